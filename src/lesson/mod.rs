@@ -32,6 +32,8 @@ pub struct Lesson {
     summary: Texts,
     /// What to try afterwards.
     pub exercise: Texts,
+    /// Of the exercise. The page hides it until the student opens it.
+    solution: Option<Texts>,
     /// A name for each variant; without any, its settings are its name.
     tabs: Vec<Texts>,
     /// What each fault of the schedule is called.
@@ -80,7 +82,7 @@ impl Lesson {
         let lesson = document.get("lesson").and_then(Item::as_table_like);
         let lesson = lesson.ok_or_else(|| error("it has no [lesson]".to_owned()))?;
         let place = |what: String| error(format!("[lesson]: {what}"));
-        known(lesson, &["title", "summary", "exercise", "tabs", "faults", "partition"]).map_err(place)?;
+        known(lesson, &["title", "summary", "exercise", "solution", "tabs", "faults", "partition"]).map_err(place)?;
         let list = |key: &str| lesson.get(key).map_or(Ok(Vec::new()), lists).map_err(place);
         let tables = document.get("stop").and_then(Item::as_array_of_tables);
         let tables = tables.into_iter().flatten().enumerate();
@@ -89,6 +91,7 @@ impl Lesson {
             title: texts(lesson, "title").map_err(place)?,
             summary: texts(lesson, "summary").map_err(place)?,
             exercise: texts(lesson, "exercise").map_err(place)?,
+            solution: lesson.contains_key("solution").then(|| texts(lesson, "solution")).transpose().map_err(place)?,
             tabs: list("tabs")?,
             faults: list("faults")?,
             partition: lesson.get("partition").and_then(Item::as_str).unwrap_or("orders-0").to_owned(),
@@ -164,6 +167,7 @@ impl Lesson {
                 palette => include_str!("../report/templates/palette.css"),
                 title => &self.title,
                 exercise => &self.exercise,
+                solution => self.solution.clone(),
                 number,
                 name => &self.scenario.name,
                 site => site.map(Serde),
