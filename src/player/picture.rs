@@ -163,10 +163,11 @@ fn cell(svg: &mut String, x: i64, y: i64, text: &str, look: &Look<'_>) {
         Look::Outline(color) => ("none", *color, "", "c"),
         Look::Dashed(color) => ("none", *color, " stroke-dasharray=\"4 3\"", "c m"),
     };
+    let squeezed = if text.len() > 3 { " textLength=\"27\" lengthAdjust=\"spacingAndGlyphs\"" } else { "" };
     let _ = writeln!(
         svg,
         "<rect x=\"{}\" y=\"{}\" width=\"30\" height=\"28\" rx=\"5\" fill=\"{fill}\" stroke=\"{stroke}\" stroke-width=\"2\"{dash}/>\
-         <text class=\"{class}\" x=\"{}\" y=\"{}\">{text}</text>",
+         <text class=\"{class}\" x=\"{}\" y=\"{}\"{squeezed}>{text}</text>",
         x + 1,
         y + 1,
         x + 16,

@@ -23,15 +23,14 @@
   const inWords = texts => texts[lang] ?? texts.en;
   const seconds = us => t('s', (us / 1e6).toFixed(3));
   const isDeleted = why => ['expired', 'compacted', 'deleted with the topic'].includes(why);
-  // In a cell, the eighth record of the second producer is b7: its number, 1000007, is too long.
   // What a word in the picture means is shown as for a term in a text.
   const hint = e => {
     const term = data.terms[lang].find(({ pattern }) => new RegExp(pattern, 'i').test(e.textContent));
     if (term) e.dataset.term = term.name;
     return e;
   };
-  const short = value =>
-    value < 1e6 ? value : String.fromCharCode(97 + Math.min(25, Math.floor(value / 1e6))) + (value % 1e6);
+  // Of the longest number in a cell.
+  let digits = 1;
   const range = (a, b) => Array.from({ length: Math.max(0, b - a) }, (_, i) => a + i);
 
   // ---- A run: its changes by frame (an instant at which something changes), and the stops among them.
@@ -385,8 +384,8 @@
     $('.faults').hidden = !run.faults.length;
     board.style.setProperty('--n', width);
     board.setAttribute('aria-label', t('board', run.partition, run.from, run.to - 1));
-    const longest = Math.max(run.to, ...run.changes.filter(c => c.kind === 'sent').map(c => c.args[0] % 1e6)) > 9999;
-    board.classList.toggle('long', longest);
+    digits = String(run.changes.reduce((most, c) => (c.kind === 'sent' ? Math.max(most, c.args[0]) : most), run.to)).length;
+    board.classList.toggle('long', digits > 3);
     lanes = [];
     const row = (cls, draw) => {
       const row = make('div', `row ${cls}`),
@@ -423,7 +422,7 @@
     fit();
   }
 
-  // Cells are as wide as the page allows; a narrow one scrolls.
+  // Cells are as wide as the page allows, and as their numbers need. What does not fit scrolls.
   function fit() {
     const run = runs[tab],
       narrow = innerWidth <= 640;
@@ -432,7 +431,7 @@
       10 -
       (narrow ? 0 : 10.5 * parseFloat(getComputedStyle(document.documentElement).fontSize));
     const width = Math.floor(room / (run.to - run.from)) - 3;
-    root.style.setProperty('--c', `${width < 22 ? 27 : Math.min(44, width)}px`);
+    root.style.setProperty('--c', `${Math.max(width < 22 ? 27 : Math.min(44, width), digits > 3 ? digits * 7 + 5 : 0)}px`);
   }
 
   // Makes the cells of a lane the wanted ones, and keeps those that stay.
@@ -532,7 +531,7 @@
         return {
           key: value,
           value,
-          text: short(value),
+          text: value,
           cls: `r ${record.is}${isLost ? ' lost' : ''}${inTransaction(record)}`,
           badge: isLost && record.is === 'ok' ? '✓' : signs[record.is],
           label: `${t('life', value)}: ${t(isLost ? 'lLost' : labels[record.is])}${aboutTransaction(record)}`,
@@ -561,7 +560,7 @@
         value = r.value,
         marker = S.markers.get(`${offset}/${r.epoch}`),
         record = S.records.get(value),
-        text = marker != null ? (marker ? '✓' : '✗') : value < 0 ? '·' : short(value);
+        text = marker != null ? (marker ? '✓' : '✗') : value < 0 ? '·' : value;
       const place = `${t('life', value < 0 ? text : value)}, ${t('offset')} ${offset}, ${t('epoch', r.epoch)}`;
       if (r.why)
         return {
@@ -608,7 +607,7 @@
           key: `${offset}/${r.value}`,
           column: offset - run.from,
           value: r.value,
-          text: short(r.value),
+          text: r.value,
           cls: `read${r.times > 1 ? ' again' : ''}`,
           small: r.times > 1 ? `×${r.times}` : null,
           label: t('read', name, t('one', r.value)),
@@ -618,7 +617,7 @@
             key: `s${offset}`,
             column: offset - run.from,
             value: valueAt(offset),
-            text: short(valueAt(offset)),
+            text: valueAt(offset),
             cls: 'ghost',
             label: t('skipped', name, valueAt(offset)),
           })),
