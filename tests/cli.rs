@@ -413,3 +413,19 @@ fn scenarios_that_machines_shared_make_the_same_report() {
         assert!(read("shared") == read("one"), "{file} differs");
     }
 }
+
+#[test]
+fn the_shards_of_an_assessment_add_up_to_that_of_one_machine() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
+    let cluster = |rate: &str| write(dir.path(), "ours.toml", &scenario("lost = 0").replace("rate = 100", rate));
+    let assess = "assess --scenario ours.toml --runs 2 --out out";
+    cluster("rate = 5");
+    assert_eq!(code(&run(&format!("{assess} --shard 1/2"))), 0);
+    assert!(text(&run("merge out").stderr).contains("--shard 2/2"));
+    assert_eq!(code(&run(&format!("{assess} --shard 2/2"))), 0);
+    let merged = run("merge out --format json");
+    assert_eq!((code(&merged), text(&merged.stdout)), (0, text(&run(&format!("{assess} --format json")).stdout)));
+    cluster("rate = 6");
+    assert_eq!(code(&run("merge out")), 2);
+}

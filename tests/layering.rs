@@ -92,7 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("web", &["lab", "playground", "scenario"]),
     // All pages together.
     ("site", &["lesson", "playground", "scenario"]),
-    ("assess", &["config", "lab", "report", "scenario"]),
+    ("assess", &["config", "defect", "lab", "report", "scenario"]),
     // Tests of programs.
     ("testing", &["fuzz", "judge", "lab", "report", "scenario", "world"]),
     ("shard", &["report"]),

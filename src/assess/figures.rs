@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::lab::outcome::{End, RunOutcome};
 use crate::report::{self, Pauses, RunReport, Share, median};
@@ -12,7 +12,7 @@ use crate::scenario::Scenario;
 pub const RUNS_MIN: usize = 12;
 
 /// What counts of a run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Run {
     pub seed: u64,
     /// Acknowledged records that are gone although nobody deleted them.

@@ -9,6 +9,7 @@ mod page;
 mod settings;
 mod text;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Serialize;
@@ -20,6 +21,8 @@ pub use incidents::{INCIDENTS, Incident};
 pub use settings::Settings;
 pub use text::time;
 
+use crate::defect::Defect;
+use crate::lab::run::run_one;
 use crate::report::Step;
 use crate::scenario::{self, Scenario, ScenarioError, Variant, Workload};
 
@@ -40,11 +43,11 @@ pub struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// The cluster as a scenario without faults.
+    /// The cluster as a scenario without faults, and its release.
     ///
     /// # Errors
     /// Every mistake in the files.
-    fn read(&self) -> Result<Scenario, ScenarioError> {
+    fn read(&self) -> Result<(Scenario, String), ScenarioError> {
         let file = self.scenario.map_or_else(String::new, |path| path.display().to_string());
         let text = match self.scenario {
             Some(path) => {
@@ -83,7 +86,8 @@ impl Cluster<'_> {
         if self.scenario.is_none() && factor > 1 {
             variant.topics[0].replication_factor = factor.min(3);
         }
-        Ok(base)
+        let kafka = document["cluster"].get("kafka").and_then(Item::as_str).unwrap_or(RELEASE);
+        Ok((base, kafka.to_owned()))
     }
 }
 
@@ -121,7 +125,7 @@ impl Plan {
     /// # Errors
     /// Every mistake in the user's files.
     pub fn of(cluster: &Cluster<'_>) -> Result<Plan, ScenarioError> {
-        let base = cluster.read()?;
+        let (base, kafka) = cluster.read()?;
         let variant = &base.variants[0];
         let settings = Settings::of(variant);
         let replicas = variant.topics[0].replication_factor;
@@ -132,18 +136,24 @@ impl Plan {
                 cells.push(cell(&base, (incident, of), (number, settings))?);
             }
         }
-        Ok(Plan {
-            kafka: cluster.kafka.unwrap_or(RELEASE).to_owned(),
-            decisive: settings::decisive(variant),
-            notes: base.notes.clone(),
-            settings,
-            incidents,
-            cells,
-        })
+        Ok(Plan { kafka, decisive: settings::decisive(variant), notes: base.notes.clone(), settings, incidents, cells })
     }
-}
 
-impl Plan {
+    /// Names the defects of the release that have lost records. `runs`: of each cell.
+    pub fn defects(&self, runs: &[Vec<Run>]) -> Vec<String> {
+        let mut notes = BTreeMap::new();
+        for (cell, runs) in self.cells.iter().zip(runs) {
+            let Some(run) = runs.iter().find(|run| run.is_bug) else { continue };
+            for defect in guilty(&cell.scenario, run.seed) {
+                notes.entry(defect).or_insert_with(|| {
+                    let (kafka, when) = (&self.kafka, self.incidents[cell.incident].title);
+                    format!("A bug of Kafka {kafka} loses records when {when}: {defect}. {}", defect.sentence())
+                });
+            }
+        }
+        notes.into_values().collect()
+    }
+
     /// The cell of the rolling restart under the user's own settings.
     pub fn restart(&self) -> usize {
         let is_restart = |cell: &Cell| self.incidents[cell.incident].name == ROLLING_RESTART && cell.settings == 0;
@@ -174,6 +184,22 @@ fn cell(
     let name = format!("{}-{}", of.name, settings.name.replace('=', "-"));
     let scenario = scenario::parse(&name, "", &text)?;
     Ok(Cell { incident, settings: number, name, text, scenario })
+}
+
+/// The defects that a run needs to lose records that Kafka should keep. They are removed one by one, because either of two may
+/// be enough.
+fn guilty(scenario: &Scenario, seed: u64) -> Vec<Defect> {
+    let reached = run_one(scenario, 0, seed).asked;
+    let mut needed: Vec<Defect> =
+        scenario.variants[0].cluster.defects.iter().filter(|defect| reached.contains(*defect)).collect();
+    let mut without = scenario.clone();
+    for defect in needed.clone() {
+        without.variants[0].cluster.defects = needed.iter().copied().filter(|other| *other != defect).collect();
+        if Run::of(&without, 0, &run_one(&without, 0, seed)).is_some_and(|run| run.is_bug) {
+            needed.retain(|other| *other != defect);
+        }
+    }
+    needed
 }
 
 /// The topic of the first producer.

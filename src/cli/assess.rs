@@ -4,18 +4,21 @@ use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::pool::{self, Task, lock};
+use super::shard::Log;
 use super::{Exit, HumanOrJson, open_page, print, stdout_look, stop_on_signal, tell_mistakes};
 use crate::assess::{Assessment, Cell, Cluster, INCIDENTS, Incident, Plan, RUNS_MIN, Run, enough};
-use crate::defect::Defect;
 use crate::lab::run::run_one;
 use crate::report::files::{self, Keep, Kept};
 use crate::report::{self, RunReport};
+use crate::shard::{self, Block, Shard};
 
 /// Length of a step of the rolling restart, in seconds.
 const STEP_S: u64 = 5;
@@ -28,6 +31,28 @@ const STEP_S: u64 = 5;
 #[derive(Args, Debug)]
 #[command(after_help = after_help())]
 pub struct AssessArgs {
+    #[command(flatten)]
+    options: Options,
+    /// Run only this part, such as 3/8, and write it to --out. `faultline merge` joins the parts.
+    #[arg(long, value_name = "I/N", conflicts_with_all = ["open", "format"])]
+    shard: Option<Shard>,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Directory for the page, the scenario of each incident, and the worst runs.
+    #[arg(long, value_name = "DIR", default_value = "reports/assess")]
+    out: PathBuf,
+    /// Open the page in the browser.
+    #[arg(long)]
+    open: bool,
+}
+
+// All that decides the result. A doc comment here would replace the command's help.
+#[derive(Args, Clone, PartialEq, Debug, Serialize, Deserialize)]
+struct Options {
     /// The release of Apache Kafka, with its defaults and known defects [default: 4.4, or what the scenario says]
     #[arg(long, value_name = "RELEASE")]
     kafka: Option<String>,
@@ -46,18 +71,59 @@ pub struct AssessArgs {
     /// Runs of each incident and setting, at most. Fewer are made where they are enough.
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     runs: u64,
-    /// Runs at the same time [default: one per core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: Option<u16>,
-    /// What to print on stdout.
-    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
-    /// Directory for the page, the scenario of each incident, and the worst runs.
-    #[arg(long, value_name = "DIR", default_value = "reports/assess")]
-    out: PathBuf,
-    /// Open the page in the browser.
-    #[arg(long)]
-    open: bool,
+}
+
+/// An assessment that machines share. A block is one incident under one set of settings.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Cells {
+    options: Options,
+    /// Hashes of their scenarios.
+    cells: Vec<String>,
+}
+
+/// The runs of one cell that count.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CellRuns {
+    runs: Vec<Run>,
+    unfinished: usize,
+}
+
+impl shard::Plan for Cells {
+    const NAME: &'static str = "assess";
+    type Result = CellRuns;
+
+    fn blocks(&self) -> u64 {
+        self.cells.len() as u64
+    }
+
+    fn command(&self) -> String {
+        command(&self.options)
+    }
+}
+
+impl Cells {
+    fn of(options: &Options, plan: &Plan) -> Cells {
+        let hash = |cell: &Cell| format!("{:016x}", xxh3_64(cell.text.as_bytes()));
+        Cells { options: options.clone(), cells: plan.cells.iter().map(hash).collect() }
+    }
+
+    /// Writes and prints what one machine would have. The user's files must still be there.
+    pub fn merge(
+        &self,
+        done: Vec<CellRuns>,
+        out: &Path,
+        jobs: Option<u16>,
+        format: HumanOrJson,
+        open: bool,
+    ) -> anyhow::Result<Exit> {
+        let Some(plan) = plan(&self.options) else { return Ok(Exit::Usage) };
+        if Cells::of(&self.options, &plan) != *self {
+            bail!("the files of `{}` have changed since the shards ran", command(&self.options));
+        }
+        write_scenarios(out, &plan)?;
+        let args = AssessArgs { options: self.options.clone(), shard: None, jobs, format, out: out.to_owned(), open };
+        conclude(&args, &plan, done, false)
+    }
 }
 
 fn after_help() -> String {
@@ -77,37 +143,54 @@ Incidents, and how often they happen in a year without --incidents:
 }
 
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
-    let per_year = frequencies(&args.incidents)?;
+    // A mistake is reported before the runs.
+    let _ = frequencies(&args.options.incidents)?;
+    let Some(plan) = plan(&args.options) else { return Ok(Exit::Usage) };
+    let stop = stop_on_signal();
+    let Some(shard) = args.shard else {
+        write_scenarios(&args.out, &plan)?;
+        let done = run_all(&plan, &plan.cells, args, stop);
+        return conclude(args, &plan, done, stop.load(Ordering::Relaxed));
+    };
+    let log = Log::open(Cells::of(&args.options, &plan), shard, &args.out, stop)?;
+    while log.left() > 0 {
+        let block = shard.block(log.done());
+        let result = run_all(&plan, std::slice::from_ref(&plan.cells[block as usize]), args, stop).remove(0);
+        if stop.load(Ordering::Relaxed) {
+            break;
+        }
+        log.add(Block { block, result });
+    }
+    log.finish(|blocks| format!("{} runs", blocks.iter().map(|block| block.result.runs.len()).sum::<usize>()))
+}
+
+/// `None`: the user's files have mistakes, which were printed.
+fn plan(args: &Options) -> Option<Plan> {
     let cluster = Cluster {
         kafka: args.kafka.as_deref(),
         properties: args.properties.as_deref(),
         producer: args.producer.as_deref(),
         scenario: args.scenario.as_deref(),
     };
-    let plan = match Plan::of(&cluster) {
-        Ok(plan) => plan,
-        Err(error) => {
-            tell_mistakes(&error);
-            return Ok(Exit::Usage);
-        }
-    };
+    let plan = Plan::of(&cluster).inspect_err(tell_mistakes).ok()?;
     for note in &plan.notes {
         let _ = writeln!(io::stderr(), "note: {note}");
     }
-    write_scenarios(&args.out, &plan).with_context(|| format!("cannot write to {}", args.out.display()))?;
-    let stop = stop_on_signal();
-    let (runs, unfinished) = run_all(&plan, args, stop);
-    let (mut shown, is_bug): (Vec<usize>, Vec<usize>) = (
-        (0..runs.len()).filter(|cell| runs[*cell].iter().any(|run| run.lost > 0)).collect(),
-        (0..runs.len()).filter(|cell| runs[*cell].iter().any(|run| run.is_bug)).collect(),
-    );
-    let mut notes = defects(&plan, &runs, &is_bug);
+    Some(plan)
+}
+
+/// Writes the pages, and prints the result.
+fn conclude(args: &AssessArgs, plan: &Plan, done: Vec<CellRuns>, is_interrupted: bool) -> anyhow::Result<Exit> {
+    let per_year = frequencies(&args.options.incidents)?;
+    let unfinished: usize = done.iter().map(|cell| cell.unfinished).sum();
+    let runs: Vec<Vec<Run>> = done.into_iter().map(|cell| cell.runs).collect();
+    let mut shown: Vec<usize> = (0..runs.len()).filter(|cell| runs[*cell].iter().any(|run| run.lost > 0)).collect();
+    let mut notes = plan.defects(&runs);
     if unfinished > 0 {
         notes.push(format!("{unfinished} runs did not finish, and do not count."));
     }
-    let is_interrupted = stop.load(Ordering::Relaxed);
     let frequency = |incident: &Incident| per_year(incident.name);
-    let mut assessment = Assessment::of(&plan, &runs, frequency, &args.out, notes, is_interrupted);
+    let mut assessment = Assessment::of(plan, &runs, frequency, &args.out, notes, is_interrupted);
     let restart = plan.restart();
     let Cell { scenario, incident, .. } = &plan.cells[restart];
     let seed = assessment.incidents[*incident].cells[0].worst_seed;
@@ -117,11 +200,11 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     if !shown.contains(&restart) {
         shown.push(restart);
     }
-    show_worst(&args.out, &plan, &assessment, &shown, args.jobs)?;
+    show_worst(&args.out, plan, &assessment, &shown, args.jobs)?;
     let json = serde_json::to_string_pretty(&assessment)? + "\n";
     let page = args.out.join("report.html");
     std::fs::write(args.out.join("report.json"), &json)?;
-    std::fs::write(&page, assessment.page(&command(args))?)?;
+    std::fs::write(&page, assessment.page(&format!("{} --out {}", command(&args.options), args.out.display()))?)?;
     match args.format {
         HumanOrJson::Human => print(&assessment.text(stdout_look()))?,
         HumanOrJson::Json => print(&json)?,
@@ -149,26 +232,25 @@ fn frequencies(own: &[String]) -> anyhow::Result<impl Fn(&str) -> f64> {
     Ok(move |name: &str| all.iter().find(|(known, _)| *known == name).map_or(0.0, |(_, times)| *times))
 }
 
-fn write_scenarios(directory: &Path, plan: &Plan) -> io::Result<()> {
-    std::fs::create_dir_all(directory)?;
-    plan.cells.iter().try_for_each(|cell| std::fs::write(directory.join(format!("{}.toml", cell.name)), &cell.text))
+fn write_scenarios(directory: &Path, plan: &Plan) -> anyhow::Result<()> {
+    let write = |cell: &Cell| std::fs::write(directory.join(format!("{}.toml", cell.name)), &cell.text);
+    let written = std::fs::create_dir_all(directory).and_then(|()| plan.cells.iter().try_for_each(write));
+    written.with_context(|| format!("cannot write to {}", directory.display()))
 }
 
-/// The runs of every cell that count, and how many did not finish.
-fn run_all(plan: &Plan, args: &AssessArgs, stop: &std::sync::atomic::AtomicBool) -> (Vec<Vec<Run>>, usize) {
+fn run_all(plan: &Plan, cells: &[Cell], args: &AssessArgs, stop: &AtomicBool) -> Vec<CellRuns> {
     // In the order of the seeds; what did not finish is an inner `None`.
     type Done = Vec<Option<Option<Run>>>;
-    let done: Vec<Mutex<Done>> = plan.cells.iter().map(|_| Mutex::new(vec![None; args.runs as usize])).collect();
+    let done: Vec<Mutex<Done>> = cells.iter().map(|_| Mutex::new(vec![None; args.options.runs as usize])).collect();
     // Without holes, so that it does not matter which run ends first.
     let first = |done: &Done| -> Vec<Run> { done.iter().map_while(|run| *run).flatten().collect() };
-    let cells = 0..plan.cells.len();
     let is_needed = |task: &Task| {
-        let incident = plan.incidents[plan.cells[task.scenario].incident];
+        let incident = plan.incidents[cells[task.scenario].incident];
         // Latencies of ordinary days hardly differ.
         !incident.is_quiet() || task.seed <= RUNS_MIN as u64
     };
-    let tasks: Vec<Task> = (1..=args.runs)
-        .flat_map(|seed| cells.clone().map(move |scenario| Task { scenario, variant: 0, seed }))
+    let tasks: Vec<Task> = (1..=args.options.runs)
+        .flat_map(|seed| (0..cells.len()).map(move |scenario| Task { scenario, variant: 0, seed }))
         .filter(is_needed)
         .collect();
     pool::run_until(&tasks, args.jobs, stop, |_, task| {
@@ -176,43 +258,20 @@ fn run_all(plan: &Plan, args: &AssessArgs, stop: &std::sync::atomic::AtomicBool)
         if enough(first(&lock(done)).into_iter()).is_some() {
             return;
         }
-        let scenario = &plan.cells[task.scenario].scenario;
+        let scenario = &cells[task.scenario].scenario;
         let run = Run::of(scenario, 0, &run_one(scenario, 0, task.seed));
         lock(done)[task.seed as usize - 1] = Some(run);
     });
-    let mut unfinished = 0;
     let count = |done: &Mutex<Done>| {
         let done = lock(done);
-        unfinished += done.iter().filter(|run| **run == Some(None)).count();
         let mut runs = first(&done);
-        runs.truncate(enough(runs.iter().copied()).unwrap_or(runs.len()));
-        runs
+        let needed = enough(runs.iter().copied());
+        runs.truncate(needed.unwrap_or(runs.len()));
+        // Several jobs may have begun more runs than were needed.
+        let seeds = needed.map_or(done.len(), |needed| runs[needed - 1].seed as usize);
+        CellRuns { runs, unfinished: done[..seeds].iter().filter(|run| **run == Some(None)).count() }
     };
-    (done.iter().map(count).collect(), unfinished)
-}
-
-/// Names the defects of the release without which records would not have been lost.
-fn defects(plan: &Plan, runs: &[Vec<Run>], cells: &[usize]) -> Vec<String> {
-    let mut found: Vec<Defect> = Vec::new();
-    for index in cells {
-        let Cell { scenario, .. } = &plan.cells[*index];
-        let Some(run) = runs[*index].iter().find(|run| run.is_bug) else { continue };
-        let on = scenario.variants[0].cluster.defects;
-        let asked = run_one(scenario, 0, run.seed).asked;
-        for defect in on.iter().filter(|defect| asked.contains(*defect) && !found.contains(defect)).collect::<Vec<_>>()
-        {
-            let mut without = scenario.clone();
-            without.variants[0].cluster.defects = on.iter().filter(|other| *other != defect).collect();
-            let is_guilty = Run::of(&without, 0, &run_one(&without, 0, run.seed)).is_some_and(|run| !run.is_bug);
-            if is_guilty {
-                found.push(defect);
-            }
-        }
-    }
-    let note = |defect: &Defect| {
-        format!("Kafka {} has a bug that loses records: {} ({})", plan.kafka, defect.sentence(), defect.source())
-    };
-    found.iter().map(note).collect()
+    done.iter().map(count).collect()
 }
 
 /// Writes the page of the worst run of these cells.
@@ -237,7 +296,7 @@ fn show_worst(
 }
 
 /// The command line that gives the same page.
-fn command(args: &AssessArgs) -> String {
+fn command(args: &Options) -> String {
     let mut command = "faultline assess".to_owned();
     let mut add = |option: &str, value: Option<String>| {
         if let Some(value) = value {
@@ -251,7 +310,6 @@ fn command(args: &AssessArgs) -> String {
     add("--scenario", path(&args.scenario));
     add("--incidents", (!args.incidents.is_empty()).then(|| args.incidents.join(",")));
     add("--runs", Some(args.runs.to_string()));
-    add("--out", Some(args.out.display().to_string()));
     command
 }
 

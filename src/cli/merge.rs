@@ -10,6 +10,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use super::assess::Cells;
 use super::fuzz::exit;
 use super::pool::{self, Task};
 use super::run::{Scenarios, below};
@@ -28,7 +29,8 @@ use crate::shard::{Joined, Kept, Plan, join};
 ///
 /// The result is that of one machine. After `faultline fuzz --shard` it is a page with a section for each failure,
 /// report.json, and scenario files in found/ that show the failures. After `faultline run --shard` it is the list of all
-/// scenarios. Shards that are missing are named with the command that runs them.
+/// scenarios, and after `faultline assess --shard` the assessment. Shards that are missing are named with the
+/// command that runs them.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -42,7 +44,7 @@ Exit codes:
   2  wrong usage, a bad file, or a shard that is missing or of another campaign
   3  a run panicked or could not finish")]
 pub struct MergeArgs {
-    /// Where `faultline fuzz --shard` or `faultline run --shard` wrote its results.
+    /// Where the shards of `faultline fuzz`, `run` or `assess` wrote their results.
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     /// A merged campaign, or a directory of them: what they found is not new.
@@ -63,11 +65,18 @@ pub struct MergeArgs {
 }
 
 pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
-    match (read::<Campaign>(&args.directories)?, read::<Scenarios>(&args.directories)?) {
-        (shards, none) if none.is_empty() && !shards.is_empty() => merge_campaign(args, &shards),
-        (none, shards) if none.is_empty() && !shards.is_empty() => merge_scenarios(args, &shards),
-        (none, _) if none.is_empty() => bail!("there is no shard; `faultline fuzz --help` tells how to run one"),
-        _ => bail!("there are shards of `faultline fuzz` and of `faultline run`: merge them one after the other"),
+    let from = &args.directories;
+    let (campaign, scenarios, cells) = (read::<Campaign>(from)?, read::<Scenarios>(from)?, read::<Cells>(from)?);
+    match (campaign.len(), scenarios.len(), cells.len()) {
+        (0, 0, 0) => bail!("there is no shard; `faultline fuzz --help` tells how to run one"),
+        (_, 0, 0) => merge_campaign(args, &campaign),
+        (0, _, 0) => merge_scenarios(args, &scenarios),
+        (0, 0, _) => {
+            let (cells, blocks) = join_all(args, &cells)?;
+            let done = blocks.iter().map(|(_, block)| block.result.clone()).collect();
+            cells.merge(done, args.out.as_ref().unwrap_or(&from[0]), args.jobs, args.format, args.open)
+        }
+        _ => bail!("there are shards of different commands: give each command a directory of its own"),
     }
 }
 
