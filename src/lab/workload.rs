@@ -549,15 +549,8 @@ impl ConsumeProcess {
             }
         }
         self.trace_mishaps(now);
-        if self.until.is_none() && self.recorder.state().groups.has_ended() {
-            for partition in &self.partitions {
-                if let Some(position) = self.consumer.position(partition) {
-                    let mut state = self.recorder.state();
-                    let partition = state.topics.latest(*partition);
-                    state.positions.insert((self.name, partition), position);
-                }
-            }
-            self.recorder.notify();
+        if self.until.is_none() {
+            self.note_positions();
         }
         if let Some(until) = &mut self.until {
             let mut unanswered = Vec::new();
@@ -600,6 +593,23 @@ impl ConsumeProcess {
 }
 
 impl ConsumeProcess {
+    /// Also before the workloads end, because the consumer may then wait for a dead broker and take no step.
+    fn note_positions(&self) {
+        let mut state = self.recorder.state();
+        for partition in &self.partitions {
+            let key = (self.name, state.topics.latest(*partition));
+            match self.consumer.position(partition) {
+                Some(position) => state.positions.insert(key, position),
+                None if state.groups.has_ended() => None,
+                None => state.positions.remove(&key),
+            };
+        }
+        if state.groups.has_ended() {
+            drop(state);
+            self.recorder.notify();
+        }
+    }
+
     /// Positions that the consumer moved on its own, and what it cannot get past.
     fn trace_mishaps(&mut self, now: Time) {
         for PositionReset { partition, from, to, reason } in self.consumer.take_resets() {
