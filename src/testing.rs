@@ -25,7 +25,7 @@ use crate::lab::outcome::{Contents, RunOutcome};
 use crate::lab::programs::Programs;
 use crate::lab::run::run_with;
 use crate::report::{Detail, Look, RunReport, human};
-use crate::scenario::{Scenario, Workload, load, render};
+use crate::scenario::{Scenario, Workload, load, parse, render};
 
 pub use crate::lab::outcome::Content as Record;
 
@@ -52,6 +52,42 @@ pub fn test(file: impl AsRef<Path>) -> Test {
     Test::of(load(file.as_ref()).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100))))
 }
 
+/// A scenario that is written in Rust. It has three brokers, and its words are those of scenario files.
+pub struct Builder(String);
+
+impl Builder {
+    /// `duration`: how long clients run and faults happen, such as `"20s"`.
+    pub fn new(duration: &str) -> Builder {
+        Builder(format!("# The program survives these faults.\nduration = {duration:?}\n"))
+    }
+
+    /// A topic with three replicas.
+    pub fn topic(self, name: &str, partitions: u32) -> Builder {
+        self.toml(&format!("[[topic]]\nname = {name:?}\npartitions = {partitions}\nreplication-factor = 3"))
+    }
+
+    /// The machine of a program that works on this topic. [`Test::program`] supplies its code.
+    pub fn application(self, program: &str, topic: &str) -> Builder {
+        self.toml(&format!("[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"))
+    }
+
+    /// For example `("1s..3s", "crash", "leader(orders-0)", "5s")`.
+    pub fn fault(self, at: &str, action: &str, target: &str, lasts: &str) -> Builder {
+        self.toml(&format!("[[fault]]\nat = {at:?}\ndo = {action:?}\ntarget = {target:?}\nfor = {lasts:?}"))
+    }
+
+    /// Any other lines of a scenario file.
+    pub fn toml(self, lines: &str) -> Builder {
+        Builder(self.0 + lines + "\n")
+    }
+
+    /// # Panics
+    /// With the mistakes of the scenario, if it has any.
+    pub fn test(self, name: &str) -> Test {
+        Test::of(parse(name, name, &self.0).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100))))
+    }
+}
+
 impl Test {
     /// Begins a test with a scenario that a strategy has drawn (`faultline::strategy`).
     pub fn of(scenario: Scenario) -> Test {
@@ -63,11 +99,16 @@ impl Test {
     /// # Errors
     /// Why the run fails.
     pub fn check(&self) -> Result<(), String> {
-        let outcome = run_with(&self.programs, &self.scenario, 0, self.scenario.seed);
+        let outcome = self.outcome();
         match self.failure(&self.scenario, 0, &outcome) {
             Some(failure) => Err(failure.to_string()),
             None => Ok(()),
         }
+    }
+
+    /// The history, trace and records of the run that [`Test::check`] judges.
+    pub fn outcome(&self) -> RunOutcome {
+        run_with(&self.programs, &self.scenario, 0, self.scenario.seed)
     }
 
     /// Puts a program in the place of the workload `name`. It starts anew whenever its machine does.

@@ -132,3 +132,21 @@ fn an_ellipsis_stands_for_text_or_lines() {
     assert!(matches(&["a … c", "…"], &["a b c", "d", "e"]) && matches(&["…", "e"], &["e"]));
     assert!(!matches(&["a … c"], &["a b d"]) && !matches(&["a"], &["a", "b"]) && !matches(&["a", "b"], &["a"]));
 }
+
+/// Code counts as one word, and a cell of a table or an item of a list ends a sentence.
+#[test]
+fn no_sentence_has_more_than_25_words() {
+    let mut long = Vec::new();
+    for (path, document) in documents() {
+        let prose: String = document.split("```").step_by(2).collect();
+        let prose = prose.lines().filter(|line| !line.starts_with("    ")).collect::<Vec<_>>().join("\n");
+        let prose = prose.split('`').step_by(2).collect::<Vec<_>>().join("…").replace("\n\n", " | ");
+        let words: Vec<&str> = prose.split_whitespace().collect();
+        let is_last = |word: &&str| word.trim_end_matches(['*', '"', ')']).ends_with(['.', '?', '!']);
+        let sentences = words.split(|word| ["|", "-"].contains(word)).flat_map(|part| part.split_inclusive(is_last));
+        long.extend(
+            sentences.filter(|words| words.len() > 25).map(|words| format!("{}: {}", path.display(), words.join(" "))),
+        );
+    }
+    assert!(long.is_empty(), "{}", long.join("\n"));
+}

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use faultline::protocol::wire;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
@@ -29,6 +29,8 @@ struct Server {
     process: Child,
     /// Where its brokers listen.
     brokers: Vec<String>,
+    /// Host and port of its page.
+    page: String,
     /// What it says on stderr after its start.
     said: Option<JoinHandle<String>>,
 }
@@ -41,10 +43,11 @@ impl Server {
     fn run(mut command: Command, brokers: usize) -> Server {
         let mut process = command.spawn().unwrap();
         let mut stderr = BufReader::new(process.stderr.take().unwrap());
-        let mut server = Server { process, brokers: Vec::new(), said: None };
-        while server.brokers.len() < brokers {
+        let mut server = Server { process, brokers: Vec::new(), page: String::new(), said: None };
+        while server.brokers.len() < brokers || server.page.is_empty() {
             let mut line = String::new();
             assert_ne!(stderr.read_line(&mut line).unwrap(), 0, "it has ended");
+            server.page.extend(line.split_once("http://").map(|(_, address)| address.trim_end_matches(['/', '\n'])));
             server.brokers.extend(line.trim_end().split_once(" listens on ").map(|(_, address)| address.to_owned()));
         }
         server.said = Some(std::thread::spawn(move || {
@@ -75,6 +78,20 @@ impl Server {
 
     fn metadata(&self, broker: usize) -> MetadataResponse {
         self.ask(broker, &MetadataRequest::default().with_topics(None), 9)
+    }
+
+    /// Waits until the page's data has this value at this JSON pointer.
+    fn shows(&self, pointer: &str, value: Value) {
+        let shown = || {
+            let mut stream = TcpStream::connect(&self.page).unwrap();
+            write!(stream, "GET /cluster HTTP/1.1\r\nHost: {}\r\n\r\n", self.page).unwrap();
+            let response = std::io::read_to_string(stream).unwrap();
+            serde_json::from_str::<Value>(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+        };
+        let begin = Instant::now();
+        while shown().pointer(pointer) != Some(&value) {
+            assert!(begin.elapsed() < Duration::from_secs(60), "{pointer} is not {value}: {}", shown());
+        }
     }
 
     /// Ends it as `kill -9` does; what it said.
@@ -282,6 +299,103 @@ fn a_schedule_hits_the_active_controller_and_starts_the_same_one_again() {
     let said = server.kill();
     assert!(said.contains(&format!("{name} crashed, 6.0 s after the start")), "{said}");
     assert!(said.contains(&format!("{name} started, 8.0 s after the start")), "{said}");
+}
+
+/// A server whose topic `orders` has one record on every broker. Then the faults begin. Semicolons separate their keys.
+fn with_faults(dir: &Path, brokers: usize, config: &[&str], faults: &[&str]) -> Server {
+    let faults: String = faults
+        .iter()
+        .map(|keys| format!("[[fault]]\nwhen = 'acked(orders) >= 1'\n{}\n", keys.replace("; ", "\n")))
+        .collect();
+    std::fs::write(dir.join("faults.toml"), faults).unwrap();
+    let mut command = serve(dir, brokers);
+    command.arg("--faults").arg(dir.join("faults.toml")).args(config.iter().map(|line| format!("--config={line}")));
+    let server = Server::run(command, brokers);
+    settled(|| server.metadata(0), |metadata| i16::from(metadata.brokers.len() < brokers));
+    let replicas =
+        CreatableReplicaAssignment::default().with_broker_ids((1..=brokers as i32).map(Into::into).collect());
+    let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into()).with_assignments(vec![replicas]);
+    let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
+    server.ask(0, &CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000), 4);
+    settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
+    server
+}
+
+/// Shows on the page that the faults before it have begun, and harms nobody.
+const MARK: &str = "do = 'delay'; from = 'client(other)'; to = 'brokers'; by = '1h'";
+
+fn wait_for_mark(server: &Server) {
+    server.shows("/network/impaired/0/0", json!("client(other)"));
+}
+
+#[test]
+fn a_power_loss_destroys_only_what_was_not_flushed() {
+    for (flush, lost) in [("log.flush.interval.messages=1000", 1), ("log.flush.interval.messages=1", 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let config = [flush, "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=300"];
+        let server =
+            with_faults(dir.path(), 1, &config, &["after = '1s'; do = 'power-loss'; target = 'leader(orders-0)'"]);
+        server.shows("/nodes/1/process", json!("no power"));
+        assert_eq!(broker(dir.path(), "start", 1).0, 0);
+        let next = settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
+        assert_eq!(next.responses[0].partition_responses[0].base_offset, 1 - lost);
+        server.shows("/partitions/0/lost", json!(lost));
+    }
+}
+
+#[test]
+fn a_partition_shrinks_the_isr_until_it_heals() {
+    let dir = tempfile::tempdir().unwrap();
+    let faults = ["do = 'partition'; groups = [['leader(orders-0)'], ['follower(orders-0)']]"];
+    let server = with_faults(dir.path(), 2, &["replica.lag.time.max.ms=1000"], &faults);
+    server.shows("/network/cuts/0", json!(["broker-1", "broker-2"]));
+    server.ask(0, &produce(0, batch(None)), 7);
+    server.shows("/partitions/0/isr", json!([1]));
+    server.metadata(1);
+    assert_eq!(broker(dir.path(), "resume", 2).0, 0);
+    server.shows("/partitions/0/isr", json!([1, 2]));
+}
+
+#[test]
+fn a_dropped_response_closes_the_connection_after_the_record_was_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let fault = "after = '1s'; do = 'drop-message'; request = 'Produce'; direction = 'response'; count = 1";
+    let server = with_faults(dir.path(), 1, &[], &[fault, &format!("after = '1s'; {MARK}")]);
+    wait_for_mark(&server);
+    let send = || ask(&server.brokers[0], &produce(0, batch(None)), 7);
+    ask(&server.brokers[0], &MetadataRequest::default(), 9).unwrap();
+    assert_eq!(send().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
+    assert_eq!(send().unwrap().responses[0].partition_responses[0].base_offset, 2);
+}
+
+#[test]
+fn slow_links_requests_and_disks_delay_an_acknowledgement() {
+    for fault in [
+        "do = 'delay'; from = 'client(test)'; to = 'brokers'; by = '1s'",
+        "do = 'delay-message'; request = 'Produce'; direction = 'request'; by = '1s'",
+        "do = 'write-slow'; target = 'file(1, \"orders-0/*.log\")'; by = '1s'",
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let server = with_faults(dir.path(), 1, &[], &[fault, MARK]);
+        wait_for_mark(&server);
+        let begin = Instant::now();
+        assert_eq!(produce_error(&server.ask(0, &produce(0, batch(None)), 7)), 0);
+        assert!(begin.elapsed() >= Duration::from_secs(1), "{fault}");
+    }
+}
+
+#[test]
+fn a_full_or_failing_disk_stops_its_broker_and_not_the_server() {
+    for fault in ["do = 'disk-full'; target = 'disk(1)'; free-bytes = 0", "do = 'write-fail'; target = 'disk(1)'"] {
+        let dir = tempfile::tempdir().unwrap();
+        let server = with_faults(dir.path(), 2, &[], &[fault, MARK]);
+        wait_for_mark(&server);
+        assert!(
+            !ask(&server.brokers[0], &produce(0, batch(None)), 7).is_ok_and(|response| produce_error(&response) == 0)
+        );
+        server.shows("/nodes/1/process", json!("down"));
+        server.metadata(1);
+    }
 }
 
 /// `faultline transactions VERB …`: its exit code, and what it printed.

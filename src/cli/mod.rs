@@ -12,6 +12,7 @@ mod explain;
 mod export;
 mod fuzz;
 mod help;
+mod http;
 mod learn;
 mod merge;
 mod play;
@@ -86,10 +87,10 @@ enum Command {
     Defects(DefectsArgs),
     Serve(serve::ServeArgs),
     /// Crash, stop, pause, isolate or start one broker of a running `faultline serve`.
-    #[command(after_help = serve::BROKER_HELP)]
+    #[command(after_help = serve::node_help("broker"))]
     Broker(serve::NodeArgs),
     /// Crash, stop, pause, isolate or start one controller of a running `faultline serve`.
-    #[command(after_help = serve::CONTROLLER_HELP)]
+    #[command(after_help = serve::node_help("controller"))]
     Controller(serve::NodeArgs),
     #[command(hide = true)]
     Node(serve::AloneArgs),

@@ -1,20 +1,15 @@
 //! `faultline play`: a cluster to break with the mouse, on a page that this process serves to its own machine.
 
-use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
 
+use super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 use super::{Exit, open_page, tell_mistakes, tell_new_name};
 use crate::playground::{self, Answer, Outcome, PLAYGROUND, Question};
 use crate::scenario::{self, Shipped, Source};
-
-/// Longest text of a request. A scenario is a few kilobytes.
-const BODY_MAX: usize = 1 << 20;
-const HEAD_MAX: u64 = 64 << 10;
 
 /// Break a running cluster with the mouse, and see what becomes of its records.
 ///
@@ -57,26 +52,17 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         tell_mistakes(&error);
         return Ok(Exit::Usage);
     }
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port))
-        .with_context(|| format!("cannot listen on 127.0.0.1:{}", args.port))?;
-    let port = listener.local_addr().context("the port is unknown")?.port();
+    let (listener, address) = http::listen(args.port)?;
     let first = playground::answer(&name, &file, &Question { text, edit: None, at: None });
     if let Outcome::Mistakes { text, .. } = &first.result {
         anyhow::bail!("{text}");
     }
-    let site = Site { name, file, port, first };
-    let address = format!("http://127.0.0.1:{port}/");
+    let site = Site { name, file, first };
     let _ = writeln!(io::stderr(), "playground: {address}\nstop with Ctrl-C");
     if io::stdout().is_terminal() {
         open_page(Path::new(&address));
     }
-    std::thread::scope(|scope| {
-        for connection in listener.incoming().flatten() {
-            let site = &site;
-            // A browser that went away is no error.
-            scope.spawn(move || site.serve(connection));
-        }
-    });
+    http::serve(&listener, |request| site.respond(request));
     Ok(Exit::AsExpected)
 }
 
@@ -85,97 +71,26 @@ struct Site {
     name: String,
     /// Files that the scenario names are found from there.
     file: String,
-    port: u16,
     first: Answer,
 }
 
-struct Request {
-    line: String,
-    /// Names in lower case.
-    headers: Vec<(String, String)>,
-    body: Vec<u8>,
-}
-
-/// Status, content type, body.
-type Response = (&'static str, &'static str, String);
-
-const TEXT: &str = "text/plain; charset=utf-8";
-
 impl Site {
-    fn serve(&self, connection: TcpStream) -> io::Result<()> {
-        connection.set_read_timeout(Some(Duration::from_secs(10)))?;
-        let mut out = connection.try_clone()?;
-        let (status, kind, body) = match Request::read(connection)? {
-            Ok(request) => self.respond(&request),
-            Err(status) => (status, TEXT, status.to_owned()),
-        };
-        write!(
-            out,
-            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n\
-             Connection: close\r\n\r\n{body}",
-            body.len()
-        )
-    }
-
-    fn respond(&self, request: &Request) -> Response {
-        // A scenario can name files of this machine, so pages of other sites must get no answer: neither by a name of their
-        // own that leads to this address (DNS rebinding), nor by sending a form here.
-        let hosts = ["127.0.0.1", "localhost"].map(|host| format!("{host}:{}", self.port));
-        if !request.header("host").is_some_and(|host| hosts.iter().any(|own| own == host)) {
-            return ("403 Forbidden", TEXT, "this page is for this machine only".to_owned());
-        }
-        match request.line.split(' ').collect::<Vec<_>>()[..] {
-            ["GET", "/", _] => match playground::page(&self.name, self.first.clone(), None) {
-                Ok(page) => ("200 OK", "text/html; charset=utf-8", page),
+    fn respond(&self, request: &HttpRequest) -> HttpResponse {
+        match request.route() {
+            ("GET", "/") => match playground::page(&self.name, self.first.clone(), None) {
+                Ok(page) => ("200 OK", HTML, page),
                 Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
             },
-            ["POST", "/run", _] if request.header("content-type") != Some("application/json") => {
-                ("415 Unsupported Media Type", TEXT, "a question is JSON".to_owned())
-            }
-            ["POST", "/run", _] => match serde_json::from_slice(&request.body) {
+            ("POST", "/run") => match serde_json::from_slice(&request.body) {
                 Ok(question) => {
                     let answer = playground::answer(&self.name, &self.file, &question);
                     let json = serde_json::to_string(&answer).expect("an answer has string keys and finite numbers");
-                    ("200 OK", "application/json", json)
+                    ("200 OK", JSON, json)
                 }
                 Err(error) => ("400 Bad Request", TEXT, error.to_string()),
             },
             _ => ("404 Not Found", TEXT, "there is only one page".to_owned()),
         }
-    }
-}
-
-impl Request {
-    /// Reads one request; the inner error is the status to answer with.
-    fn read(from: impl Read) -> io::Result<Result<Request, &'static str>> {
-        let mut reader = BufReader::new(from);
-        let mut head = Vec::new();
-        let mut limited = reader.by_ref().take(HEAD_MAX);
-        loop {
-            let mut line = String::new();
-            if limited.read_line(&mut line)? == 0 {
-                return Ok(Err("400 Bad Request"));
-            }
-            match line.trim_end() {
-                "" => break,
-                line => head.push(line.to_owned()),
-            }
-        }
-        let headers = head.iter().skip(1).filter_map(|line| line.split_once(':'));
-        let headers = headers.map(|(name, value)| (name.to_lowercase(), value.trim().to_owned())).collect();
-        let mut request = Request { line: head.first().cloned().unwrap_or_default(), headers, body: Vec::new() };
-        let length = request.header("content-length").map_or(Ok(0), str::parse::<usize>);
-        match length {
-            Err(_) => return Ok(Err("400 Bad Request")),
-            Ok(length) if length > BODY_MAX => return Ok(Err("413 Content Too Large")),
-            Ok(length) => request.body.resize(length, 0),
-        }
-        reader.read_exact(&mut request.body)?;
-        Ok(Ok(request))
-    }
-
-    fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 }
 
@@ -186,14 +101,11 @@ mod tests {
     fn site() -> Site {
         let first =
             playground::answer("playground", "", &Question { text: PLAYGROUND.to_owned(), edit: None, at: None });
-        Site { name: "playground".to_owned(), file: String::new(), port: 80, first }
+        Site { name: "playground".to_owned(), file: String::new(), first }
     }
 
     fn status(site: &Site, request: &str) -> &'static str {
-        match Request::read(request.as_bytes()).expect("it is complete") {
-            Ok(request) => site.respond(&request).0,
-            Err(status) => status,
-        }
+        http::respond(request.as_bytes(), 80, |request| site.respond(request)).expect("it is complete").0
     }
 
     #[test]

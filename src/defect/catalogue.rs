@@ -70,7 +70,7 @@ catalogue! {
         releases: since(0, 8).until(2, 1)
     }
     HwIsrCommitted = "hw-isr-committed" {
-        sentence: "The high watermark is the smallest log end of the committed ISR, and ignores replicas that have been proposed for the ISR or are about to join it.",
+        sentence: "The high watermark is the smallest log end of the committed ISR. It ignores replicas that have been proposed for the ISR or are about to join it.",
         source: "KIP-497; AsyncIsr.tla; Partition.maybeIncrementLeaderHW",
         scenario: Some("isr/pending-isr-member"),
         releases: NEVER
@@ -136,7 +136,7 @@ catalogue! {
         releases: NEVER
     }
     NoLastFetchedEpoch = "no-last-fetched-epoch" {
-        sentence: "A follower does not report the epoch of its last record, so the leader cannot see where the logs diverge, and only a log that is too long is truncated.",
+        sentence: "A follower does not report the epoch of its last record, so the leader cannot see where the logs diverge. Only a log that is too long is truncated.",
         source: "KIP-595, truncation on fetch: lastFetchedEpoch taken away",
         scenario: Some("replication/diverged-below-high-watermark"),
         releases: NEVER
@@ -262,7 +262,7 @@ catalogue! {
         releases: NEVER
     }
     StaticRejoinNoRebalance = "static-rejoin-no-rebalance" {
-        sentence: "A static member that returns while its group waits for the assignment joins without a rebalance, so the leader assigns partitions to its old id, and it gets none.",
+        sentence: "A static member that returns while its group waits for the assignment joins without a rebalance. So the leader assigns partitions to its old id, and it gets none.",
         source: "KAFKA-9801",
         scenario: Some("rebalances/static-rejoin-mid-rebalance"),
         releases: since(2, 3).until(2, 5)
@@ -364,7 +364,7 @@ catalogue! {
         releases: since(0, 11).until(2, 5)
     }
     MarkersAckBeforeApply = "markers-ack-before-apply" {
-        sentence: "A group coordinator confirms the end of a transaction before it has applied it to the offsets, so it can also apply it to those of the next transaction.",
+        sentence: "A group coordinator confirms the end of a transaction before it has applied it to the offsets. So it can also apply it to those of the next transaction.",
         source: "KAFKA-17507: GroupMetadataManager.scheduleHandleTxnCompletion",
         scenario: Some("transactions/offsets-of-next-transaction"),
         releases: since(2, 0).until(3, 9)

@@ -14,8 +14,8 @@ use super::model::{
 };
 use super::table::{Section, Spanned, Text, scalar, text_at, type_of};
 use super::vocabulary::{
-    ARRIVALS, CLUSTER_KEYS, COMMIT_STYLES, CONSUME_KEYS, DEFECTS_AXIS, ENDINGS, MEMBER_KEYS, POISON_REACTIONS,
-    PRODUCE_KEYS, RELEASE_AXIS, SEEKS, TOP_KEYS, TOPIC_KEYS, VALUE_FORMATS, WORKLOAD_KINDS,
+    APPLICATION_KEYS, ARRIVALS, CLUSTER_KEYS, COMMIT_STYLES, CONSUME_KEYS, DEFECTS_AXIS, ENDINGS, MEMBER_KEYS,
+    POISON_REACTIONS, PRODUCE_KEYS, RELEASE_AXIS, SEEKS, TOP_KEYS, TOPIC_KEYS, VALUE_FORMATS, WORKLOAD_KINDS,
 };
 use super::{machines, properties};
 use crate::config::{self, ConfigError, Scope};
@@ -328,6 +328,13 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
         let (role, known, before) = match kind.value.as_str() {
             "produce" => ("producer", PRODUCE_KEYS, &mut producers),
             "consume" => ("consumer", CONSUME_KEYS, &mut consumers),
+            // It runs until the end, as a consumer does.
+            "application" => {
+                if !section.has("program") {
+                    section.missing("program", "program = \"invoices\"", mistakes);
+                }
+                ("consumer", APPLICATION_KEYS, &mut consumers)
+            }
             other => {
                 mistakes
                     .add(&kind.span, format!("unknown kind of workload `{other}`"))

@@ -278,6 +278,7 @@ fn workload() -> Value {
     let kinds = [
         kind("produce", PRODUCE_KEYS, &["kind", "topic", "records"], Scope::Producer),
         kind("consume", CONSUME_KEYS, &["kind", "topic"], Scope::Consumer),
+        kind("application", APPLICATION_KEYS, APPLICATION_KEYS, Scope::Consumer),
     ];
     json!({
         "type": "object",

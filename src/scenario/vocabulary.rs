@@ -31,7 +31,10 @@ pub const CLOCK_KEYS: &[&str] = &["target", "offset", "drift"];
 /// Keys of `[[topic]]`.
 pub const TOPIC_KEYS: &[&str] = &["name", "partitions", "replication-factor", "config"];
 /// Values of `kind` in `[[workload]]`.
-pub const WORKLOAD_KINDS: &[&str] = &["produce", "consume"];
+pub const WORKLOAD_KINDS: &[&str] = &["produce", "consume", "application"];
+
+/// An application needs all of its keys.
+pub const APPLICATION_KEYS: &[&str] = &["kind", "topic", "program"];
 /// Keys of `[[workload]]` with `kind = "produce"`.
 pub const PRODUCE_KEYS: &[&str] = &[
     "kind",

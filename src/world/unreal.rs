@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::{Chain, ConnId, Event, HostPort, Rng, Time, Volume};
+use super::{Chain, ConnId, Event, HostPort, IoWait, Rng, Time, Volume};
 
 macro_rules! nowhere {
     ($type:ident { $(fn $name:ident($($argument:ty),*) $(-> $result:ty)?;)* }) => {
@@ -49,6 +49,9 @@ nowhere!(RealDisk {
     fn remove_dir_all(&str) -> io::Result<()>;
     fn rename(&str, &str) -> io::Result<()>;
     fn sync_dir(&str) -> io::Result<()>;
+    fn take_wait() -> Option<IoWait>;
+    fn restore_wait(Option<IoWait>);
+    fn is_slow() -> bool;
     fn volume(&str) -> Volume;
 });
 

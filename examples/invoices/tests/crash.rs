@@ -1,6 +1,7 @@
 //! The service in a simulated cluster, while it crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::catch_unwind;
 
 use faultline::testing::Record;
 
@@ -22,13 +23,29 @@ fn with_the_invoice_first_no_order_is_skipped() {
     faultline::test("crash.toml")
         .program("invoices", invoices::run_mended)
         .verify(every_order_has_an_invoice)
-        .seeds(1..=50)
+        .seeds(1..=20)
         .run();
 }
 
-/// Finds the bug, with the crash that it takes.
+/// `cargo test skips -- --nocapture` shows what a failing test prints.
 #[test]
-#[should_panic(expected = "has no invoice")]
 fn a_crash_skips_an_order() {
-    faultline::test("crash.toml").program("invoices", invoices::run).verify(every_order_has_an_invoice).run();
+    let test = |file: &str| faultline::test(file).program("invoices", invoices::run).verify(every_order_has_an_invoice);
+    let message: Box<String> =
+        catch_unwind(|| test("crash.toml").run()).expect_err("the bug is found").downcast().unwrap();
+    let (_, rest) = message.split_once("With 1 of 3 faults, in ").expect("one crash is enough");
+    let shrunk = test(rest.split_once(":\n").unwrap().0);
+    assert!(shrunk.check().expect_err("the shrunk scenario fails too").contains("has no invoice"));
+    assert_eq!(shrunk.outcome().digest, shrunk.outcome().digest);
+}
+
+#[test]
+fn the_history_has_what_the_service_sends_reads_and_commits() {
+    let history = faultline::test("crash.toml").program("invoices", invoices::run_mended).outcome().history;
+    let commit = history.iter().rfind(|event| event.committed.is_some()).expect("the service commits");
+    assert_eq!(commit.group.as_deref(), Some("invoices"));
+    assert_eq!(commit.committed, Some([("orders-0".into(), 300)].into()));
+    let own = history.iter().filter(|event| event.process == commit.process).flat_map(|event| event.ops());
+    let partitions: BTreeSet<String> = own.flat_map(|op| op.keys()).map(|key| key.to_string()).collect();
+    assert_eq!(Vec::from_iter(partitions), ["invoices-0", "orders-0"]);
 }

@@ -12,6 +12,7 @@ use anyhow::{Context as _, anyhow, bail};
 use super::super::complain;
 use super::ServeArgs;
 use super::control::{NodeName, Order, Reply, Verb};
+use super::network::{CLIENTS, Network, NetworkFaults};
 use super::node::Node;
 use super::verdict::{self, Ledger};
 use crate::broker::{Broker, BrokerOptions, CLUSTER_ID};
@@ -19,7 +20,7 @@ use crate::controller::{self, Controller, ControllerConfig};
 use crate::log;
 use crate::observe::{Observation, Observer, QuorumEvent};
 use crate::protocol::BrokerId;
-use crate::world::real::{Intake, RealEndpoint, RealWorld};
+use crate::world::real::{Intake, Medium, RealEndpoint, RealWorld};
 use crate::world::{HostPort, World};
 
 /// The log directory of a node: its whole directory.
@@ -32,8 +33,20 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 pub struct Cluster {
     /// The controllers come first, because brokers need them.
     members: Vec<Member>,
-    ledger: Ledger,
+    pub ledger: Ledger,
+    pub network: Arc<Network>,
     elected: Elected,
+}
+
+/// A node at one moment.
+#[derive(Clone, serde::Serialize)]
+pub struct NodeStatus {
+    pub name: String,
+    /// `running`, `paused`, `stopping`, `no power` or `down`.
+    pub process: &'static str,
+    /// Of a broker that responds to clients.
+    #[serde(skip)]
+    pub address: Option<HostPort>,
 }
 
 /// The number of the controller that was elected last.
@@ -42,16 +55,20 @@ type Elected = Arc<AtomicI32>;
 /// A broker or a controller, running or not.
 struct Member {
     name: NodeName,
-    dir: PathBuf,
+    medium: Arc<Medium>,
+    network: Arc<Network>,
+    ledger: Ledger,
     role: Role,
     node: Option<Node>,
+    /// The node while its machine has no power. It is frozen, because such a machine does not close its connections.
+    dark: Option<Node>,
     stop: Option<OrderlyStop>,
 }
 
 #[derive(Clone)]
 enum Role {
     Controller { config: ControllerConfig, elected: Elected },
-    Broker { options: BrokerOptions, files_max: i32, ledger: Ledger, is_quiet: bool },
+    Broker { options: BrokerOptions, files_max: i32, is_quiet: bool },
 }
 
 /// A stop that is under way. It takes a while, and other orders are served meanwhile.
@@ -63,13 +80,14 @@ struct OrderlyStop {
 
 impl Cluster {
     /// Starts everything. The error names what cannot be had: a port, a directory.
-    pub async fn start(args: &ServeArgs, files_max: i32) -> anyhow::Result<Cluster> {
+    pub async fn start(args: &ServeArgs, network: Arc<Network>, files_max: i32) -> anyhow::Result<Cluster> {
         let config = super::broker_config(args);
         let nodes = controller::nodes(args.controllers.into());
         make_directories(&args.data_dir, nodes.iter().map(|(_, directory)| directory.as_str()).collect())?;
         let addresses = free_addresses("127.0.0.1", nodes.len())?;
         let voters: Vec<(BrokerId, HostPort)> = nodes.iter().map(|(id, _)| *id).zip(addresses).collect();
-        let mut cluster = Cluster { members: Vec::new(), ledger: Ledger::default(), elected: Elected::default() };
+        let mut cluster =
+            Cluster { members: Vec::new(), ledger: Ledger::default(), network, elected: Elected::default() };
         for (number, (node_id, directory)) in (1..).zip(nodes) {
             let (listen, log_dir) = (voters[cluster.members.len()].1.clone(), LOG_DIR.to_owned());
             let (voters, broker) = (voters.clone(), config.clone());
@@ -95,15 +113,15 @@ impl Cluster {
                 log_dirs: vec![LOG_DIR.to_owned()],
                 rack: args.racks.iter().cycle().nth(usize::from(index)).cloned(),
             };
-            let (ledger, is_quiet) = (cluster.ledger.clone(), args.temporary);
-            let role = Role::Broker { options, files_max, ledger, is_quiet };
+            let role = Role::Broker { options, files_max, is_quiet: args.temporary };
             cluster.add(NodeName::Broker(id.0), args.data_dir.join(format!("broker-{id}")), role).await?;
         }
         Ok(cluster)
     }
 
     async fn add(&mut self, name: NodeName, dir: PathBuf, role: Role) -> anyhow::Result<()> {
-        let mut member = Member { name, dir, role, node: None, stop: None };
+        let (medium, network, ledger) = (Medium::new(dir), self.network.clone(), self.ledger.clone());
+        let mut member = Member { name, medium, network, ledger, role, node: None, dark: None, stop: None };
         member.start().await?;
         self.members.push(member);
         Ok(())
@@ -129,6 +147,10 @@ impl Cluster {
         match member.stop.take() {
             Some(stop) => {
                 member.finish(stop, "stopped").await;
+                None
+            }
+            None if member.medium.has_failed() => {
+                eprintln!("{} stopped because its disk failed", member.name);
                 None
             }
             None => Some(member.name),
@@ -160,38 +182,41 @@ impl Cluster {
         active.filter(|member| member.node.is_some()).map(|member| member.name)
     }
 
+    pub fn medium(&self, node: &str) -> Option<Arc<Medium>> {
+        self.members.iter().find(|member| member.name.to_string() == node).map(|member| member.medium.clone())
+    }
+
+    pub fn nodes(&self) -> Vec<NodeStatus> {
+        self.members.iter().map(Member::status).collect()
+    }
+
+    /// Ends all faults of the network and the disks.
+    pub fn heal(&self) {
+        self.network.faults(|faults| *faults = NetworkFaults::default());
+        self.members.iter().for_each(|member| member.medium.end_all());
+    }
+
     fn controllers(&self) -> &[Member] {
         let count = self.members.partition_point(|member| matches!(member.name, NodeName::Controller(_)));
         &self.members[..count]
     }
 
-    /// Where the brokers listen that `is_wanted`.
-    fn listen(&self, is_wanted: impl Fn(&Member) -> bool) -> Vec<HostPort> {
-        let address = |member: &Member| match &member.role {
-            Role::Broker { options, .. } if is_wanted(member) => Some(options.listen.clone()),
-            Role::Broker { .. } | Role::Controller { .. } => None,
-        };
-        self.members.iter().filter_map(address).collect()
-    }
-
     /// Where clients find the brokers (`bootstrap.servers`).
     pub fn addresses(&self) -> String {
-        let addresses: Vec<String> = self.listen(|_| true).iter().map(HostPort::to_string).collect();
+        let addresses: Vec<String> = self.members.iter().filter_map(Member::address).map(HostPort::to_string).collect();
         addresses.join(",")
     }
 
     /// What the brokers saw of their clients.
     pub async fn verdict(&self) -> String {
-        let responds =
-            |broker: &Member| broker.node.as_ref().is_some_and(|node| !node.is_paused() && !node.is_isolated());
-        let brokers = self.listen(responds);
+        let brokers: Vec<HostPort> = self.nodes().into_iter().filter_map(|node| node.address).collect();
         let positions = tokio::task::spawn_blocking(move || verdict::positions(&brokers)).await;
         self.ledger.verdict(&positions.unwrap_or_default())
     }
 
     /// Ends everything at once.
     pub async fn kill(self) {
-        for node in self.members.into_iter().rev().filter_map(|member| member.node) {
+        for node in self.members.into_iter().rev().filter_map(|member| member.node.or(member.dark)) {
             node.kill().await;
         }
     }
@@ -199,6 +224,11 @@ impl Cluster {
     /// Stops the brokers in an orderly way, then the controllers. Brokers hand their partitions over through the active
     /// controller, so controllers that are away come back for that.
     pub async fn stop(mut self) {
+        for member in &mut self.members {
+            if let Err(error) = member.restore_power().await {
+                complain(&format!("{}: {error}", member.name));
+            }
+        }
         let voters = self.controllers().len();
         let (controllers, brokers) = self.members.split_at_mut(voters);
         for controller in controllers.iter_mut() {
@@ -238,15 +268,51 @@ impl Member {
         }
     }
 
+    /// Where a broker listens.
+    fn address(&self) -> Option<&HostPort> {
+        match &self.role {
+            Role::Broker { options, .. } => Some(&options.listen),
+            Role::Controller { .. } => None,
+        }
+    }
+
+    fn status(&self) -> NodeStatus {
+        let process = match &self.node {
+            Some(_) if self.stop.is_some() => "stopping",
+            Some(node) if node.is_paused() => "paused",
+            Some(_) => "running",
+            None if self.dark.is_some() => "no power",
+            None => "down",
+        };
+        let name = self.name.to_string();
+        let is_cut = self.network.faults(|faults| faults.is_cut(&(CLIENTS.to_owned(), name.clone())));
+        NodeStatus { name, process, address: self.address().filter(|_| process == "running" && !is_cut).cloned() }
+    }
+
+    async fn restore_power(&mut self) -> std::io::Result<()> {
+        let Some(node) = self.dark.take() else { return Ok(()) };
+        node.kill().await;
+        self.medium.lose_power()
+    }
+
     async fn start(&mut self) -> anyhow::Result<()> {
-        let (name, dir, role) = (self.name, self.dir.clone(), self.role.clone());
-        self.node = Some(match role {
+        self.restore_power().await?;
+        let (name, medium, ledger, network) =
+            (self.name, self.medium.clone(), self.ledger.clone(), self.network.clone());
+        self.node = Some(match self.role.clone() {
             Role::Controller { config, elected } => {
-                let observer = move || election_observer(name, elected);
-                Node::start(&name.to_string(), async move || open_controller(&dir, config, observer()).await).await?
+                let open = async move || {
+                    let (process, net) =
+                        open_controller(&medium, config, election_observer(name, elected, ledger)).await?;
+                    Ok((process, network.attach(name.to_string(), net)))
+                };
+                Node::start(&name.to_string(), open).await?
             }
-            Role::Broker { options, files_max, ledger, .. } => {
-                let open = async move || open_broker(&dir, options, files_max, ledger).await;
+            Role::Broker { options, files_max, .. } => {
+                let open = async move || {
+                    let (process, net) = open_broker(&medium, options, files_max, ledger).await?;
+                    Ok((process, network.attach(name.to_string(), net)))
+                };
                 Node::start(&name.to_string(), open).await?
             }
         });
@@ -259,59 +325,62 @@ impl Member {
         Ok(())
     }
 
+    /// An orderly stop takes a while, so its outcome is reported later.
     async fn obey(&mut self, verb: Verb, reply: Reply) {
-        let name = self.name;
-        let Some(node) = &mut self.node else {
-            let outcome = match verb {
-                Verb::Start => self.start().await.map(|()| format!("{name} started")),
-                Verb::Crash | Verb::Stop | Verb::Pause | Verb::Isolate | Verb::Resume => {
-                    Err(anyhow!("{name} is not running"))
-                }
-            };
-            return tell(reply, outcome);
-        };
-        if let Some(stop) = &mut self.stop {
-            match verb {
-                Verb::Start if stop.start.is_none() => stop.start = Some(reply),
-                Verb::Crash => {
-                    let stop = self.stop.take().expect("seen above");
-                    self.node.take().expect("seen above").kill().await;
-                    tell(reply, Ok(format!("{name} crashed")));
-                    self.finish(stop, "crashed before it had stopped").await;
-                }
-                Verb::Start | Verb::Stop | Verb::Pause | Verb::Isolate | Verb::Resume => {
-                    tell(reply, Err(anyhow!("{name} is stopping")));
-                }
-            }
-            return;
-        }
-        let done = match verb {
-            Verb::Start => Err("is running"),
-            Verb::Crash => {
-                self.node.take().expect("seen above").kill().await;
-                Ok("crashed")
-            }
-            Verb::Stop => {
+        match (verb, &mut self.node, &mut self.stop) {
+            (Verb::Stop, Some(node), None) => {
                 node.terminate();
                 self.stop = Some(OrderlyStop { reply, start: None });
-                return;
             }
-            Verb::Pause if node.is_paused() => Err("is paused already"),
-            Verb::Pause => {
-                node.pause();
-                Ok("paused")
+            (Verb::Start, _, Some(OrderlyStop { start: start @ None, .. })) => *start = Some(reply),
+            _ => {
+                let outcome = self.apply(verb).await;
+                tell(reply, outcome.map(|done| format!("{} {done}", self.name)));
+                if let Some(stop) = self.stop.take_if(|_| self.node.is_none()) {
+                    self.finish(stop, "crashed before it had stopped").await;
+                }
             }
-            Verb::Isolate => {
-                node.isolate();
-                Ok("isolated")
-            }
-            Verb::Resume if !node.is_paused() && !node.is_isolated() => Err("is neither paused nor isolated"),
-            Verb::Resume => {
-                node.resume();
-                Ok("resumed")
-            }
+        }
+    }
+
+    /// Returns what happened to the node.
+    async fn apply(&mut self, verb: Verb) -> anyhow::Result<&'static str> {
+        let name = self.name.to_string();
+        let mend = |faults: &mut NetworkFaults| {
+            faults.isolated.remove(&name)
+                | faults.slow.remove(&name)
+                | faults.mend(|link| link.0 == name || link.1 == name)
         };
-        tell(reply, done.map(|done| format!("{name} {done}")).map_err(|why| anyhow!("{name} {why}")));
+        let is_mended = verb == Verb::Resume && self.network.faults(mend);
+        match (verb, &mut self.node) {
+            (Verb::Resume | Verb::Thaw, Some(node)) if node.is_paused() => node.resume(),
+            (Verb::Resume, _) if is_mended => {}
+            (Verb::Start, None) => self.start().await?,
+            (Verb::PowerLoss, None) if self.dark.is_none() => self.medium.lose_power()?,
+            (_, None) => bail!("{name} is not running"),
+            (Verb::Crash, node) => node.take().expect("it runs").kill().await,
+            (Verb::PowerLoss, Some(node)) => {
+                node.pause();
+                self.dark = self.node.take();
+            }
+            _ if self.stop.is_some() => bail!("{name} is stopping"),
+            (Verb::Start | Verb::Stop, _) => bail!("{name} is running"),
+            (Verb::Pause, Some(node)) if node.is_paused() => bail!("{name} is paused already"),
+            (Verb::Pause, Some(node)) => node.pause(),
+            (Verb::Isolate, _) => self.network.faults(|faults| faults.isolated.extend([name])),
+            (Verb::Slow, _) => self.network.faults(|faults| faults.slow.extend([name])),
+            (Verb::Resume | Verb::Thaw, _) => bail!("{name} is neither paused nor isolated"),
+        }
+        Ok(match verb {
+            Verb::Crash => "crashed",
+            Verb::PowerLoss => "lost power",
+            Verb::Stop => "stopped",
+            Verb::Start => "started",
+            Verb::Pause => "paused",
+            Verb::Isolate => "isolated",
+            Verb::Slow => "slowed down",
+            Verb::Resume | Verb::Thaw => "resumed",
+        })
     }
 
     /// An orderly stop is over.
@@ -325,39 +394,41 @@ impl Member {
     }
 }
 
-/// Who asked may be gone.
+/// The sender of the order may be gone.
 fn tell(reply: Reply, outcome: anyhow::Result<String>) {
     let _ = reply.send(outcome);
 }
 
 async fn open_controller(
-    dir: &Path,
+    medium: &Arc<Medium>,
     config: ControllerConfig,
     observer: Observer,
 ) -> anyhow::Result<(Controller, RealEndpoint)> {
-    let world = open_world(dir, config.node_id)?;
+    let world = open_world(medium, config.node_id)?;
     let net = RealEndpoint::bind(&config.listen, Intake::new(|_| REQUEST_BYTES_MAX, i32::MAX)).await;
     let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
     let controller = Controller::open(world, config, observer)
-        .with_context(|| format!("{}: the controller does not start", dir.display()))?;
+        .with_context(|| format!("{}: the controller does not start", medium.root().display()))?;
     Ok((controller, net))
 }
 
 async fn open_broker(
-    dir: &Path,
+    medium: &Arc<Medium>,
     options: BrokerOptions,
     files_max: i32,
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
+    let dir = medium.root();
     let has_run = dir.join("meta.properties").exists();
-    let world = open_world(dir, options.id)?;
+    let world = open_world(medium, options.id)?;
     let listen = &options.listen;
     let net = RealEndpoint::bind(listen, Intake::new(request_bytes_max, files_max)).await;
     let net = net.with_context(|| format!("cannot listen on {listen}"))?;
     if has_run && !dir.join(".kafka_cleanshutdown").exists() {
         eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
     }
-    let broker = Broker::open(world, options, observer(move |observation| ledger.note(observation)))
+    let id = options.id;
+    let broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
         .with_context(|| format!("{}: the broker does not start", dir.display()))?;
     Ok((broker, net))
 }
@@ -391,13 +462,13 @@ fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
 }
 
 /// Opens a node's directory, for this process alone.
-fn open_world(dir: &Path, id: BrokerId) -> anyhow::Result<World> {
+fn open_world(medium: &Arc<Medium>, id: BrokerId) -> anyhow::Result<World> {
     let open = || {
-        let world = World::Real(RealWorld::new(dir.to_path_buf())?.lock()?);
+        let world = World::Real(RealWorld::on(medium.clone())?.lock()?);
         log::format(&world.disk(), LOG_DIR, CLUSTER_ID, id)?;
         Ok::<_, std::io::Error>(world)
     };
-    open().with_context(|| dir.display().to_string())
+    open().with_context(|| medium.root().display().to_string())
 }
 
 /// Kafka has one limit for all requests (`socket.request.max.bytes`).
@@ -406,9 +477,10 @@ fn request_bytes_max(first: [u8; 2]) -> usize {
     if first == PRODUCE { Intake::REQUEST_BYTES_MAX } else { REQUEST_BYTES_MAX }
 }
 
-/// Notes when this controller is elected.
-fn election_observer(name: NodeName, elected: Elected) -> Observer {
+/// Notes what this controller decides, and when it is elected.
+fn election_observer(name: NodeName, elected: Elected, ledger: Ledger) -> Observer {
     observer(move |observation| {
+        ledger.note(None, observation);
         if let (Observation::Quorum(QuorumEvent::Elected { .. }), NodeName::Controller(number)) = (observation, name) {
             elected.store(number, Ordering::Relaxed);
         }

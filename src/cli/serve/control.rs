@@ -24,29 +24,22 @@ const REQUEST_BYTES_MAX: u64 = 100;
 /// How long to wait for a file when none is left for a connection.
 const ACCEPT_RETRY: Duration = Duration::from_secs(1);
 
-pub const BROKER_HELP: &str = "\
+/// The end of the help for `faultline broker` or `faultline controller`.
+pub fn node_help(role: &str) -> String {
+    format!(
+        "\
 Examples:
-  faultline serve --brokers 3 &
-  faultline broker crash 2
-  faultline broker start 2
+  faultline serve --{role}s 3 &
+  faultline {role} crash 2
+  faultline {role} start 2
 
 Exit codes:
   0  done
-  1  the broker is not in a state for it
+  1  the {role} is not in a state for it
   2  wrong usage
-  3  no server uses the directory";
-
-pub const CONTROLLER_HELP: &str = "\
-Examples:
-  faultline serve --brokers 3 --controllers 3 &
-  faultline controller crash 1
-  faultline controller start 1
-
-Exit codes:
-  0  done
-  1  the controller is not in a state for it
-  2  wrong usage
-  3  no server uses the directory";
+  3  no server uses the directory"
+    )
+}
 
 // Without a doc comment: the two commands have their own.
 #[derive(Args, Clone, Debug)]
@@ -66,16 +59,23 @@ pub struct NodeArgs {
 pub enum Verb {
     /// End it at once, as `kill -9` does. What it has written stays.
     Crash,
+    /// Cut its power. It falls silent, and loses what it has not flushed.
+    PowerLoss,
     /// Stop it in an orderly way: others take over first what it leads.
     Stop,
-    /// Start it again after a crash or a stop.
+    /// Start it again after a crash, a power loss or a stop.
     Start,
     /// Freeze it, as `kill -STOP` does: connections stay open, and nothing responds.
     Pause,
     /// Cut it off from clients and all other nodes, while it continues to run.
     Isolate,
-    /// End a pause and an isolation.
+    /// Delay everything that it sends or receives by 500 ms.
+    Slow,
+    /// End a pause, and all faults of its network.
     Resume,
+    /// End only a pause, as a schedule does.
+    #[value(skip)]
+    Thaw,
 }
 
 /// A node of the server, by its number.
@@ -162,8 +162,8 @@ pub type Reply = oneshot::Sender<anyhow::Result<String>>;
 /// The server's end.
 pub struct Control {
     orders: mpsc::UnboundedReceiver<Order>,
-    /// Keeps `orders` open if nobody listens.
-    _sender: mpsc::UnboundedSender<Order>,
+    /// For the page. It also keeps `orders` open.
+    pub sender: mpsc::UnboundedSender<Order>,
     /// None: the path is too long for a socket.
     acceptor: Option<AbortHandle>,
     socket: PathBuf,
@@ -180,7 +180,7 @@ impl Control {
             tracing::warn!("`faultline broker` cannot reach this server: {}: {error}", socket.display());
         });
         let acceptor = listener.ok().map(|listener| tokio::spawn(accept(listener, sender.clone())).abort_handle());
-        Control { orders, _sender: sender, acceptor, socket }
+        Control { orders, sender, acceptor, socket }
     }
 
     pub async fn next(&mut self) -> Order {

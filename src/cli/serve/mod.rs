@@ -3,7 +3,9 @@
 mod alone;
 mod cluster;
 mod control;
+mod network;
 mod node;
+mod page;
 mod process;
 mod schedule;
 mod server;
@@ -21,8 +23,10 @@ use tokio::time::Instant;
 
 pub use self::alone::{AloneArgs, node};
 use self::cluster::Cluster;
-pub use self::control::{BROKER_HELP, CONTROLLER_HELP, NodeArgs, broker, controller};
 use self::control::{Control, NodeName, Order};
+pub use self::control::{NodeArgs, broker, controller, node_help};
+use self::network::Network;
+use self::page::Page;
 use self::schedule::Schedule;
 pub use self::server::Server;
 use super::{Exit, complain, print, tell_mistakes};
@@ -64,10 +68,15 @@ pub struct ServeArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     pub config: Vec<(String, String)>,
     /// Break brokers and controllers as the [[fault]] entries of this file say; `at` counts from the start of the server.
-    /// Possible are crash, controlled-shutdown, restart, pause, resume, isolate and heal. `faultline broker` and `faultline
-    /// controller` do the same by hand.
+    /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: isolate,
+    /// partition, delay, throttle, packet-loss, flap, delay-message, drop-message, heal. Disks: disk-full, disk-throttle,
+    /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie.
     #[arg(long, value_name = "FILE")]
     pub faults: Option<PathBuf>,
+    /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the cluster [default: a free
+    /// one; no page with --temporary]
+    #[arg(long, value_name = "PORT")]
+    pub page: Option<u16>,
     /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and end when standard input
     /// closes, as it does when the program ends that started this one. Then the directory is deleted.
     #[arg(long, conflicts_with = "data_dir")]
@@ -116,10 +125,9 @@ pub(super) fn host_port(text: &str) -> Result<HostPort, String> {
 /// Runs until Ctrl-C or SIGTERM; brokers then shut down in an orderly way. The error is for the person who
 /// started it: an address in use, a directory that cannot be written.
 pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
-    let schedule = match args.faults.as_ref().map(|path| Schedule::load(path, args.brokers, args.controllers)) {
-        None => Schedule::default(),
-        Some(Ok(schedule)) => schedule,
-        Some(Err(error)) => {
+    let schedule = match Schedule::load(args) {
+        Ok(schedule) => schedule,
+        Err(error) => {
             tell_mistakes(&error);
             return Ok(Exit::Usage);
         }
@@ -134,6 +142,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
         let Some(cluster) = run(args, schedule, started, stop_signal()).await? else { return Ok(Exit::Broken) };
         eprintln!("stopping");
         let end = async {
+            cluster.heal();
             let verdict = cluster.verdict().await;
             cluster.stop().await;
             verdict
@@ -162,7 +171,7 @@ async fn run(
     started: impl FnOnce(&Cluster),
     stop: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<Option<Cluster>> {
-    let cluster = Cluster::start(args, process::raise_file_limit()).await;
+    let cluster = Cluster::start(args, Network::new(schedule.clients.clone()), process::raise_file_limit()).await;
     let mut cluster = cluster.map_err(|error| match is_locked(&error) {
         true => anyhow!(
             "a server is already running in {}; stop it, or choose another directory with --data-dir",
@@ -171,8 +180,12 @@ async fn run(
         false => error,
     })?;
     let mut control = Control::listen(&args.data_dir);
+    let page = Page::new(&cluster, control.sender.clone());
+    if args.page.is_some() || !args.temporary {
+        eprintln!("watch and break it: {}", page.clone().serve(args.page.unwrap_or(0))?);
+    }
     started(&cluster);
-    match select(pin!(stop), pin!(supervise(&mut cluster, &mut control, schedule))).await {
+    match select(pin!(stop), pin!(supervise(&mut cluster, &mut control, &page, schedule))).await {
         Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
         Either::Right((name, _)) => {
             complain(&format!("{name} cannot go on, so the server stops"));
@@ -187,7 +200,7 @@ enum News {
     /// The node at this place has ended.
     Ended(usize),
     Order(Order),
-    /// A step of the schedule is due.
+    /// The schedule may have something to do.
     Due,
 }
 
@@ -198,16 +211,13 @@ fn is_locked(error: &anyhow::Error) -> bool {
 }
 
 /// Does what the schedule says and what operators ask for, until a node ends by itself: its name.
-async fn supervise(cluster: &mut Cluster, control: &mut Control, mut schedule: Schedule) -> NodeName {
+async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, mut schedule: Schedule) -> NodeName {
     let started = Instant::now();
     loop {
-        let next_step = schedule.next_at().map(|at| started + at);
-        let due = async {
-            match next_step {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
-            }
-        };
+        page.show(cluster.nodes());
+        let is_over = schedule.is_over();
+        let due =
+            async { if is_over { std::future::pending().await } else { tokio::time::sleep(schedule::TICK).await } };
         let (next, due) = (pin!(control.next()), pin!(due));
         let asked = select(next, due);
         let news = match select(pin!(cluster.next_end()), asked).await {
@@ -223,7 +233,7 @@ async fn supervise(cluster: &mut Cluster, control: &mut Control, mut schedule: S
             }
             News::Order(order) => cluster.obey(order).await,
             News::Due => {
-                for order in schedule.take(cluster.active_controller()) {
+                for order in schedule.advance(started.elapsed(), cluster) {
                     cluster.obey(order).await;
                 }
             }

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use futures_util::future::{Either, select};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::world::real::{Isolation, RealEndpoint, TerminateHandle};
+use crate::world::real::{RealEndpoint, TerminateHandle};
 use crate::world::{self, Endpoint, Process};
 
 /// How long a node that has stopped may take to send its last responses.
@@ -25,7 +25,6 @@ enum Order {
 /// A running node. Dropping it kills it.
 pub struct Node {
     terminate: TerminateHandle,
-    isolation: Isolation,
     orders: mpsc::UnboundedSender<Order>,
     /// While it is frozen: dropping it lets the node go on.
     thaw: Option<blocking::Sender<()>>,
@@ -46,7 +45,7 @@ impl Node {
         let run = move || {
             runtime.block_on(async {
                 let error = match open().await {
-                    Ok((process, net)) => match opened.send(Ok((net.terminate_handle(), net.isolation()))) {
+                    Ok((process, net)) => match opened.send(Ok(net.terminate_handle())) {
                         Ok(()) => return live(process, net, to_obey).await,
                         Err(_) => return,
                     },
@@ -60,8 +59,8 @@ impl Node {
             drop::<oneshot::Sender<()>>(lives);
         };
         std::thread::Builder::new().name(name.to_owned()).spawn(run).context("no thread for it")?;
-        let (terminate, isolation) = is_open.await.context("its thread has ended")??;
-        Ok(Node { terminate, isolation, orders, thaw: None, gone })
+        let terminate = is_open.await.context("its thread has ended")??;
+        Ok(Node { terminate, orders, thaw: None, gone })
     }
 
     /// Asks for an orderly stop.
@@ -96,23 +95,13 @@ impl Node {
         self.thaw = Some(thaw);
     }
 
-    /// Cuts it off from clients and other nodes: connections stay, and nothing arrives.
-    pub fn isolate(&mut self) {
-        self.isolation.begin();
-    }
-
-    /// Ends [`Node::pause`] and [`Node::isolate`].
+    /// Ends [`Node::pause`].
     pub fn resume(&mut self) {
         self.thaw = None;
-        self.isolation.end();
     }
 
     pub fn is_paused(&self) -> bool {
         self.thaw.is_some()
-    }
-
-    pub fn is_isolated(&self) -> bool {
-        self.isolation.is_on()
     }
 }
 

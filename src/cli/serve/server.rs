@@ -43,12 +43,13 @@ impl Server {
     pub fn start(options: &[&str]) -> Server {
         let options = Options::try_parse_from(["--temporary"].iter().chain(options));
         let args = in_new_directory(&options.unwrap_or_else(|error| panic!("{error}")).serve);
+        let schedule = Schedule::load(&args).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100)));
         let data_dir = args.data_dir.clone();
         let (told, addresses) = mpsc::channel();
         let (stop, stopped) = oneshot::channel();
         let started = move |cluster: &Cluster| told.send(cluster.addresses()).expect("the test waits for them");
         let thread = std::thread::spawn(move || {
-            live(&args, Schedule::default(), started, async {
+            live(&args, schedule, started, async {
                 // It is enough that the other end is gone.
                 let _ = stopped.await;
                 Ok(())

@@ -13,8 +13,8 @@ use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
 
 use super::super::cluster::{Cluster as Client, Connection, Trouble};
 use super::super::pool::lock;
-use crate::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
-use crate::protocol::TopicPartition;
+use crate::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use crate::protocol::{BrokerId, TopicPartition};
 use crate::world::HostPort;
 
 /// How long the coordinators may take to tell what groups have committed.
@@ -25,7 +25,7 @@ const WRITTEN_TWICE: &str = "More records were written than acknowledged, so som
 const PROCESSED: &str = "Only your consumers know what they processed: see `faultline check --help`.\n";
 
 /// Topics of the brokers themselves begin like this.
-const INTERNAL: &str = "__";
+pub const INTERNAL: &str = "__";
 
 /// What the threads of all brokers tell.
 #[derive(Clone, Default)]
@@ -39,36 +39,81 @@ struct Traffic {
     sent: Ranges,
     /// Sent to consumers more than once.
     sent_again: u64,
+    /// Acknowledged, and missing in the log of a later leader.
+    lost: u64,
+    high_watermark: i64,
+    leadership: Leadership,
+    /// The broker that became leader last.
+    leads: Option<BrokerId>,
+}
+
+/// What the controller has decided about a partition.
+#[derive(Clone, Default, serde::Serialize)]
+pub struct Leadership {
+    pub leader: Option<BrokerId>,
+    pub replicas: Vec<BrokerId>,
+    pub isr: Vec<BrokerId>,
+    elr: Vec<BrokerId>,
+    leader_epoch: i32,
+    partition_epoch: i32,
+}
+
+/// A partition at one moment. Records count since the server's start.
+#[derive(serde::Serialize)]
+pub struct PartitionStatus {
+    pub name: String,
+    #[serde(flatten)]
+    pub leadership: Leadership,
+    pub high_watermark: i64,
+    pub acknowledged: u64,
+    lost: u64,
 }
 
 impl Ledger {
-    pub fn note(&self, observation: &Observation) {
-        let (Observation::Log(partition, _) | Observation::Replica(partition, _) | Observation::Response(partition, _)) =
-            observation
-        else {
-            return;
-        };
-        if !partition.topic.0.starts_with(INTERNAL) {
-            lock(&self.0).entry(*partition).or_default().note(observation);
+    /// `broker`: the one that states it, or `None` for a controller.
+    pub fn note(&self, broker: Option<BrokerId>, observation: &Observation) {
+        let Some(partition) = observation.partition() else { return };
+        if let Observation::Controller(ControllerEvent::PartitionDeleted { .. }) = observation {
+            lock(&self.0).remove(&partition);
+        } else if broker.is_none() || !partition.topic.0.starts_with(INTERNAL) {
+            lock(&self.0).entry(partition).or_default().note(broker, observation);
         }
+    }
+
+    pub fn partitions(&self, is_wanted: impl Fn(&TopicPartition) -> bool) -> Vec<PartitionStatus> {
+        let all = lock(&self.0);
+        let wanted =
+            all.iter().filter(|(partition, traffic)| is_wanted(partition) && !traffic.leadership.replicas.is_empty());
+        let status = |(partition, traffic): (&TopicPartition, &Traffic)| PartitionStatus {
+            name: partition.to_string(),
+            leadership: traffic.leadership.clone(),
+            high_watermark: traffic.high_watermark,
+            acknowledged: traffic.acknowledged.above(0) + traffic.lost,
+            lost: traffic.lost,
+        };
+        wanted.map(status).collect()
     }
 
     /// The lines for the person who stops the server. `positions`: by group, what it has committed.
     pub fn verdict(&self, positions: &Positions) -> String {
-        let mut traffic = lock(&self.0);
+        let all = lock(&self.0);
+        let mut traffic: BTreeMap<_, _> = all.iter().collect();
         // Others only had a leader.
         traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
-        let mut topics: BTreeMap<&str, [u64; 3]> = BTreeMap::new();
+        let mut topics: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
         for (partition, traffic) in traffic.iter() {
             let sums = topics.entry(partition.topic.0.as_str()).or_default();
             let unacknowledged = traffic.written.without(&traffic.acknowledged, i64::MAX);
-            let all = [traffic.acknowledged.above(0), unacknowledged, traffic.sent_again];
+            let all = [traffic.acknowledged.above(0) + traffic.lost, unacknowledged, traffic.sent_again, traffic.lost];
             sums.iter_mut().zip(all).for_each(|(sum, count)| *sum += count);
         }
         let mut text = String::new();
-        for (topic, [acknowledged, unacknowledged, sent_again]) in &topics {
+        for (topic, [acknowledged, unacknowledged, sent_again, lost]) in &topics {
             let _ = write!(text, "{topic}: {acknowledged} records acknowledged, {unacknowledged} more written");
             let _ = writeln!(text, ", {sent_again} sent to consumers again");
+            if *lost > 0 {
+                let _ = writeln!(text, "{topic}: {lost} acknowledged records were lost");
+            }
         }
         for (group, offsets) in positions {
             let mut of_topics: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
@@ -83,7 +128,7 @@ impl Ledger {
                 let _ = writeln!(text, ", {left} not yet committed");
             }
         }
-        if topics.values().any(|[_, unacknowledged, _]| *unacknowledged > 0) {
+        if topics.values().any(|[_, unacknowledged, ..]| *unacknowledged > 0) {
             text += WRITTEN_TWICE;
         }
         if !topics.is_empty() {
@@ -94,8 +139,16 @@ impl Ledger {
 }
 
 impl Traffic {
-    fn note(&mut self, observation: &Observation) {
+    fn note(&mut self, broker: Option<BrokerId>, observation: &Observation) {
+        let is_deposed = self.leads.is_some() && self.leads != broker;
         match observation {
+            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy these records.
+            Observation::Response(_, ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset })
+                if is_deposed =>
+            {
+                self.lost += (last_offset.0 + 1 - base_offset.0).unsigned_abs();
+            }
+            Observation::Log(_, LogEvent::Appended { .. }) if is_deposed => {}
             Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. }) => {
                 for batch in batches {
                     self.written.add(batch.base_offset.0, batch.last_offset.0 + 1);
@@ -103,6 +156,9 @@ impl Traffic {
             }
             // Its log counts. What only the leader before it had is gone, and other records get those offsets.
             Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
+                self.leads = broker;
+                self.lost += self.acknowledged.above(log_end.0);
+                self.high_watermark = self.high_watermark.min(log_end.0);
                 for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
                     ranges.cut(log_end.0);
                 }
@@ -114,6 +170,31 @@ impl Traffic {
             }
             Observation::Response(_, ResponseEvent::Served { from, to }) => {
                 self.sent_again += self.sent.add(from.0, to.0);
+            }
+            Observation::Replica(_, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
+                self.high_watermark = offset.0
+            }
+            Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
+                self.high_watermark = self.high_watermark.max(high_watermark.0);
+            }
+            // Every controller states each change, and some do so late.
+            Observation::Controller(ControllerEvent::PartitionChanged {
+                leader,
+                leader_epoch,
+                partition_epoch,
+                isr,
+                replicas,
+                elr,
+                ..
+            }) if partition_epoch.0 >= self.leadership.partition_epoch => {
+                self.leadership = Leadership {
+                    leader: Some(*leader).filter(|leader| *leader != BrokerId::NONE),
+                    replicas: replicas.clone(),
+                    isr: isr.clone(),
+                    elr: elr.clone(),
+                    leader_epoch: leader_epoch.0,
+                    partition_epoch: partition_epoch.0,
+                };
             }
             _ => {}
         }
@@ -227,7 +308,7 @@ mod tests {
 
     fn verdict(events: &[Observation], positions: &Positions) -> String {
         let ledger = Ledger::default();
-        events.iter().for_each(|event| ledger.note(event));
+        events.iter().for_each(|event| ledger.note(None, event));
         ledger.verdict(positions)
     }
 

@@ -107,7 +107,7 @@ impl Machines for Nemesis {
     }
 
     fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect) {
-        let rule = self.rule(messages, effect);
+        let rule = messages.rule(effect, &|target| self.resolve(target));
         let id = self.cluster.testbed.add_rule(rule);
         self.rules.insert(id, fault);
     }

@@ -2,10 +2,10 @@
 
 use super::super::outcome::FiredFault;
 use super::Nemesis;
-use crate::scenario::{Action, Messages, Target, Variant};
+use crate::scenario::{Action, Messages, Variant};
 use crate::trace::TraceKind;
 use crate::world::Time;
-use crate::world::sim::{Direction, FrameReader, Hit, MessageEffect, MessageRule};
+use crate::world::sim::{Direction, FrameReader, Hit, MessageEffect};
 
 /// Kafka's request header begins with API key, API version and correlation id; a response header with the latter.
 pub const FRAME_READER: FrameReader = FrameReader {
@@ -28,24 +28,6 @@ pub(super) fn aimed(action: &Action) -> Option<(&Messages, MessageEffect)> {
 }
 
 impl Nemesis {
-    /// The machines that are named as ends, at this moment.
-    pub(super) fn ends_of(&self, messages: &Messages) -> Vec<String> {
-        messages.from.iter().chain(&messages.to).flat_map(|target| self.resolve(target)).collect()
-    }
-
-    /// What the network is to do, with the machines that are meant at this moment.
-    pub(super) fn rule(&self, messages: &Messages, effect: MessageEffect) -> MessageRule {
-        let machines = |target: &Option<Target>| target.as_ref().map(|target| self.resolve(target));
-        MessageRule {
-            kind: messages.request.1,
-            direction: messages.direction,
-            from: machines(&messages.from),
-            to: machines(&messages.to),
-            effect,
-            count: messages.count,
-        }
-    }
-
     /// Writes down which messages were hit. A fault has fired with the first of them, not when it began to wait.
     pub(super) fn note_hits(&mut self) {
         if !self.tells_messages_apart {

@@ -4,7 +4,6 @@
 
 mod disk;
 mod hands;
-mod links;
 mod machines;
 mod messages;
 
@@ -284,13 +283,7 @@ impl Nemesis {
     fn begin(&mut self, index: usize, now: Time) {
         let fault = self.entries[index].fault.clone();
         let targets = fault.target.as_ref().map(|t| self.resolve(t)).unwrap_or_default();
-        let (links, resolved) = match fault.action.subject() {
-            Subject::Links(links) => self.links_of(links),
-            Subject::Groups { groups, one_way } => self.links_between(groups, one_way),
-            Subject::Messages(messages) => (Vec::new(), self.ends_of(messages)),
-            Subject::Surroundings => (self.links_around(&targets), targets.clone()),
-            Subject::Target => (Vec::new(), targets.clone()),
-        };
+        let (links, resolved) = fault.links(&targets, &|target| self.resolve(target));
         let places = if let Action::Disk { what, on } = &fault.action {
             self.break_disks(index, what, on, &targets, now)
         } else {

@@ -5,6 +5,7 @@ mod action;
 pub(super) mod admin;
 mod clock;
 pub mod disk;
+mod links;
 mod network;
 mod process;
 
@@ -23,7 +24,7 @@ use std::time::Duration;
 use super::diagnostics::{Found, Mistakes, line_and_column};
 use super::draft::{Draft, Kind};
 use super::expression;
-use super::model::{CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When};
+use super::model::{CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When, is_program};
 use super::table::{Section, Spanned, Text};
 use super::vocabulary::START_KEYS;
 use crate::protocol::TopicPartition;
@@ -332,7 +333,9 @@ impl<'a> Names<'a> {
             (_, Comparison::Ge | Comparison::Eq) => value,
             (_, Comparison::Lt | Comparison::Le | Comparison::Ne) => return Ok(()),
         };
-        if !self.draft.workloads_are_complete {
+        // Nobody knows what a program sends.
+        if !self.draft.workloads_are_complete || self.draft.workloads.iter().any(|workload| is_program(&workload.name))
+        {
             return Ok(());
         }
         let topic = if self.is_partition(of) { of.rsplit_once('-').map_or(of, |(topic, _)| topic) } else { of };

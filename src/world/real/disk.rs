@@ -3,8 +3,8 @@
 use std::ffi::c_void;
 use std::fs::{self, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
 use std::ptr::null_mut;
 use std::slice;
 use std::sync::Arc;
@@ -12,21 +12,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
-use crate::world::{Volume, path};
+use super::Medium;
+use crate::world::sim::disk::fault::Operation;
+use crate::world::{IoWait, Volume, path};
 
 /// The files below one directory. Cheap to clone.
 #[derive(Clone)]
 pub struct RealDisk {
-    root: Arc<Path>,
+    medium: Arc<Medium>,
 }
 
 impl RealDisk {
-    pub(super) fn new(root: Arc<Path>) -> RealDisk {
-        RealDisk { root }
+    pub(super) fn new(medium: Arc<Medium>) -> RealDisk {
+        RealDisk { medium }
     }
 
     fn resolve(&self, path: &str) -> io::Result<PathBuf> {
-        let mut resolved = self.root.to_path_buf();
+        let mut resolved = self.medium.root().to_path_buf();
         resolved.extend(path::components(path)?);
         Ok(resolved)
     }
@@ -39,15 +41,36 @@ impl RealDisk {
 
     /// See [`Disk::open`](super::super::Disk::open).
     pub fn open(&self, path: &str) -> io::Result<RealFile> {
-        let file = OpenOptions::new().read(true).write(true).open(self.resolve(path)?)?;
-        Ok(RealFile { file })
+        self.open_with(&mut OpenOptions::new(), self.resolve(path)?)
+    }
+
+    fn open_with(&self, options: &mut OpenOptions, path: PathBuf) -> io::Result<RealFile> {
+        let file = options.read(true).write(true).open(&path)?;
+        Ok(RealFile { inode: file.metadata()?.ino(), file, path, medium: self.medium.clone() })
     }
 
     /// See [`Disk::create`](super::super::Disk::create).
     pub fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.resolve_entry(path)?;
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        Ok(RealFile { file })
+        self.medium.strike(Operation::Write { bytes: 0 }, &path)?;
+        let file = self.open_with(OpenOptions::new().create(true).truncate(true), path)?;
+        file.changes_from(0);
+        Ok(file)
+    }
+
+    /// See [`Disk::take_wait`](super::super::Disk::take_wait).
+    pub fn take_wait(&self) -> Option<IoWait> {
+        self.medium.condition().faults.take_wait()
+    }
+
+    /// See [`Disk::restore_wait`](super::super::Disk::restore_wait).
+    pub fn restore_wait(&self, wait: Option<IoWait>) {
+        self.medium.condition().faults.restore_wait(wait);
+    }
+
+    /// Whether a fault makes it slow.
+    pub fn is_slow(&self) -> bool {
+        self.medium.condition().faults.is_slow()
     }
 
     /// See [`Disk::exists`](super::super::Disk::exists).
@@ -91,7 +114,7 @@ impl RealDisk {
     /// See [`Disk::volume`](super::super::Disk::volume).
     pub fn volume(&self, path: &str) -> Volume {
         let found = self.resolve(path).and_then(std::fs::canonicalize);
-        let path = found.unwrap_or_else(|_| self.root.join(path));
+        let path = found.unwrap_or_else(|_| self.medium.root().join(path));
         let room = rustix::fs::statvfs(&path).ok();
         let bytes = room.map(|room| (room.f_blocks * room.f_frsize, room.f_bavail * room.f_frsize));
         Volume { path: path.to_string_lossy().into_owned(), bytes }
@@ -148,9 +171,20 @@ unsafe impl Sync for Mapped {}
 /// An open file.
 pub struct RealFile {
     file: fs::File,
+    inode: u64,
+    /// When it was opened.
+    path: PathBuf,
+    medium: Arc<Medium>,
 }
 
 impl RealFile {
+    /// A power loss before the next sync leaves no more than this of the file.
+    fn changes_from(&self, position: u64) {
+        let mut condition = self.medium.condition();
+        let durable_bytes = condition.durable_bytes.entry(self.inode).or_insert(position);
+        *durable_bytes = position.min(*durable_bytes);
+    }
+
     #[expect(clippy::len_without_is_empty, reason = "world::File has it")]
     pub fn len(&self) -> u64 {
         self.file.metadata().expect("fstat of an open file only fails on a broken kernel").len()
@@ -160,6 +194,7 @@ impl RealFile {
     pub fn read_at(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         let available = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; available.min(bytes_max)];
+        self.medium.strike(Operation::Read { bytes: bytes.len() as u64 }, &self.path)?;
         let mut filled = 0;
         while filled < bytes.len() {
             match self.file.read_at(&mut bytes[filled..], position + filled as u64) {
@@ -180,13 +215,18 @@ impl RealFile {
         let available = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
         match available.min(bytes_max) {
             few @ ..MAPPED_BYTES_MIN => self.read_at(position, few),
-            bytes => Mapped::new(&self.file, position, bytes).map(Bytes::from_owner),
+            bytes => {
+                self.medium.strike(Operation::Read { bytes: bytes as u64 }, &self.path)?;
+                Mapped::new(&self.file, position, bytes).map(Bytes::from_owner)
+            }
         }
     }
 
     /// See [`File::append`](super::super::File::append).
     pub fn append(&mut self, data: &[u8]) -> io::Result<u64> {
         let position = self.len();
+        self.medium.strike(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
+        self.changes_from(position);
         self.file.write_all_at(data, position)?;
         Ok(position)
     }
@@ -196,6 +236,8 @@ impl RealFile {
         if position > self.len() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
         }
+        self.medium.strike(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
+        self.changes_from(self.len());
         self.file.write_all_at(data, position)
     }
 
@@ -206,6 +248,10 @@ impl RealFile {
 
     /// See [`File::sync`](super::super::File::sync).
     pub fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_all()
+        if !self.medium.strike(Operation::Sync, &self.path)?.lied {
+            self.file.sync_all()?;
+            self.medium.condition().durable_bytes.remove(&self.inode);
+        }
+        Ok(())
     }
 }

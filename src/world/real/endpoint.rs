@@ -30,7 +30,6 @@ use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 
 use super::intake::{FRAME_BYTES_MAX, Intake, read_frame};
-use super::isolation::Isolation;
 use crate::world::{Chain, ConnId, Event, HostPort, Time};
 
 /// Arrivals that wait for the process. A few per connection of a small cluster.
@@ -83,6 +82,19 @@ pub type Dialing = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 /// How a process gets to the address of another.
 pub type Dial = Arc<dyn Fn(HostPort) -> Dialing + Send + Sync>;
 
+/// Ends when a frame may pass. An error closes the connection instead.
+pub type Passing<'a> = Pin<Box<dyn Future<Output = io::Result<()>> + Send + 'a>>;
+
+/// Delays or drops the frames of one accepted connection. `None`: the frame passes at once.
+pub trait Gate: Send + Sync {
+    fn request(&self, frame: &[u8]) -> Option<Passing<'_>>;
+    /// The response to the last request has this length.
+    fn response(&self, bytes: usize) -> Option<Passing<'_>>;
+}
+
+/// Makes the gate for a connection from this address.
+pub type Gates = Box<dyn Fn(SocketAddr) -> Box<dyn Gate> + Send + Sync>;
+
 /// The real network as one process sees it. Dropping it closes everything; frames already sent are still written as
 /// long as the runtime lives.
 pub struct RealEndpoint {
@@ -92,7 +104,7 @@ pub struct RealEndpoint {
     terminate: Arc<Notify>,
     acceptor: Option<(AbortHandle, SocketAddr)>,
     intake: Arc<Intake>,
-    isolation: Isolation,
+    gates: Option<Gates>,
     conversations: TaskTracker,
     dial: Dial,
 }
@@ -126,9 +138,9 @@ impl RealEndpoint {
     fn with(intake: Intake) -> RealEndpoint {
         let (inbox, arrivals) = mpsc::channel(INBOX_LEN_MAX);
         let (conns, terminate, intake) = (BTreeMap::new(), Arc::default(), Arc::new(intake));
-        let (isolation, conversations) = (Isolation::default(), TaskTracker::new());
+        let (gates, conversations) = (None, TaskTracker::new());
         let dial: Dial = Arc::new(|to| Box::pin(async move { TcpStream::connect((to.host.as_str(), to.port)).await }));
-        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, intake, isolation, conversations, dial }
+        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, intake, gates, conversations, dial }
     }
 
     /// An endpoint that also accepts connections at `listen` (port 0: any free one), and as much from them as `intake`
@@ -137,7 +149,7 @@ impl RealEndpoint {
         let mut endpoint = RealEndpoint::with(intake);
         let listener = TcpListener::bind((host.as_str(), *port)).await?;
         let address = listener.local_addr()?;
-        let acceptor = accept(listener, endpoint.inbox.clone(), endpoint.intake.files_max, endpoint.isolation.clone());
+        let acceptor = accept(listener, endpoint.inbox.clone(), endpoint.intake.files_max);
         endpoint.acceptor = Some((tokio::spawn(acceptor).abort_handle(), address));
         Ok(endpoint)
     }
@@ -146,6 +158,13 @@ impl RealEndpoint {
     #[must_use]
     pub fn dialing(mut self, dial: Dial) -> RealEndpoint {
         self.dial = dial;
+        self
+    }
+
+    /// The same, but every accepted connection passes a gate.
+    #[must_use]
+    pub fn behind(mut self, gates: Gates) -> RealEndpoint {
+        self.gates = Some(gates);
         self
     }
 
@@ -158,11 +177,6 @@ impl RealEndpoint {
         TerminateHandle { terminate: self.terminate.clone() }
     }
 
-    /// Cuts all connections of this endpoint, for as long as somebody wants.
-    pub fn isolation(&self) -> Isolation {
-        self.isolation.clone()
-    }
-
     /// The conversations: after the endpoint was dropped they end when everything is written.
     pub fn conversations(&self) -> TaskTracker {
         self.conversations.clone()
@@ -172,7 +186,7 @@ impl RealEndpoint {
     pub fn connect(&mut self, to: &HostPort) -> ConnId {
         let id = next_id();
         let dialing = (self.dial)(to.clone());
-        let connector = tokio::spawn(connect(id, dialing, self.inbox.clone(), self.isolation.clone())).abort_handle();
+        let connector = tokio::spawn(connect(id, dialing, self.inbox.clone())).abort_handle();
         let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
         self.conns.insert(id, Conn { outbox, queued: Some(queued), connector: Some(connector), host: to.host.clone() });
         id
@@ -264,8 +278,9 @@ impl RealEndpoint {
     }
 
     fn converse(&self, id: ConnId, stream: TcpStream, outbox: mpsc::Receiver<Outgoing>, intake: Option<Arc<Intake>>) {
-        let (inbox, isolation) = (self.inbox.clone(), self.isolation.clone());
-        self.conversations.spawn(converse(id, stream, outbox, inbox, intake, isolation));
+        let gates = self.gates.as_ref().filter(|_| intake.is_some());
+        let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(peer));
+        self.conversations.spawn(converse(id, stream, outbox, self.inbox.clone(), intake, gate));
     }
 }
 
@@ -282,7 +297,7 @@ impl Drop for RealEndpoint {
 
 /// `files_max`: a connection is refused when so many files are open. The rest is for logs, which must not run out of
 /// them because of idle clients.
-async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: i32, isolation: Isolation) {
+async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: i32) {
     let mut said_at: Option<tokio::time::Instant> = None;
     let mut say = |reason: &dyn std::fmt::Display| {
         if said_at.is_none_or(|at| at.elapsed() >= REFUSAL_NOTE_INTERVAL) {
@@ -297,7 +312,6 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: 
                 say(&format_args!("{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"));
             }
             Ok((stream, _)) => {
-                isolation.is_over().await;
                 if inbox.send(Arrival::Accepted(next_id(), stream)).await.is_err() {
                     return;
                 }
@@ -310,8 +324,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: 
     }
 }
 
-async fn connect(id: ConnId, dialing: Dialing, inbox: mpsc::Sender<Arrival>, isolation: Isolation) {
-    isolation.is_over().await;
+async fn connect(id: ConnId, dialing: Dialing, inbox: mpsc::Sender<Arrival>) {
     let arrival = match dialing.await {
         Ok(stream) => Arrival::Connected(id, stream),
         Err(error) => {
@@ -331,7 +344,7 @@ async fn converse(
     outbox: mpsc::Receiver<Outgoing>,
     inbox: mpsc::Sender<Arrival>,
     intake: Option<Arc<Intake>>,
-    isolation: Isolation,
+    gate: Option<Box<dyn Gate>>,
 ) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "cannot set TCP_NODELAY");
@@ -340,8 +353,8 @@ async fn converse(
     let turn = Notify::new();
     let muted = intake.as_deref().map(|intake| (intake, &turn));
     let is_closed_by_us = {
-        let reading = pin!(read_frames(id, reader, &inbox, muted, &isolation));
-        let writing = pin!(write_frames(writer, outbox, &turn, &isolation));
+        let reading = pin!(read_frames(id, reader, &inbox, muted, gate.as_deref()));
+        let writing = pin!(write_frames(writer, outbox, &turn, gate.as_deref()));
         match select(reading, writing).await {
             Either::Left((result, _)) => {
                 if let Err(error) = result {
@@ -368,11 +381,13 @@ async fn read_frames(
     reader: impl AsyncRead + Unpin,
     inbox: &mpsc::Sender<Arrival>,
     muted: Option<(&Intake, &Notify)>,
-    isolation: &Isolation,
+    gate: Option<&dyn Gate>,
 ) -> io::Result<()> {
     let mut reader = BufReader::with_capacity(READ_BYTES, reader);
     while let Some(frame) = read_frame(&mut reader, muted.map(|(intake, _)| intake)).await? {
-        isolation.is_over().await;
+        if let Some(passing) = gate.and_then(|gate| gate.request(&frame)) {
+            passing.await?;
+        }
         if inbox.send(Arrival::Frame(id, frame.into())).await.is_err() {
             // The endpoint was dropped: what it sent before is still being written.
             std::future::pending::<()>().await;
@@ -390,16 +405,18 @@ async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     mut outbox: mpsc::Receiver<Outgoing>,
     turn: &Notify,
-    isolation: &Isolation,
+    gate: Option<&dyn Gate>,
 ) -> io::Result<()> {
     while let Some(outgoing) = outbox.recv().await {
-        isolation.is_over().await;
         let Outgoing::Frame(frame) = outgoing else {
             turn.notify_one();
             continue;
         };
         if frame.len() > FRAME_BYTES_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the frame is too long to send"));
+        }
+        if let Some(passing) = gate.and_then(|gate| gate.response(frame.len())) {
+            passing.await?;
         }
         let length = u32::try_from(frame.len()).expect("FRAME_BYTES_MAX fits 32 bits").to_be_bytes();
         write_all(&mut writer, &length, &frame).await?;
@@ -500,7 +517,7 @@ mod tests {
         outbox.try_send(Outgoing::Frame(Bytes::from_static(b"small").into())).unwrap();
         drop(outbox);
         let mut socket = Socket::default();
-        write_frames(&mut socket, queued, &Notify::new(), &Isolation::default()).await.unwrap();
+        write_frames(&mut socket, queued, &Notify::new(), None).await.unwrap();
         let length = |len: usize| (len as u32).to_be_bytes();
         let expected = [&length(frame.len())[..], &frame.to_bytes(), &length(5), b"small"].concat();
         assert_eq!(socket.taken, expected);

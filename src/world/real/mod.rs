@@ -6,11 +6,11 @@
 mod disk;
 mod endpoint;
 mod intake;
-mod isolation;
+mod medium;
 
 use std::fs;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -19,9 +19,9 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use super::{Rng, Time, streams};
 
 pub use self::disk::{RealDisk, RealFile};
-pub use self::endpoint::{Dial, RealEndpoint, TerminateHandle};
+pub use self::endpoint::{Dial, Gate, Passing, RealEndpoint, TerminateHandle};
 pub use self::intake::{Intake, read_frame};
-pub use self::isolation::Isolation;
+pub use self::medium::Medium;
 
 #[expect(clippy::disallowed_types, reason = "here is where world::World::now gets its time")]
 type OsInstant = std::time::Instant;
@@ -32,15 +32,15 @@ fn epoch() -> OsInstant {
     *EPOCH.get_or_init(OsInstant::now)
 }
 
-/// Time since [`epoch`].
-fn now() -> Time {
+/// Time since the first world or endpoint of this process was made.
+pub fn now() -> Time {
     Time::ZERO + epoch().elapsed()
 }
 
 /// A process's handle to the machine it really runs on. Cheap to clone.
 #[derive(Clone)]
 pub struct RealWorld {
-    data_dir: Arc<Path>,
+    medium: Arc<Medium>,
     seed: u64,
     fresh_streams: Arc<AtomicU64>,
     /// The operating system releases it with the process, however that ends.
@@ -51,12 +51,17 @@ impl RealWorld {
     /// A world whose disk is `data_dir`, which is created if need be. An error is that of creating it, or of reading
     /// the operating system's randomness.
     pub fn new(data_dir: PathBuf) -> io::Result<RealWorld> {
+        RealWorld::on(Medium::new(data_dir))
+    }
+
+    /// The same on a medium that the caller keeps, in order to break it.
+    pub fn on(medium: Arc<Medium>) -> io::Result<RealWorld> {
         epoch();
-        fs::create_dir_all(&data_dir)?;
+        fs::create_dir_all(medium.root())?;
         let mut seed = [0; 8];
         fs::File::open("/dev/urandom")?.read_exact(&mut seed)?;
         let seed = u64::from_ne_bytes(seed);
-        Ok(RealWorld { data_dir: data_dir.into(), seed, fresh_streams: Arc::default(), lock: None })
+        Ok(RealWorld { medium, seed, fresh_streams: Arc::default(), lock: None })
     }
 
     /// Time since the first world or endpoint of this process was made.
@@ -84,13 +89,13 @@ impl RealWorld {
     }
 
     pub fn disk(&self) -> RealDisk {
-        RealDisk::new(self.data_dir.clone())
+        RealDisk::new(self.medium.clone())
     }
 
     /// Locks the data directory, as Kafka locks a log directory: by its file `.lock` (`LogManager.lockLogDirs`,
     /// `FileLock`), for as long as this world lives. `ResourceBusy` if another process has it, be it Kafka's.
     pub fn lock(mut self) -> io::Result<RealWorld> {
-        let path = self.data_dir.join(".lock");
+        let path = self.medium.root().join(".lock");
         let file = fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::new(io::ErrorKind::ResourceBusy, "another process has locked the file .lock"))?;

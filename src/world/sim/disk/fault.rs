@@ -74,7 +74,7 @@ impl DiskScope {
 
 /// What is done to a file or directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Operation {
+pub(in crate::world) enum Operation {
     Read { bytes: u64 },
     Write { bytes: u64 },
     Sync,
@@ -82,7 +82,7 @@ pub(super) enum Operation {
 
 /// What became of an operation that did not fail.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) struct Struck {
+pub(in crate::world) struct Struck {
     /// Read: only half.
     pub short: bool,
     /// Write: not to the medium.
@@ -120,11 +120,11 @@ fn is_within(path: &str, log_dir: &str) -> bool {
 }
 
 /// Says of a path whether its bytes count.
-pub(super) type Counts<'a> = dyn Fn(&str) -> bool + 'a;
+pub(in crate::world) type Counts<'a> = dyn Fn(&str) -> bool + 'a;
 
 /// The faults of one machine's disk, and the time that its process has to wait for them.
 #[derive(Default)]
-pub(super) struct Faults {
+pub(in crate::world) struct Faults {
     begun: u64,
     active: Vec<Active>,
     /// How many more changes the process gets to make before it dies; `None`: no such end is set.
@@ -134,7 +134,7 @@ pub(super) struct Faults {
 
 impl Faults {
     /// Begins a fault; `used` are the bytes that the files in its scope hold.
-    pub(super) fn begin(&mut self, fault: DiskFault, scope: DiskScope, used: u64) -> u64 {
+    pub(in crate::world) fn begin(&mut self, fault: DiskFault, scope: DiskScope, used: u64) -> u64 {
         self.begun += 1;
         let capacity = match fault {
             DiskFault::Full { free_bytes } => used.saturating_add(free_bytes),
@@ -146,13 +146,13 @@ impl Faults {
     }
 
     /// Whether a fault that has not ended had an effect on some operation.
-    pub(super) fn has_struck(&self, id: u64) -> bool {
+    pub(in crate::world) fn has_struck(&self, id: u64) -> bool {
         self.active.iter().any(|active| active.id == id && active.has_struck)
     }
 
     /// The disk, or the one of a log directory, is about to be replaced: its faults go with it. `used`: how many bytes
     /// there are in the files that count. Returns the faults that are over.
-    pub(super) fn replace(&mut self, log_dir: Option<&str>, used: impl Fn(&Counts<'_>) -> u64) -> Vec<u64> {
+    pub(in crate::world) fn replace(&mut self, log_dir: Option<&str>, used: impl Fn(&Counts<'_>) -> u64) -> Vec<u64> {
         let mut over = Vec::new();
         for active in &mut self.active {
             match (log_dir, active.scope.log_dir.as_deref()) {
@@ -172,36 +172,36 @@ impl Faults {
         over
     }
 
-    pub(super) fn end(&mut self, id: u64) {
+    pub(in crate::world) fn end(&mut self, id: u64) {
         self.active.retain(|active| active.id != id);
     }
 
-    pub(super) fn end_all(&mut self) {
+    pub(in crate::world) fn end_all(&mut self) {
         self.active.clear();
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::world) fn is_empty(&self) -> bool {
         self.active.is_empty() && self.changes_left.is_none()
     }
 
-    pub(super) fn set_changes_left(&mut self, changes: Option<u64>) {
+    pub(in crate::world) fn set_changes_left(&mut self, changes: Option<u64>) {
         self.changes_left = changes;
     }
 
     /// Counts a change; false for the one that the process did not live to make.
-    pub(super) fn allow_change(&mut self) -> bool {
+    pub(in crate::world) fn allow_change(&mut self) -> bool {
         let Some(left) = &mut self.changes_left else { return true };
         let is_allowed = *left > 0;
         *left = left.saturating_sub(1);
         is_allowed
     }
 
-    pub(super) fn is_stalled(&self) -> bool {
+    pub(in crate::world) fn is_stalled(&self) -> bool {
         self.active.iter().any(|active| active.fault == DiskFault::Stall)
     }
 
     /// Whether I/O takes time.
-    pub(super) fn is_slow(&self) -> bool {
+    pub(in crate::world) fn is_slow(&self) -> bool {
         self.active.iter().any(|active| match active.fault {
             DiskFault::SyncSlow(_)
             | DiskFault::ReadSlow(_)
@@ -219,21 +219,21 @@ impl Faults {
         })
     }
 
-    pub(super) fn take_wait(&mut self) -> Option<IoWait> {
+    pub(in crate::world) fn take_wait(&mut self) -> Option<IoWait> {
         self.wait.take()
     }
 
-    pub(super) fn restore_wait(&mut self, wait: Option<IoWait>) {
+    pub(in crate::world) fn restore_wait(&mut self, wait: Option<IoWait>) {
         self.wait = wait;
     }
 
-    pub(super) fn has_wait(&self) -> bool {
+    pub(in crate::world) fn has_wait(&self) -> bool {
         self.wait.is_some()
     }
 
     /// Whether there is space for `path` to grow by `growth` bytes, or for a new file. `used`: how many bytes there are in
     /// the files that count.
-    pub(super) fn has_space(&mut self, path: &str, growth: u64, used: impl Fn(&Counts<'_>) -> u64) -> bool {
+    pub(in crate::world) fn has_space(&mut self, path: &str, growth: u64, used: impl Fn(&Counts<'_>) -> u64) -> bool {
         let mut has_space = true;
         for active in self.active.iter_mut().filter(|a| a.capacity < u64::MAX && a.matches(path)) {
             if used(&|path| active.matches(path)) + growth.max(1) > active.capacity {
@@ -245,7 +245,7 @@ impl Faults {
     }
 
     /// What the faults make of an operation. Errors: EIO.
-    pub(super) fn strike(&mut self, now: Time, operation: Operation, path: &str) -> io::Result<Struck> {
+    pub(in crate::world) fn strike(&mut self, now: Time, operation: Operation, path: &str) -> io::Result<Struck> {
         let mut struck = Struck::default();
         let mut until = self.wait.map_or(now, |wait| wait.until.max(now));
         let mut is_stalled = self.wait.is_some_and(|wait| wait.is_stalled);
@@ -289,12 +289,12 @@ impl Faults {
 }
 
 /// EIO
-pub(super) fn eio() -> io::Error {
+pub(in crate::world) fn eio() -> io::Error {
     io::Error::from_raw_os_error(5)
 }
 
 /// ENOSPC
-pub(super) fn no_space() -> io::Error {
+pub(in crate::world) fn no_space() -> io::Error {
     io::Error::from_raw_os_error(28)
 }
 

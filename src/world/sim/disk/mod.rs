@@ -9,7 +9,7 @@
 mod content;
 mod control;
 mod directory;
-mod fault;
+pub(in crate::world) mod fault;
 mod inode;
 mod power;
 #[cfg(test)]

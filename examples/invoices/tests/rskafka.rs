@@ -1,0 +1,66 @@
+//! Two ways in which rskafka 0.6 fails when a leader does, and what its users can do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use faultline::testing::{Builder, Record, Test};
+use rskafka::client::ClientBuilder;
+use rskafka::client::partition::UnknownTopicHandling;
+use tokio::time::timeout;
+
+const ORDERS: usize = 200;
+const FOREVER: Duration = Duration::from_secs(100_000);
+
+/// Sends orders one after another. It connects again if a step takes longer than `patience`.
+async fn shop(brokers: Vec<String>, patience: Duration) {
+    let connect = async || {
+        let client = ClientBuilder::new(brokers.clone()).build().await?;
+        client.partition_client("orders", 0, UnknownTopicHandling::Retry).await
+    };
+    let mut next = 0;
+    while next < ORDERS {
+        let Ok(Ok(orders)) = timeout(patience, connect()).await else { continue };
+        while next < ORDERS && matches!(timeout(patience, invoices::write(&orders, next.to_string())).await, Ok(Ok(())))
+        {
+            next += 1;
+        }
+    }
+}
+
+fn leader_fails(how: &str, patience: Duration) -> Test {
+    Builder::new("20s")
+        .topic("orders", 1)
+        .application("shop", "orders")
+        .fault("50ms..150ms", how, "leader(orders-0)", "15s")
+        .test(how)
+        .program("shop", move |brokers| shop(brokers, patience))
+}
+
+fn every_order_arrives(topics: &BTreeMap<String, Vec<Record>>) -> Result<(), String> {
+    let distinct: BTreeSet<_> = topics.get("orders").into_iter().flatten().map(|record| &record.value).collect();
+    if distinct.len() == ORDERS { Ok(()) } else { Err(format!("the shop hangs after {} orders", distinct.len())) }
+}
+
+/// rskafka retries without idempotence. Give each record an id, and let consumers ignore an id that they know.
+#[test]
+#[should_panic(expected = "an order is there twice")]
+fn a_crash_of_the_leader_duplicates_a_record() {
+    leader_fails("crash", FOREVER)
+        .verify(|topics| match topics.get("orders") {
+            Some(orders) if orders.len() > ORDERS => Err("an order is there twice".to_owned()),
+            _ => Ok(()),
+        })
+        .run();
+}
+
+/// rskafka has no request timeout, and a machine without power does not close its connections.
+#[test]
+#[should_panic(expected = "the shop hangs")]
+fn a_power_loss_of_the_leader_blocks_the_producer_forever() {
+    leader_fails("power-loss", FOREVER).verify(every_order_arrives).run();
+}
+
+#[test]
+fn a_timeout_around_each_call_ends_the_wait() {
+    leader_fails("power-loss", Duration::from_secs(5)).verify(every_order_arrives).run();
+}
