@@ -96,6 +96,16 @@ fn without_faults_an_acknowledgement_takes_milliseconds() {
 }
 
 #[test]
+fn a_delay_loop_slows_only_a_part_of_each_period() {
+    let link = "from = 'client(producer-1)'\nto = 'brokers'";
+    let (outcome, _) = run(&format!(
+        "[[fault]]\nat = '0.3s'\ndo = 'delay-loop'\n{link}\nby = '50ms'\nperiod = '0.5s'\nduty = '20%'\nfor = '2s'"
+    ));
+    let latency = faultline::report::produce_latency(&outcome.history).expect("records were acknowledged");
+    assert!(latency.p50 < 20.0 && latency.p99 >= 50.0, "{} {}", latency.p50, latency.p99);
+}
+
+#[test]
 fn each_fault_of_a_link_makes_acknowledgements_late_while_it_lasts() {
     let link = "from = \"client(producer-1)\"\nto = \"leader(orders-0)\"\n";
     for (fault, at_least, at_most) in [

@@ -24,6 +24,8 @@ pub enum NetworkAction {
     Partition { groups: Vec<Vec<Target>>, one_way: bool },
     /// Add latency to links, and up to `jitter` more.
     Delay { links: Links, by: Duration, jitter: Duration },
+    /// Add latency to links for the first part of each cycle.
+    DelayLoop { links: Links, by: Duration, cycle: Cycle },
     /// Limit links to `bandwidth` bytes per second.
     Throttle { links: Links, bandwidth: u64 },
     /// Lose a share of the segments on links: each costs a retransmission timeout.
@@ -56,6 +58,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::new("isolate", &["target"], &["for"]),
     Entry::new("partition", &["groups"], &["one-way", "for"]),
     Entry::new("delay", &["from", "to", "by"], &["jitter", "both-ways", "for"]),
+    Entry::new("delay-loop", &["from", "to", "by", "period", "duty"], &["count", "both-ways", "for"]),
     Entry::new("throttle", &["from", "to", "bandwidth"], &["both-ways", "for"]),
     Entry::new("packet-loss", &["from", "to", "loss"], &["both-ways", "for"]),
     Entry::new("flap", &["from", "to", "period", "duty"], &["count", "both-ways", "for"]),
@@ -82,6 +85,12 @@ pub(super) fn read(
             let ((links, text), by, jitter) = (links?, by?, jitter?.map_or(Duration::ZERO, |jitter| jitter.value));
             let spread = if jitter.is_zero() { String::new() } else { format!(" +{jitter:?}") };
             Some((NetworkAction::Delay { links, by, jitter }, format!("{text} by {by:?}{spread}")))
+        }
+        "delay-loop" => {
+            let links = links(section, what, own, names, mistakes);
+            let by = section.needed_duration("by", "500ms", mistakes);
+            let ((cycle, rhythm), (links, text), by) = (Cycle::read(section, mistakes)?, links?, by?);
+            Some((NetworkAction::DelayLoop { links, by, cycle }, format!("{text} by {by:?} {rhythm}")))
         }
         "throttle" => {
             let links = links(section, what, own, names, mistakes);
@@ -128,6 +137,7 @@ impl NetworkAction {
             NetworkAction::Isolate => "isolate",
             NetworkAction::Partition { .. } => "partition",
             NetworkAction::Delay { .. } => "delay",
+            NetworkAction::DelayLoop { .. } => "delay-loop",
             NetworkAction::Throttle { .. } => "throttle",
             NetworkAction::PacketLoss { .. } => "packet-loss",
             NetworkAction::Flap { .. } => "flap",
@@ -159,6 +169,10 @@ impl NetworkAction {
                 pair(out, "bandwidth", &quoted(&written::bandwidth(*bandwidth)));
             }
             NetworkAction::PacketLoss { loss, .. } => pair(out, "loss", &quoted(&written::share(*loss))),
+            NetworkAction::DelayLoop { by, cycle, .. } => {
+                time(out, "by", *by);
+                cycle.write(out);
+            }
             NetworkAction::Flap { cycle, .. } => cycle.write(out),
             NetworkAction::DelayMessage { messages, by } => {
                 messages.write(out);
@@ -174,6 +188,7 @@ impl NetworkAction {
             NetworkAction::Isolate => Subject::Surroundings,
             NetworkAction::Partition { groups, one_way } => Subject::Groups { groups, one_way: *one_way },
             NetworkAction::Delay { links, .. }
+            | NetworkAction::DelayLoop { links, .. }
             | NetworkAction::Throttle { links, .. }
             | NetworkAction::PacketLoss { links, .. }
             | NetworkAction::Flap { links, .. } => Subject::Links(links),
@@ -188,6 +203,7 @@ impl NetworkAction {
         match self {
             NetworkAction::Partition { groups, .. } => groups.iter_mut().flatten().for_each(&mut *change),
             NetworkAction::Delay { links, .. }
+            | NetworkAction::DelayLoop { links, .. }
             | NetworkAction::Throttle { links, .. }
             | NetworkAction::PacketLoss { links, .. }
             | NetworkAction::Flap { links, .. } => {
@@ -226,6 +242,9 @@ impl NetworkAction {
             NetworkAction::Delay { by, jitter, .. } => {
                 cluster.set_conditions(strike, Some(LinkConditions { delay: *by, jitter: *jitter, ..none }));
             }
+            NetworkAction::DelayLoop { by, .. } => {
+                cluster.set_conditions(strike, Some(LinkConditions { delay: *by, ..none }));
+            }
             NetworkAction::Throttle { bandwidth, .. } => {
                 cluster.set_conditions(strike, Some(LinkConditions { bandwidth: Some(*bandwidth), ..none }));
             }
@@ -246,7 +265,10 @@ impl NetworkAction {
             NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
                 strike.links.iter().for_each(|link| cluster.mend(link));
             }
-            NetworkAction::Delay { .. } | NetworkAction::Throttle { .. } | NetworkAction::PacketLoss { .. } => {
+            NetworkAction::Delay { .. }
+            | NetworkAction::DelayLoop { .. }
+            | NetworkAction::Throttle { .. }
+            | NetworkAction::PacketLoss { .. } => {
                 cluster.set_conditions(strike, None);
             }
             NetworkAction::DelayMessage { .. } | NetworkAction::DropMessage { .. } => cluster.stop_aiming(strike.fault),
@@ -255,12 +277,18 @@ impl NetworkAction {
     }
 
     pub(super) fn cycle(&self) -> Option<Cycle> {
-        if let NetworkAction::Flap { cycle, .. } = self { Some(*cycle) } else { None }
+        if let NetworkAction::Flap { cycle, .. } | NetworkAction::DelayLoop { cycle, .. } = self {
+            Some(*cycle)
+        } else {
+            None
+        }
     }
 
     pub(super) fn severity(&mut self) -> Option<&mut Duration> {
         match self {
-            NetworkAction::Delay { by, .. } | NetworkAction::DelayMessage { by, .. } => Some(by),
+            NetworkAction::Delay { by, .. }
+            | NetworkAction::DelayLoop { by, .. }
+            | NetworkAction::DelayMessage { by, .. } => Some(by),
             NetworkAction::Flap { cycle, .. } => Some(&mut cycle.period),
             _ => None,
         }
@@ -291,6 +319,9 @@ impl NetworkAction {
                 if !jitter.is_zero() {
                     simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
                 }
+            }
+            NetworkAction::DelayLoop { links, by, .. } => {
+                simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
             }
             NetworkAction::Throttle { links, bandwidth } if links.both_ways => {
                 simpler.push(NetworkAction::Throttle { links: one_way(links), bandwidth: *bandwidth });
