@@ -256,3 +256,20 @@ fn what_is_still_to_come_at_the_end_of_a_run_is_not_waited_for() {
     assert!(outcome.faults.is_empty());
     assert!(outcome.ended_at.since(outcome.started_at).as_secs() < 5, "it took until {}", outcome.ended_at);
 }
+
+/// The producer is done long before the consumer's fetch from the dead leader times out.
+#[test]
+fn a_plain_consumer_reads_to_the_end_after_its_leader_lost_power() {
+    let consumer = "[[workload]]\nkind = 'consume'\ntopic = 'orders'";
+    let (outcome, _) =
+        run(&format!("{consumer}\n[[fault]]\nat = '1s'\ndo = 'power-loss'\ntarget = 'leader(orders-0)'"));
+    let last_offset = |event: &faultline::history::HistoryEvent| match event.ops() {
+        [faultline::history::MicroOp::Poll { records }] => Some((event.process, records.first()?.1.last()?.0)),
+        _ => None,
+    };
+    let ends: std::collections::BTreeMap<_, _> = outcome.history.iter().filter_map(last_offset).collect();
+    assert!(
+        matches!(Vec::from_iter(ends.values())[..], [consumer, final_reader] if consumer == final_reader),
+        "{ends:?}"
+    );
+}

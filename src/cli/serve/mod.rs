@@ -68,8 +68,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     pub config: Vec<(String, String)>,
     /// Break brokers and controllers as the [[fault]] entries of this file say; `at` counts from the start of the server.
-    /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: isolate,
-    /// partition, delay, throttle, packet-loss, flap, delay-message, drop-message, heal. Disks: disk-full, disk-throttle,
+    /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: all
+    /// faults, such as partition, delay, delay-message and drop-message. Disks: disk-full, disk-throttle,
     /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie.
     #[arg(long, value_name = "FILE")]
     pub faults: Option<PathBuf>,
