@@ -122,3 +122,15 @@ fn the_answer_fits_a_screen_and_names_what_to_change() {
         "no request to anywhere"
     );
 }
+
+#[test]
+fn a_defect_of_the_release_is_named_if_it_loses_records() {
+    let notes = |kafka| {
+        let plan = Plan::of(&Cluster { kafka: Some(kafka), ..Cluster::default() }).expect("it is a release");
+        let of_cell = |cell: &Cell| runs(&plan, &cell.name, if cell.name == "rack-dark-safer" { 3 } else { 0 });
+        plan.defects(&plan.cells.iter().map(of_cell).collect::<Vec<_>>()).concat()
+    };
+    let old = notes("0.10");
+    assert!(old.starts_with("A bug of Kafka 0.10 loses records when two machines lose power at once: truncate-to-hw."), "{old}");
+    assert_eq!(notes("4.4"), "");
+}
