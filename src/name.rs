@@ -1,4 +1,4 @@
-//! Names that are told of again and again: of machines, topics and partitions.
+//! Names that are used again and again: of machines, topics and partitions.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

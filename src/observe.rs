@@ -216,7 +216,7 @@ pub enum ResponseEvent {
     Served { from: Offset, to: Offset },
     /// The leader told a consumer at `offset` to fetch from `replica` (KIP-392).
     ReferredTo { offset: Offset, replica: BrokerId },
-    /// A client was told that the partition ends there (ListOffsets -1).
+    /// A client learned that the partition ends there (ListOffsets -1).
     LatestOffset { offset: Offset },
 }
 
@@ -446,7 +446,8 @@ impl ReplicaEvent {
                 write!(f, "leads {partition} in epoch {leader_epoch} from log end {log_end}, ISR {isr:?}")
             }
             ReplicaEvent::BecameFollower { leader_epoch, leader, log_end } => {
-                write!(f, "follows broker-{leader} for {partition} in epoch {leader_epoch} from log end {log_end}")
+                let leader = if *leader == BrokerId::NONE { "nobody".to_owned() } else { format!("broker-{leader}") };
+                write!(f, "follows {leader} for {partition} in epoch {leader_epoch} from log end {log_end}")
             }
             ReplicaEvent::IsrView { isr, maximal_isr, pending, refused: _ } => {
                 let verb = if *pending { "asked for" } else { "knows" };

@@ -47,7 +47,7 @@ pub struct Script<'a> {
     lines: Peekable<Lines<'a>>,
     /// The commands of this block that are still to come.
     commands: VecDeque<&'a str>,
-    /// The script as far as it has run. Who runs it adds the output of each command.
+    /// The script as far as it has run. The caller adds the output of each command.
     pub out: String,
 }
 

@@ -111,7 +111,7 @@ impl Test {
         run_with(&self.programs, &self.scenario, 0, self.scenario.seed)
     }
 
-    /// Puts a program in the place of the workload `name`. It starts anew whenever its machine does.
+    /// Puts a program in the place of the workload `name`. It starts again whenever its machine does.
     ///
     /// # Panics
     /// If the scenario has no such workload.

@@ -1,4 +1,4 @@
-//! The simulator as a WebAssembly module: the playground's answers, and digests to compare with those of the binary.
+//! The simulator as a WebAssembly module: the playground's responses, and digests to compare with those of the binary.
 //!
 //! The caller writes a text to [`faultline_memory`], and passes it to a function. The result begins with its length, four
 //! bytes in little endian. The module imports nothing. It never frees what it returns, so each call needs a fresh instance.
@@ -26,22 +26,22 @@ pub extern "C" fn faultline_panic() -> *const u8 {
     PANIC.get()
 }
 
-/// Answers a question of the playground's page ([`playground::Question`]). Both are JSON.
+/// Responds to a request of the playground's page ([`playground::PlayRequest`]). Both are JSON.
 ///
 /// # Safety
 /// `text` has `length` bytes, as [`faultline_memory`] returned them.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn faultline_answer(text: *const u8, length: usize) -> *const u8 {
+pub unsafe extern "C" fn faultline_respond(text: *const u8, length: usize) -> *const u8 {
     // SAFETY: as the caller promises.
-    let question = serde_json::from_str(&unsafe { given(text, length) }).expect("the page asks in JSON");
-    let answer = playground::answer("playground", "", &question);
-    returned(&serde_json::to_string(&answer).expect("an answer has string keys and finite numbers"))
+    let request = serde_json::from_str(&unsafe { given(text, length) }).expect("the page asks in JSON");
+    let response = playground::respond("playground", "", &request);
+    returned(&serde_json::to_string(&response).expect("a response has string keys and finite numbers"))
 }
 
 /// Runs every variant of a scenario, and returns their digests, one a line.
 ///
 /// # Safety
-/// As [`faultline_answer`].
+/// As [`faultline_respond`].
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn faultline_digests(text: *const u8, length: usize) -> *const u8 {
     // SAFETY: as the caller promises.
@@ -52,7 +52,7 @@ pub unsafe extern "C" fn faultline_digests(text: *const u8, length: usize) -> *c
 }
 
 /// # Safety
-/// As [`faultline_answer`].
+/// As [`faultline_respond`].
 unsafe fn given(text: *const u8, length: usize) -> String {
     panic::set_hook(Box::new(|info| PANIC.set(returned(&info.to_string()))));
     // SAFETY: as the caller promises.

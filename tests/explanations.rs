@@ -147,7 +147,7 @@ fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
         _ => None,
     });
     let batch = batch.unwrap_or_else(|| panic!("{place}: its append is in the slice"));
-    // An election is told with what was before it, the loss of a copy with what was left.
+    // An election is explained with what was before it, the loss of a copy with what was left.
     let is_election =
         matches!(event.what, TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { .. })));
     let until = if is_election { decisive - 1 } else { decisive };

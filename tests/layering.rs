@@ -10,7 +10,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("name", &[]),
     // Golden scripts, for tests.
     ("script", &["protocol"]),
-    // The names of known defects; whoever decides asks whether one is on.
+    // The names of known defects; the code that decides asks whether one is on.
     ("defect", &[]),
     ("protocol", &["name", "world"]),
     ("observe", &["name", "protocol", "world"]),

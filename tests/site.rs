@@ -37,7 +37,7 @@ fn every_link_leads_to_a_page() {
     let directory = directory("whole");
     let module = directory.join("faultline.wasm");
     // Enough for the pages, which a browser would fill.
-    fs::write(&module, b"\0asm faultline_answer").expect("it is writable");
+    fs::write(&module, b"\0asm faultline_respond").expect("it is writable");
     let www = directory.join("www");
     let output = site(&www, &["--module", module.to_str().expect("the path is text")]);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

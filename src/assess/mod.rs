@@ -220,7 +220,7 @@ pub struct Row {
     pub cells: Vec<Figures>,
 }
 
-/// What a year with all incidents comes to under one of the settings.
+/// What a year with all incidents adds up to under one of the settings.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Year {
     /// Incidents that lose acknowledged records.

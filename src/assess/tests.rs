@@ -131,6 +131,9 @@ fn a_defect_of_the_release_is_named_if_it_loses_records() {
         plan.defects(&plan.cells.iter().map(of_cell).collect::<Vec<_>>()).concat()
     };
     let old = notes("0.10");
-    assert!(old.starts_with("A bug of Kafka 0.10 loses records when two machines lose power at once: truncate-to-hw."), "{old}");
+    assert!(
+        old.starts_with("A bug of Kafka 0.10 loses records when two machines lose power at once: truncate-to-hw."),
+        "{old}"
+    );
     assert_eq!(notes("4.4"), "");
 }

@@ -85,7 +85,7 @@ impl Broker {
             let sent = std::mem::take(&mut self.background.assignments.in_flight);
             let response = reply.result.ok().and_then(|r| r.decode::<AssignReplicasToDirsRequest>().ok());
             if response.is_none_or(|response| response.error_code != 0) {
-                // What was assigned anew meanwhile stays.
+                // What was assigned again meanwhile stays.
                 for (key, directory) in sent {
                     self.background.assignments.pending.entry(key).or_insert(directory);
                 }

@@ -1,4 +1,4 @@
-//! What a broker does besides serving and replicating records: nothing of it changes with a record.
+//! What a broker does apart from serving and replicating records: nothing of it changes with a record.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};

@@ -64,7 +64,7 @@ pub(super) struct Connections {
     held: Vec<Held>,
     /// Connections that stay muted until a time.
     throttled: Vec<(Time, ConnId)>,
-    /// What the next response has to wait for, besides what was done on the disk since the last one.
+    /// What the next response has to wait for, apart from what was done on the disk since the last one.
     owed: Option<IoWait>,
 }
 
@@ -106,7 +106,7 @@ impl Connections {
         held.chain(self.throttled.iter().map(|(until, _)| *until)).min()
     }
 
-    /// Sends the responses that the disk has let go, and hears clients again that a quota held back.
+    /// Sends the responses that the disk has released, and hears clients again that a quota held back.
     pub fn release(&mut self, now: Time, net: &mut Endpoint) {
         if !self.throttled.is_empty() {
             let due: Vec<_> = self.throttled.extract_if(.., |(until, _)| *until <= now).collect();

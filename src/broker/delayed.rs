@@ -178,7 +178,7 @@ impl Broker {
         }
     }
 
-    /// Answers an operation. The partitions that it waited for forget it, but for `but`, which does so itself.
+    /// Answers an operation. The partitions that it waited for forget it, except `but`, which does so itself.
     fn finish(&mut self, now: Time, id: u64, operation: Delayed, but: Option<Key>, net: &mut Endpoint) {
         match operation {
             Delayed::Produce(produce) => {

@@ -138,7 +138,7 @@ impl Broker {
         let id = self.purgatory.next_id();
         for key in delayed.keys() {
             let hosted = self.partitions.get_mut(&key);
-            let hosted = hosted.expect("read without an error, or the answer would not wait");
+            let hosted = hosted.expect("read without an error, or the response would not wait");
             note_waiting(&mut hosted.waiting_fetch, id);
         }
         self.purgatory.add(id, Delayed::Fetch(delayed));

@@ -127,7 +127,7 @@ impl Fetchers {
         }
     }
 
-    /// The disk goes on after a stall.
+    /// The disk continues after a stall.
     pub fn wake_all(&mut self) {
         self.ready.extend(self.by_leader.0.iter().map(|fetcher| fetcher.leader));
     }
@@ -315,7 +315,7 @@ impl Broker {
             Ok(response) if response.error.is_none() => response,
             Ok(_) | Err(_) => return self.delay_all(now, leader),
         };
-        // Answers come in the order of the requests.
+        // Responses come in the order of the requests.
         let mut requests = asked.iter().cycle();
         let mut partitions = response.partitions.iter_mut();
         for topic in &response.topics {

@@ -23,7 +23,7 @@ pub(super) struct AlterPartitionManager {
     pub controller: PeerId,
     request_timeout: Duration,
     /// At most one proposal for each partition; it stays here until it is answered.
-    unanswered: IndexMap<Key, IsrProposal>,
+    outstanding: IndexMap<Key, IsrProposal>,
     /// What the request in flight holds.
     in_flight: Option<Vec<(Key, u64)>>,
     retry_at: Option<Time>,
@@ -39,7 +39,7 @@ impl AlterPartitionManager {
             controller: rpc.peer(&options.controllers[0].1),
             rpc,
             request_timeout: options.config.controller_socket_timeout,
-            unanswered: IndexMap::new(),
+            outstanding: IndexMap::new(),
             in_flight: None,
             retry_at: None,
         }
@@ -52,7 +52,7 @@ impl AlterPartitionManager {
     /// Whether something is pending, and no request under way.
     pub fn may_send(&self, now: Time) -> bool {
         let must_wait = self.in_flight.is_some() || self.retry_at.is_some_and(|at| at > now);
-        !must_wait && !self.unanswered.is_empty()
+        !must_wait && !self.outstanding.is_empty()
     }
 
     /// Sends all that is pending.
@@ -60,7 +60,7 @@ impl AlterPartitionManager {
         self.retry_at = None;
         let mut request =
             AlterPartitionRequest::default().with_broker_id(env.id.0.into()).with_broker_epoch(env.broker_epoch.0);
-        for ((topic_id, index), proposal) in &self.unanswered {
+        for ((topic_id, index), proposal) in &self.outstanding {
             let position = request.topics.iter().position(|t| t.topic_id == *topic_id).unwrap_or_else(|| {
                 request.topics.push(TopicData::default().with_topic_id(*topic_id));
                 request.topics.len() - 1
@@ -68,13 +68,13 @@ impl AlterPartitionManager {
             request.topics[position].partitions.push(partition_data(*index, proposal));
         }
         assert!(self.in_flight.is_none(), "one AlterPartition request is in flight at a time");
-        self.in_flight = Some(self.unanswered.iter().map(|(key, proposal)| (*key, proposal.id)).collect());
+        self.in_flight = Some(self.outstanding.iter().map(|(key, proposal)| (*key, proposal.id)).collect());
         self.rpc.send(now, self.controller, 3, &request, self.request_timeout, (), net);
     }
 }
 
 fn partition_data(index: i32, proposal: &IsrProposal) -> PartitionData {
-    // The leader takes itself for recovered from the start (`Partition.makeLeader`).
+    // The leader treats itself as recovered from the start (`Partition.makeLeader`).
     const RECOVERED: i8 = 0;
     let member = |(id, epoch): &(BrokerId, crate::protocol::BrokerEpoch)| {
         BrokerState::default().with_broker_id(id.0.into()).with_broker_epoch(epoch.0)
@@ -89,11 +89,11 @@ fn partition_data(index: i32, proposal: &IsrProposal) -> PartitionData {
 
 impl Broker {
     pub(super) fn submit_isr_proposal(&mut self, now: Time, key: Key, proposal: IsrProposal) {
-        if self.background.isr.unanswered.contains_key(&key) {
+        if self.background.isr.outstanding.contains_key(&key) {
             // An older proposal, of an earlier leadership, is still under way.
             return self.on_isr_result(now, key, proposal, Err(ErrorCode::OperationNotAttempted));
         }
-        self.background.isr.unanswered.insert(key, proposal);
+        self.background.isr.outstanding.insert(key, proposal);
     }
 
     pub(super) fn on_isr_replies(&mut self, now: Time, replies: Vec<Completion<()>>) {
@@ -109,8 +109,8 @@ impl Broker {
             }
             for (key, id) in sent {
                 let Some(result) = result_for(&response, key) else { continue };
-                if self.background.isr.unanswered.get(&key).is_some_and(|p| p.id == id)
-                    && let Some(proposal) = self.background.isr.unanswered.shift_remove(&key)
+                if self.background.isr.outstanding.get(&key).is_some_and(|p| p.id == id)
+                    && let Some(proposal) = self.background.isr.outstanding.shift_remove(&key)
                 {
                     self.on_isr_result(now, key, proposal, result);
                 }

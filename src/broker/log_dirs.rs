@@ -1,7 +1,7 @@
 //! The broker's log directories, and what becomes of it when one fails (KIP-112, KIP-858: `LogManager`,
 //! `LogDirFailureChannel`, `ReplicaManager.handleLogDirFailure`).
 //!
-//! An I/O error takes the whole directory offline: its partitions answer KAFKA_STORAGE_ERROR, the controller is told
+//! An I/O error takes the whole directory offline: its partitions answer KAFKA_STORAGE_ERROR, the controller learns
 //! with the next heartbeat and elects other leaders. The first directory is the metadata log's, as is Kafka's default:
 //! without it, or without any, the broker halts. Nothing brings a directory back but a restart.
 

@@ -1,7 +1,7 @@
 //! The metadata log, fetched from the controller and made true here (`KafkaRaftClient` as an observer,
 //! `MetadataLoader`, `BrokerMetadataPublisher`, `ReplicaManager.applyDelta`).
 //!
-//! Other than Kafka's, a broker keeps only the image in memory and fetches the log anew after a restart.
+//! Other than Kafka's, a broker keeps only the image in memory and fetches the log again after a restart.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

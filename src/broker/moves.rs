@@ -88,7 +88,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Gives up a move, if there is one.
+    /// Cancels a move, if there is one.
     pub(super) fn stop_moving(&mut self, key: Key) -> Result<(), DirFailure> {
         let Some(Move { to, is_announced, .. }) = self.background.moves.moving.remove(&key) else { return Ok(()) };
         let Some(hosted) = self.partitions.get(&key) else { return Ok(()) };

@@ -97,7 +97,7 @@ impl DelayedProduce {
 }
 
 impl AppendedPartition {
-    /// What its request is told of it.
+    /// The response to its request.
     fn observation(&self, required_acks: i16, settled: Result<(), ErrorCode>) -> Observation {
         let partition = self.partition;
         match settled {

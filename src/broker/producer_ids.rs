@@ -17,7 +17,7 @@ use crate::world::{Endpoint, Time};
 /// `ProducerIdManager.RetryBackoffMs`: after the controller refused a block.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The ids at hand. They end with the process: who starts anew asks for a new block.
+/// The ids at hand. They end with the process: who starts again asks for a new block.
 #[derive(Default)]
 pub(super) struct ProducerIds {
     current: Range<i64>,

@@ -32,7 +32,7 @@ type Named = (TopicName, Uuid, i32);
 /// What a session remembers of a partition.
 struct Cached {
     request: PartitionRequest,
-    /// As the fetcher was told last.
+    /// As the fetcher knows it.
     high_watermark: Offset,
     log_start: Offset,
 }

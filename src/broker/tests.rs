@@ -269,7 +269,7 @@ impl Client {
         let correlation_id = self.send(conn, api_version, body);
         let frame = self.receive(conn).await?;
         assert_eq!(wire::response_correlation_id(&frame).unwrap(), correlation_id);
-        Some(wire::decode_response::<R>(&frame, api_version).expect("a well-formed answer"))
+        Some(wire::decode_response::<R>(&frame, api_version).expect("a well-formed response"))
     }
 
     async fn metadata(&mut self, id: i32) -> Option<MetadataResponse> {

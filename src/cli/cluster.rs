@@ -26,7 +26,7 @@ pub(super) struct Connection {
     /// Brokers of the cluster. One that responds is enough.
     #[arg(long, value_name = "HOST:PORT,…", value_parser = host_port, value_delimiter = ',', required = true)]
     bootstrap_server: Vec<HostPort>,
-    /// How long to wait for the cluster's answer.
+    /// How long to wait for the cluster's response.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
     /// What to print on stdout.
@@ -75,7 +75,7 @@ pub(super) fn refused(what: &str, error: ErrorCode) -> Trouble {
 }
 
 pub(super) fn unexpected(outcome: &AdminOutcome) -> Trouble {
-    Trouble::Other(anyhow!("an answer to another question: {outcome:?}"))
+    Trouble::Other(anyhow!("a response to another request: {outcome:?}"))
 }
 
 pub(super) fn name_of(topic: &str) -> TopicName {

@@ -25,7 +25,7 @@ use crate::shard::Shard;
 ///
 /// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, about 30 simulated seconds
 /// and 500 records. Each run is judged by every checker; a loss counts unless it is one that Kafka may suffer under
-/// that configuration and those faults. Failures are told apart by what was broken and which decision broke it, and
+/// that configuration and those faults. Failures are distinguished by what was broken and which decision broke it, and
 /// each is shrunk to a scenario file that states what it shows and can be run by itself.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
@@ -43,10 +43,10 @@ Ctrl-C ends a campaign early; it still reports.
 {}
 With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was interrupted.", super::EXIT_CODES))]
 pub struct FuzzArgs {
-    /// How many seeds to try. With --defect, variations of those that come to it are tried besides.
+    /// How many seeds to try. With --defect, variations of those that reach it are also tried.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     seeds: Option<u64>,
-    /// How long to go on, for example 60s or 10m [default: 60s, unless --seeds is given]
+    /// How long to continue, for example 60s or 10m [default: 60s, unless --seeds is given]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     time: Option<Duration>,
     /// Keep the cluster, topics and clients of this scenario, and draw faults only. A run fails if it breaks what the
@@ -83,7 +83,7 @@ pub struct FuzzArgs {
     format: HumanOrJson,
     /// Instead: look for each known defect (or those of --defect) in five campaigns of at most 20,000 seeds (or
     /// --seeds), and write a table of what it took to this file. Each campaign is kept next to it (`.jsonl`): a search
-    /// that was ended goes on there. Delete that file to start anew.
+    /// that was ended continues there. Delete that file to start again.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "failures", "no_shrink", "shard"])]
     defects_table: Option<PathBuf>,
 }
@@ -294,7 +294,7 @@ fn spinner(length: Option<u64>, template: &str) -> ProgressBar {
     bar
 }
 
-/// What a campaign has come to: a line that changes if stderr is a terminal, else one now and then; and every new failure.
+/// The progress of a campaign: a line that changes if stderr is a terminal, else one now and then; and every new failure.
 struct Progress {
     bar: ProgressBar,
     shown: Mutex<Shown>,

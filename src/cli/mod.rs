@@ -424,7 +424,7 @@ fn stop_on_signal() -> &'static AtomicBool {
     &STOP
 }
 
-/// Opens a page with the desktop's program for it. The path was told, so it does not matter if there is none.
+/// Opens a page with the desktop's program for it. The path was printed, so it does not matter if there is none.
 fn open_page(path: &Path) {
     let opener = match std::env::consts::OS {
         "macos" => "open",

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 use super::{Exit, open_page, tell_mistakes, tell_new_name};
-use crate::playground::{self, Answer, Outcome, PLAYGROUND, Question};
+use crate::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 use crate::scenario::{self, Shipped, Source};
 
 /// Break a running cluster with the mouse, and see what becomes of its records.
@@ -53,7 +53,7 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         return Ok(Exit::Usage);
     }
     let (listener, address) = http::listen(args.port)?;
-    let first = playground::answer(&name, &file, &Question { text, edit: None, at: None });
+    let first = playground::respond(&name, &file, &PlayRequest { text, edit: None, at: None });
     if let Outcome::Mistakes { text, .. } = &first.result {
         anyhow::bail!("{text}");
     }
@@ -71,7 +71,7 @@ struct Site {
     name: String,
     /// Files that the scenario names are found from there.
     file: String,
-    first: Answer,
+    first: PlayResponse,
 }
 
 impl Site {
@@ -82,9 +82,9 @@ impl Site {
                 Err(error) => ("500 Internal Server Error", TEXT, error.to_string()),
             },
             ("POST", "/run") => match serde_json::from_slice(&request.body) {
-                Ok(question) => {
-                    let answer = playground::answer(&self.name, &self.file, &question);
-                    let json = serde_json::to_string(&answer).expect("an answer has string keys and finite numbers");
+                Ok(request) => {
+                    let response = playground::respond(&self.name, &self.file, &request);
+                    let json = serde_json::to_string(&response).expect("a response has string keys and finite numbers");
                     ("200 OK", JSON, json)
                 }
                 Err(error) => ("400 Bad Request", TEXT, error.to_string()),
@@ -100,7 +100,7 @@ mod tests {
 
     fn site() -> Site {
         let first =
-            playground::answer("playground", "", &Question { text: PLAYGROUND.to_owned(), edit: None, at: None });
+            playground::respond("playground", "", &PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None });
         Site { name: "playground".to_owned(), file: String::new(), first }
     }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_page_itself_gets_an_answer() {
+    fn only_the_page_itself_gets_a_response() {
         let site = site();
         let json = "Content-Type: application/json\r\nContent-Length: 11\r\n\r\n{\"text\":\"\"}";
         assert_eq!(status(&site, "GET / HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n"), "200 OK");

@@ -147,7 +147,7 @@ type Rank = (bool, bool, u64);
 struct Collected {
     /// By their place among the tasks.
     reports: BTreeMap<usize, RunReport>,
-    /// The one run of each variant that is told in detail: its first unexpected one, otherwise the first that harmed data or
+    /// The one run of each variant that is shown in detail: its first unexpected one, otherwise the first that harmed data or
     /// clients, otherwise its first. With its place among the tasks.
     kept: BTreeMap<usize, (Rank, usize, Kept)>,
     /// Its report is on the disk.

@@ -67,7 +67,7 @@ impl SavedRun {
     }
 }
 
-/// Loads each scenario once and finds each run's variant; `None` after mistakes in scenario files are told.
+/// Loads each scenario once and finds each run's variant; `None` after mistakes in scenario files are printed.
 pub fn prepare<'a>(
     runs: impl IntoIterator<Item = &'a SavedRun>,
     shipped: Shipped,

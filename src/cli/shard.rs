@@ -18,12 +18,12 @@ use crate::shard::{Block, Head, Kept, Plan, Shard, line};
 pub struct Log<P: Plan> {
     path: PathBuf,
     file: File,
-    state: Mutex<State<P>>,
+    state: Mutex<ShardProgress<P>>,
     /// Set if the file cannot be written.
     stop: &'static AtomicBool,
 }
 
-struct State<P: Plan> {
+struct ShardProgress<P: Plan> {
     kept: Kept<P>,
     /// Blocks that were complete before the next one of the file.
     waiting: BTreeMap<u64, Block<P::Result>>,
@@ -42,7 +42,7 @@ impl<P: Plan> Log<P> {
             let _ =
                 writeln!(io::stderr(), "{}: {} of {} blocks are done", place(), kept.blocks.len(), kept.head.blocks());
         }
-        let state = Mutex::new(State { kept, waiting: BTreeMap::new(), failed: None });
+        let state = Mutex::new(ShardProgress { kept, waiting: BTreeMap::new(), failed: None });
         Ok(Log { path, file, state, stop })
     }
 
@@ -71,9 +71,10 @@ impl<P: Plan> Log<P> {
         }
     }
 
-    /// Says what the shard has come to. `summary`: of its blocks, after their number.
+    /// Says how far the shard is. `summary`: of its blocks, after their number.
     pub fn finish(self, summary: impl Fn(&[Block<P::Result>]) -> String) -> anyhow::Result<Exit> {
-        let State { kept, failed, .. } = self.state.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let ShardProgress { kept, failed, .. } =
+            self.state.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
         if let Some(error) = failed {
             return Err(error).with_context(|| self.path.display().to_string());
         }

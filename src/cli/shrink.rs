@@ -40,7 +40,7 @@ pub struct ShrinkArgs {
     /// The file to write; without it the result goes to stdout.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// How long to go on.
+    /// How long to continue.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
     time: Duration,
     /// What to print on stdout; json needs --out.

@@ -86,7 +86,7 @@ fn read_module(path: &Path) -> anyhow::Result<Vec<u8>> {
         read => read.with_context(|| format!("cannot read {}", path.display()))?,
     };
     let has = |text: &[u8]| module.windows(text.len()).any(|part| part == text);
-    if !module.starts_with(b"\0asm") || !has(b"faultline_answer") {
+    if !module.starts_with(b"\0asm") || !has(b"faultline_respond") {
         bail!("{} is not Faultline's WebAssembly module", path.display());
     }
     Ok(module)

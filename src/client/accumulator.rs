@@ -45,7 +45,7 @@ fn payload_bytes(record: &ProducerRecord) -> usize {
     field(record.key.as_ref()) + field(record.value.as_ref()) + varint_bytes(record.headers.len() as i64) + headers
 }
 
-/// A record's length but for the field that says it.
+/// A record's length without its length prefix.
 fn record_body_bytes((timestamp_delta, offset_delta): (i64, i64), record: &ProducerRecord) -> usize {
     1 + varint_bytes(offset_delta) + varint_bytes(timestamp_delta) + payload_bytes(record)
 }
@@ -184,7 +184,7 @@ impl ProducerBatch {
 
     /// Its records in smaller batches, in their order and as old as it is (KIP-126, `ProducerBatch.split`): of at most
     /// `batch_size` bytes if it was filled by appends, of about half of its own if it comes from a split itself. One
-    /// record always fits. They go on with its sequences.
+    /// record always fits. They continue with its sequences.
     fn split(&self, batch_size: usize, topic: &TopicName, ratio: CompressionRatio) -> Vec<ProducerBatch> {
         let records = self.sent_records(topic).expect("it was encoded here");
         let largest = records.iter().map(|(_, record)| batch_bytes_max(record)).max().unwrap_or(0);
@@ -337,7 +337,7 @@ pub(super) struct Candidate {
     pub is_sendable: bool,
 }
 
-/// What [`RecordAccumulator::ready`] found besides candidates.
+/// What [`RecordAccumulator::ready`] found apart from candidates.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct ReadyCheck {
     /// When a lingering or backing-off batch becomes sendable.
@@ -522,7 +522,7 @@ impl RecordAccumulator {
         queue.batches.front().expect("a candidate has a batch")
     }
 
-    /// Takes the first batch of a candidate for sending, closed and encoded; whoever sends it clears
+    /// Takes the first batch of a candidate for sending, closed and encoded; the caller clears
     /// [`ProducerBatch::was_reassigned`]. `producer`: what it is to say of its
     /// producer, if it has not said it before.
     pub fn drain(
@@ -584,7 +584,7 @@ impl RecordAccumulator {
         let queue = queue_mut(&mut self.topics[batch.topic].partitions, batch.partition);
         let sequence = |batch: &ProducerBatch| batch.producer.map(|producer| producer.base_sequence);
         if self.defects.has(Defect::RetryUnordered) {
-            // Whoever waits behind it is sent first, however few requests may be in flight.
+            // A batch that waits behind it is sent first, however few requests may be in flight.
             queue.batches.push_back(batch);
         } else if let Some(own) = sequence(&batch) {
             let is_before = |other: &&ProducerBatch| sequence(other).is_some_and(|other| other < own);

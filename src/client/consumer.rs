@@ -133,7 +133,7 @@ pub struct Consumer {
     /// With `group.id`.
     group: Option<Box<Group>>,
     partitions: Vec<AssignedPartition>,
-    /// Raised by every `assign`: answers to requests of an earlier assignment are ignored.
+    /// Raised by every `assign`: responses to requests of an earlier assignment are ignored.
     assignment: u64,
     /// The last place in the order of fetches that was given.
     last_turn: u64,
@@ -237,7 +237,7 @@ impl Consumer {
         self.with_group(|group, view| group.commit(now, offsets, is_sync, net, &view)).flatten()
     }
 
-    /// Commits if that is automatic, and leaves the group. Goes on until [`Consumer::is_closed`].
+    /// Commits if that is automatic, and leaves the group. Continues until [`Consumer::is_closed`].
     pub fn close(&mut self, now: Time, net: &mut Endpoint) {
         self.with_group(|group, view| group.close(now, net, view));
     }
@@ -335,7 +335,7 @@ impl Consumer {
         assigned.map(|p| p.seek(offset, leader)).is_some()
     }
 
-    /// Has the positions looked up anew at the log start, of all assigned partitions if none is named.
+    /// Has the positions looked up again at the log start, of all assigned partitions if none is named.
     pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
         for assigned in &mut self.partitions {
             if partitions.is_empty() || partitions.contains(&assigned.partition) {
@@ -344,7 +344,7 @@ impl Consumer {
         }
     }
 
-    /// Has the positions looked up anew at the high watermark, of all assigned partitions if none is named.
+    /// Has the positions looked up again at the high watermark, of all assigned partitions if none is named.
     pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
         for assigned in &mut self.partitions {
             if partitions.is_empty() || partitions.contains(&assigned.partition) {

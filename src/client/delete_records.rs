@@ -25,9 +25,9 @@ pub(super) struct RecordsToDelete {
 
 /// What a response leads to.
 pub(super) enum Step {
-    /// The next question, at once.
+    /// The next request, at once.
     Next,
-    /// The same question, after the backoff.
+    /// The same request, after the backoff.
     Again,
     End(Result<AdminOutcome, ClientError>),
 }
@@ -64,7 +64,7 @@ impl RecordsToDelete {
     /// Asks where the leaders are.
     pub(super) fn lookup(&self) -> MetadataRequest {
         let mut topics: Vec<MetadataRequestTopic> = Vec::new();
-        for name in self.unanswered().map(|partition| &partition.topic) {
+        for name in self.outstanding().map(|partition| &partition.topic) {
             if topics.last().is_none_or(|last| last.name.as_ref() != Some(name)) {
                 topics.push(MetadataRequestTopic::default().with_name(Some(name.clone())));
             }
@@ -72,11 +72,11 @@ impl RecordsToDelete {
         MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false)
     }
 
-    fn unanswered(&self) -> impl Iterator<Item = &TopicPartition> {
+    fn outstanding(&self) -> impl Iterator<Item = &TopicPartition> {
         self.offsets.keys().filter(|partition| !self.results.contains_key(*partition))
     }
 
-    /// The answer to what was asked last.
+    /// The response to what was asked last.
     pub(super) fn take_response(&mut self, response: Result<Reply, RpcError>) -> Step {
         let was_lookup = self.leaders.is_empty();
         let is_understood = match response {
@@ -87,7 +87,7 @@ impl RecordsToDelete {
             }
             Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => false,
         };
-        if self.unanswered().next().is_none() {
+        if self.outstanding().next().is_none() {
             let results = std::mem::take(&mut self.results);
             return Step::End(Ok(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
         }

@@ -1,4 +1,4 @@
-//! What becomes of a record handed to the producer: the three outcomes and how they are told apart.
+//! What becomes of a record handed to the producer: the three outcomes and how they are distinguished.
 
 use bytes::Bytes;
 use kafka_protocol::messages::TopicName;

@@ -305,7 +305,7 @@ impl Metadata {
         Some(since + trigger + Duration::from_millis(1))
     }
 
-    /// Gives up the known brokers, and the connections to them, if they have sent no metadata for
+    /// Forgets the known brokers, and the connections to them, if they have sent no metadata for
     /// `metadata.recovery.rebootstrap.trigger.ms` (`NetworkClient.handleRebootstrap`).
     pub fn maybe_rebootstrap<T>(
         &mut self,
@@ -336,7 +336,7 @@ impl Metadata {
         self.in_progress = false;
         let response = result.ok().and_then(|reply| reply.decode::<MetadataRequest>().ok());
         match response {
-            // An answer without brokers is no usable metadata (`handleSuccessfulResponse`).
+            // A response without brokers is no usable metadata (`handleSuccessfulResponse`).
             Some(response) if !response.brokers.is_empty() => self.update(now, &response, |a| rpc.peer(&a)),
             Some(_) | None => {
                 self.on_failure(now);

@@ -305,14 +305,14 @@ impl Producer {
         self.run_once(self.world.now(), net);
     }
 
-    /// Gives up on everything at once (`close(timeout = 0)`): what is in flight is unknown.
+    /// Fails everything at once (`close(timeout = 0)`): what is in flight is unknown.
     pub fn abort(&mut self) {
         self.is_closed = true;
         self.abort_batches(ClientError::Closed);
         self.fail_waiting(ClientError::Closed);
     }
 
-    /// Gives up on every batch (`RecordAccumulator.abortBatches`).
+    /// Fails every batch (`RecordAccumulator.abortBatches`).
     fn abort_batches(&mut self, error: ClientError) {
         for in_flight in std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches) {
             if let Sent::Pending(mut batch) = in_flight.batch {
@@ -835,7 +835,7 @@ impl Producer {
         self.accumulator.deallocate(batch);
     }
 
-    /// Gives up batches older than `delivery.timeout.ms`, in flight or not. One that is in flight may be appended.
+    /// Fails batches older than `delivery.timeout.ms`, in flight or not. One that is in flight may be appended.
     fn expire(&mut self, now: Time) {
         if self.next_expiry_at.is_none_or(|at| at > now) {
             return;

@@ -11,7 +11,7 @@ use super::error::ErrorName;
 use super::metadata::LeaderAndEpoch;
 
 /// What a consumer cannot get past on its own. Reported once; the partition then rests until it is sought or
-/// assigned anew.
+/// assigned again.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConsumerError {
     /// OFFSET_OUT_OF_RANGE with `auto.offset.reset=none` (`OffsetOutOfRangeException`).
@@ -126,7 +126,7 @@ impl AssignedPartition {
         self.preferred.map(|preferred| preferred.id)
     }
 
-    /// The leader sends us to `id`. Named once more, its time does not begin anew (`updatePreferredReadReplica`).
+    /// The leader sends us to `id`. Named once more, its time does not begin again (`updatePreferredReadReplica`).
     pub fn prefer(&mut self, id: BrokerId, expires_at: Time) {
         if self.preferred.is_none_or(|preferred| preferred.id != id) {
             self.preferred = Some(PreferredReadReplica { id, expires_at });

@@ -2,7 +2,7 @@
 //! producer recovers when the broker expects other sequences. Kafka's `TransactionManager` and `TxnPartitionEntry`. The
 //! requests to coordinators are in `transactions`.
 //!
-//! Knows the batches by their [`ProducerState`] only: who holds them is told what becomes of it.
+//! Knows the batches by their [`ProducerState`] only: their owner learns what becomes of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -124,7 +124,7 @@ pub(super) fn increment(sequence: i32, by: i32) -> i32 {
 
 /// How the producer comes by its id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum ManagerState {
     /// `retry_at`: not asked for before.
     Uninitialized {
         retry_at: Time,
@@ -136,7 +136,7 @@ enum State {
 
 pub(super) struct TransactionManager {
     producer: ProducerIdAndEpoch,
-    state: State,
+    state: ManagerState,
     epoch_bump_required: bool,
     /// Its id and epoch come from a coordinator, and a batch that fails ends the transaction.
     is_transactional: bool,
@@ -167,7 +167,7 @@ impl TransactionManager {
     ) -> TransactionManager {
         TransactionManager {
             producer: ProducerIdAndEpoch::NONE,
-            state: State::Uninitialized { retry_at: Time::ZERO },
+            state: ManagerState::Uninitialized { retry_at: Time::ZERO },
             epoch_bump_required: false,
             is_transactional,
             is_in_doubt: false,
@@ -189,14 +189,14 @@ impl TransactionManager {
     /// A transactional producer has this id and epoch from now on: every sequence begins at 0 (`resetSequenceNumbers`).
     pub fn begin_epoch(&mut self, producer_id: i64, epoch: i16) {
         self.producer = ProducerIdAndEpoch { producer_id, epoch };
-        self.state = State::Ready;
+        self.state = ManagerState::Ready;
         self.partitions.clear();
         self.unresolved.clear();
     }
 
-    /// A transactional producer cannot go on.
+    /// A transactional producer cannot continue.
     pub fn end(&mut self, error: ClientError) {
-        self.state = State::FatalError(error);
+        self.state = ManagerState::FatalError(error);
     }
 
     /// Whether the transaction must be aborted because nobody knows if a batch is in the log.
@@ -206,14 +206,14 @@ impl TransactionManager {
 
     pub fn fatal_error(&self) -> Option<ClientError> {
         match self.state {
-            State::FatalError(error) => Some(error),
-            State::Uninitialized { .. } | State::Initializing | State::Ready => None,
+            ManagerState::FatalError(error) => Some(error),
+            ManagerState::Uninitialized { .. } | ManagerState::Initializing | ManagerState::Ready => None,
         }
     }
 
     /// It has an id, and no sequence is in doubt: what it mostly is.
     pub fn is_settled(&self) -> bool {
-        self.state == State::Ready
+        self.state == ManagerState::Ready
             && self.unresolved.is_empty()
             && !self.epoch_bump_required
             && self.moved_up.is_empty()
@@ -222,8 +222,11 @@ impl TransactionManager {
     /// When an id is to be asked for again.
     pub fn deadline(&self) -> Option<Time> {
         match self.state {
-            State::Uninitialized { retry_at } if retry_at > Time::ZERO => Some(retry_at),
-            State::Uninitialized { .. } | State::Initializing | State::Ready | State::FatalError(_) => None,
+            ManagerState::Uninitialized { retry_at } if retry_at > Time::ZERO => Some(retry_at),
+            ManagerState::Uninitialized { .. }
+            | ManagerState::Initializing
+            | ManagerState::Ready
+            | ManagerState::FatalError(_) => None,
         }
     }
 
@@ -238,8 +241,11 @@ impl TransactionManager {
     ) {
         match self.state {
             _ if self.is_transactional => return,
-            State::Uninitialized { retry_at } if retry_at <= now => {}
-            State::Uninitialized { .. } | State::Initializing | State::Ready | State::FatalError(_) => return,
+            ManagerState::Uninitialized { retry_at } if retry_at <= now => {}
+            ManagerState::Uninitialized { .. }
+            | ManagerState::Initializing
+            | ManagerState::Ready
+            | ManagerState::FatalError(_) => return,
         }
         let start = self.rng.random_range(0..=u32::MAX) as usize;
         let retry_at = match metadata.choose_node(now, start, rpc) {
@@ -250,7 +256,7 @@ impl TransactionManager {
                     .with_producer_id(NO_PRODUCER_ID.into())
                     .with_producer_epoch(NO_PRODUCER_EPOCH);
                 rpc.send(now, peer, INIT_PRODUCER_ID_VERSION, &request, self.request_timeout, tag, net);
-                self.state = State::Initializing;
+                self.state = ManagerState::Initializing;
                 return;
             }
             // Its outcome is an event.
@@ -261,12 +267,12 @@ impl TransactionManager {
             }
             NodeChoice::Blocked { until } => until,
         };
-        self.state = State::Uninitialized { retry_at };
+        self.state = ManagerState::Uninitialized { retry_at };
     }
 
     /// The response to [`TransactionManager::maybe_init`]. An error that is returned fails every record that waits.
     pub fn on_init_response(&mut self, now: Time, result: Result<Reply, RpcError>) -> Option<ClientError> {
-        if self.state != State::Initializing {
+        if self.state != ManagerState::Initializing {
             return None;
         }
         let response = match result {
@@ -280,11 +286,11 @@ impl TransactionManager {
         match (response, error.flatten()) {
             (Some(InitProducerIdResponse { producer_id, producer_epoch: epoch, .. }), None) => {
                 self.producer = ProducerIdAndEpoch { producer_id: producer_id.0, epoch };
-                self.state = State::Ready;
+                self.state = ManagerState::Ready;
                 None
             }
             (Some(_), Some(ErrorCode::ClusterAuthorizationFailed)) => {
-                self.state = State::Uninitialized { retry_at: now + self.retry_backoff };
+                self.state = ManagerState::Uninitialized { retry_at: now + self.retry_backoff };
                 Some(ClientError::Broker(ErrorCode::ClusterAuthorizationFailed))
             }
             (Some(_), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced)) => {
@@ -292,14 +298,14 @@ impl TransactionManager {
             }
             (Some(_), Some(error)) if !error.is_retriable() => self.fail(ClientError::Broker(error)),
             (Some(_) | None, _) => {
-                self.state = State::Uninitialized { retry_at: now + self.retry_backoff };
+                self.state = ManagerState::Uninitialized { retry_at: now + self.retry_backoff };
                 None
             }
         }
     }
 
     fn fail(&mut self, error: ClientError) -> Option<ClientError> {
-        self.state = State::FatalError(error);
+        self.state = ManagerState::FatalError(error);
         Some(error)
     }
 
@@ -431,7 +437,7 @@ impl TransactionManager {
                 | ErrorCode::ProducerFenced
                 | ErrorCode::UnsupportedVersion),
             ) => {
-                self.state = State::FatalError(ClientError::Broker(error));
+                self.state = ManagerState::FatalError(ClientError::Broker(error));
             }
             Some(ErrorCode::OutOfOrderSequenceNumber) if !self.is_transactional => self.request_epoch_bump(key),
             Some(ErrorCode::UnknownProducerId) => {
@@ -484,10 +490,10 @@ impl TransactionManager {
             return std::mem::take(&mut self.moved_up);
         }
         if self.defects.has(Defect::SequencesRestartInTheSameEpoch) {
-            // The broker takes what comes for something that it has seen.
+            // The broker treats what comes as something that it has seen.
         } else if self.producer.epoch == i16::MAX {
             self.producer = ProducerIdAndEpoch::NONE;
-            self.state = State::Uninitialized { retry_at: Time::ZERO };
+            self.state = ManagerState::Uninitialized { retry_at: Time::ZERO };
         } else {
             self.producer.epoch += 1;
         }
@@ -512,7 +518,7 @@ mod tests {
         let second = Duration::from_secs(1);
         let mut manager = TransactionManager::new(false, second, second, Rng::seed_from_u64(1), defects);
         manager.producer = ProducerIdAndEpoch { producer_id: 7, epoch: 0 };
-        manager.state = State::Ready;
+        manager.state = ManagerState::Ready;
         manager
     }
 
@@ -561,7 +567,7 @@ mod tests {
         assert_eq!(sequences(&manager), to);
         let reassigned = bumped[0].1[1].to;
         assert!(manager.can_retry(P, reassigned, true, ErrorCode::OutOfOrderSequenceNumber, true));
-        assert!(manager.maybe_bump_epoch().is_empty(), "that answer was about its former sequence");
+        assert!(manager.maybe_bump_epoch().is_empty(), "that response was about its former sequence");
     }
 
     #[test]
@@ -638,7 +644,7 @@ mod tests {
         manager.fail_batch(P, state, Some(ErrorCode::OutOfOrderSequenceNumber), true);
         manager.maybe_bump_epoch();
         assert!(!manager.may_drain(P, None));
-        assert_eq!(manager.state, State::Uninitialized { retry_at: Time::ZERO });
+        assert_eq!(manager.state, ManagerState::Uninitialized { retry_at: Time::ZERO });
     }
 
     #[test]

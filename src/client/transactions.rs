@@ -42,15 +42,15 @@ const ADD_PARTITIONS_BACKOFF: Duration = Duration::from_millis(20);
 /// How a producer stands with its transactions, for the application.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TransactionState {
-    /// `initTransactions` goes on.
+    /// `initTransactions` continues.
     Initializing,
     /// No transaction is open.
     Ready,
     /// Records and offsets can be added.
     Open,
-    /// `sendOffsetsToTransaction` goes on.
+    /// `sendOffsetsToTransaction` continues.
     SendingOffsets,
-    /// `commitTransaction` or `abortTransaction` goes on.
+    /// `commitTransaction` or `abortTransaction` continues.
     Ending,
     /// The transaction can only be aborted.
     AbortableError(ClientError),
@@ -69,7 +69,7 @@ pub struct ConsumerGroupMetadata {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum TransactionPhase {
     Initializing,
     Ready,
     InTransaction,
@@ -108,7 +108,7 @@ pub(super) struct Transactions {
     timeout: Duration,
     request_timeout: Duration,
     retry_backoff: Duration,
-    state: State,
+    state: TransactionPhase,
     /// `transaction.version` 2: brokers add partitions, and every transaction has an epoch of its own.
     is_version_2: bool,
     coordinator: Option<PeerId>,
@@ -137,7 +137,7 @@ impl Transactions {
             timeout,
             request_timeout,
             retry_backoff,
-            state: State::Initializing,
+            state: TransactionPhase::Initializing,
             is_version_2: false,
             coordinator: None,
             group_coordinator: None,
@@ -169,12 +169,12 @@ impl Transactions {
 
     pub fn state(&self) -> TransactionState {
         match self.state {
-            State::Initializing => TransactionState::Initializing,
-            State::Ready => TransactionState::Ready,
-            State::InTransaction if self.offsets.is_some() => TransactionState::SendingOffsets,
-            State::InTransaction => TransactionState::Open,
-            State::Committing | State::Aborting => TransactionState::Ending,
-            State::AbortableError(error) => TransactionState::AbortableError(error),
+            TransactionPhase::Initializing => TransactionState::Initializing,
+            TransactionPhase::Ready => TransactionState::Ready,
+            TransactionPhase::InTransaction if self.offsets.is_some() => TransactionState::SendingOffsets,
+            TransactionPhase::InTransaction => TransactionState::Open,
+            TransactionPhase::Committing | TransactionPhase::Aborting => TransactionState::Ending,
+            TransactionPhase::AbortableError(error) => TransactionState::AbortableError(error),
         }
     }
 
@@ -184,8 +184,8 @@ impl Transactions {
 
     /// `beginTransaction`. `version`: `transaction.version` of the cluster.
     pub fn begin(&mut self, version: i16) {
-        assert!(self.state == State::Ready, "a transaction begins when the last one has ended");
-        self.state = State::InTransaction;
+        assert!(self.state == TransactionPhase::Ready, "a transaction begins when the last one has ended");
+        self.state = TransactionPhase::InTransaction;
         self.is_version_2 = version >= 2;
         self.has_asked_to_commit = false;
     }
@@ -193,9 +193,9 @@ impl Transactions {
     /// `commitTransaction` and `abortTransaction`, without waiting for them.
     pub fn end(&mut self, is_commit: bool) {
         match self.state {
-            State::InTransaction if is_commit => self.state = State::Committing,
-            State::InTransaction | State::AbortableError(_) if !is_commit => {
-                self.state = State::Aborting;
+            TransactionPhase::InTransaction if is_commit => self.state = TransactionPhase::Committing,
+            TransactionPhase::InTransaction | TransactionPhase::AbortableError(_) if !is_commit => {
+                self.state = TransactionPhase::Aborting;
                 self.new_partitions.clear();
                 self.offsets = None;
             }
@@ -205,7 +205,7 @@ impl Transactions {
 
     /// `sendOffsetsToTransaction`
     pub fn send_offsets(&mut self, group: ConsumerGroupMetadata, offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>) {
-        assert!(self.state == State::InTransaction, "offsets are sent within a transaction");
+        assert!(self.state == TransactionPhase::InTransaction, "offsets are sent within a transaction");
         self.is_started |= self.is_version_2;
         self.offsets = Some(Offsets { group, pending: offsets, is_added: self.is_version_2 });
     }
@@ -230,20 +230,21 @@ impl Transactions {
 
     /// What was not sent yet is not sent any more.
     pub fn drops_unsent(&self) -> bool {
-        matches!(self.state, State::Aborting | State::AbortableError(_))
+        matches!(self.state, TransactionPhase::Aborting | TransactionPhase::AbortableError(_))
     }
 
     /// The transaction can only be aborted (`transitionToAbortableError`); `bumps_epoch`: it leaves sequences in doubt.
     pub fn fail(&mut self, error: ClientError, bumps_epoch: bool) {
-        self.needs_epoch |=
-            bumps_epoch && !self.is_version_2 && !matches!(self.state, State::Committing | State::Aborting);
+        self.needs_epoch |= bumps_epoch
+            && !self.is_version_2
+            && !matches!(self.state, TransactionPhase::Committing | TransactionPhase::Aborting);
         match self.state {
-            State::Initializing | State::InTransaction | State::Committing => {
-                self.state = State::AbortableError(error);
+            TransactionPhase::Initializing | TransactionPhase::InTransaction | TransactionPhase::Committing => {
+                self.state = TransactionPhase::AbortableError(error);
                 self.offsets = None;
             }
-            // An abort goes on.
-            State::Aborting | State::AbortableError(_) | State::Ready => {}
+            // An abort continues.
+            TransactionPhase::Aborting | TransactionPhase::AbortableError(_) | TransactionPhase::Ready => {}
         }
     }
 
@@ -256,9 +257,9 @@ impl Transactions {
     /// The next request (`nextRequest`, in the order of `Priority`). `is_idle`: no record waits for its outcome.
     fn next(&self, is_idle: bool) -> Option<Call> {
         match self.state {
-            State::Initializing => return Some(Call::InitProducerId),
-            State::Ready | State::AbortableError(_) => return None,
-            State::InTransaction | State::Committing | State::Aborting => {}
+            TransactionPhase::Initializing => return Some(Call::InitProducerId),
+            TransactionPhase::Ready | TransactionPhase::AbortableError(_) => return None,
+            TransactionPhase::InTransaction | TransactionPhase::Committing | TransactionPhase::Aborting => {}
         }
         if !self.new_partitions.is_empty() {
             return Some(Call::AddPartitions);
@@ -267,8 +268,8 @@ impl Transactions {
             return Some(if offsets.is_added { Call::CommitOffsets } else { Call::AddOffsets });
         }
         match self.state {
-            State::Committing if is_idle => Some(Call::End { is_commit: true }),
-            State::Aborting if is_idle => Some(Call::End { is_commit: false }),
+            TransactionPhase::Committing if is_idle => Some(Call::End { is_commit: true }),
+            TransactionPhase::Aborting if is_idle => Some(Call::End { is_commit: false }),
             _ => None,
         }
     }
@@ -481,7 +482,7 @@ impl Transactions {
         if let (Some(response), None) = (response, error) {
             manager.begin_epoch(response.producer_id.0, response.producer_epoch);
             self.needs_epoch = false;
-            self.state = State::Ready;
+            self.state = TransactionPhase::Ready;
         }
         error
     }
@@ -532,7 +533,7 @@ impl Transactions {
 
     /// `completeTransaction`
     fn complete(&mut self) {
-        self.state = if self.needs_epoch { State::Initializing } else { State::Ready };
+        self.state = if self.needs_epoch { TransactionPhase::Initializing } else { TransactionPhase::Ready };
         self.is_started = false;
         self.new_partitions.clear();
         self.partitions.clear();
@@ -564,7 +565,7 @@ impl Transactions {
             ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => return fatal(ErrorCode::ProducerFenced),
             ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerIdMapping if call != Call::InitProducerId => {
                 self.fail(ClientError::Broker(error), true);
-                if self.state == State::Aborting {
+                if self.state == TransactionPhase::Aborting {
                     // The coordinator has forgotten the producer, and the transaction with it.
                     self.needs_epoch = true;
                     self.complete();

@@ -1,5 +1,5 @@
 //! Kafka's configuration: property names, defaults and bounds as in Kafka. Typed structs of what Faultline
-//! models; the catalogue of the rest, so that an unmodelled key is told from a mistyped one.
+//! models; the catalogue of the rest, so that an unmodelled key is distinguished from a mistyped one.
 
 use std::time::Duration;
 
@@ -310,7 +310,7 @@ pub struct GroupCoordinatorConfig {
     pub consumer_session_timeout: Duration,
     pub consumer_min_session_timeout: Duration,
     pub consumer_max_session_timeout: Duration,
-    /// `group.consumer.heartbeat.interval.ms` (5000): what members of consumer groups are told. Within
+    /// `group.consumer.heartbeat.interval.ms` (5000): what members of consumer groups receive. Within
     /// `group.consumer.min.heartbeat.interval.ms` (5000) and `group.consumer.max.heartbeat.interval.ms` (15000).
     pub consumer_heartbeat_interval: Duration,
     pub consumer_min_heartbeat_interval: Duration,
@@ -327,7 +327,7 @@ pub struct GroupCoordinatorConfig {
     pub offset_metadata_max_bytes: usize,
     /// `offsets.load.buffer.size` (5242880)
     pub offsets_load_buffer_size: usize,
-    /// `offsets.commit.timeout.ms` (5000): how long an answer waits for its records to be committed.
+    /// `offsets.commit.timeout.ms` (5000): how long a response waits for its records to be committed.
     pub offsets_commit_timeout: Duration,
     /// `offsets.retention.minutes` (10080)
     pub offsets_retention_minutes: u32,
@@ -462,7 +462,7 @@ impl Acks {
 /// `metadata.recovery.strategy`: what a client does when no broker that it knows can be reached (KIP-899).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataRecovery {
-    /// It goes on trying them.
+    /// It continues trying them.
     None,
     /// It forgets them, and begins again with its `bootstrap.servers`.
     Rebootstrap,

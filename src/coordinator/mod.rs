@@ -1,7 +1,7 @@
 //! Coordinators: what a broker decides for clients that work together, and keeps in a topic of its own. Every group and
 //! every transactional id belongs to one partition of such a topic; the broker that leads it is the coordinator.
 //!
-//! Plain synchronous code: requests, deadlines and the progress of the high watermark go in; appends and answers come out.
+//! Plain synchronous code: requests, deadlines and the progress of the high watermark go in; appends and responses come out.
 //! `runtime` loads, appends and waits for all of them; `groups` decide about consumer groups, `transactions` about
 //! transactional ids. The broker finds coordinators,
 //! makes the topics, and carries the responses.
@@ -61,7 +61,7 @@ pub fn partition_for(key: &str, partitions: i32) -> i32 {
     hash % partitions.max(1)
 }
 
-/// What a client is told of an error of the log (`CoordinatorOperationExceptionHelper`,
+/// What a client receives for an error of the log (`CoordinatorOperationExceptionHelper`,
 /// `TransactionStateManager.appendTransactionToLog`).
 fn response_error(error: ErrorCode) -> ErrorCode {
     match error {

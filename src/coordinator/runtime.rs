@@ -57,7 +57,7 @@ pub(super) trait CoordinatorShard: Sized {
     /// All is loaded: deadlines begin to count.
     fn on_loaded(&mut self, moment: Self::Moment<'_>) -> Vec<Outcome<Self>>;
 
-    /// Another broker leads now. What waited for the high watermark was told before, by [`CoordinatorShard::abandon`].
+    /// Another broker leads now. What waited for the high watermark was notified before, by [`CoordinatorShard::abandon`].
     fn on_unloaded(&mut self);
 
     /// A record was appended at `offset`. `replay`: it makes the state.
@@ -99,7 +99,7 @@ pub(super) trait CoordinatorShard: Sized {
 
     fn timers(&mut self) -> &mut Timers<Self::Timer>;
     fn deadline(&self) -> Option<Time>;
-    /// Answers that wait for nothing more.
+    /// Responses that wait for nothing more.
     fn responses(&mut self) -> &mut Vec<(Ticket, Self::Response)>;
 }
 
@@ -232,12 +232,12 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// Whether a partition is being loaded, as of the last [`Runtime::take_answers`].
+    /// Whether a partition is being loaded, as of the last [`Runtime::take_responses`].
     pub fn is_loading(&self) -> bool {
         self.is_loading
     }
 
-    /// Of what is loaded, as of the last [`Runtime::take_answers`].
+    /// Of what is loaded, as of the last [`Runtime::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.next
     }

@@ -3,7 +3,7 @@
 //!
 //! Each is one visible branch, `if defects.has(Defect::X)`, at the decision that it spoils: what stands there without
 //! the branch is the rule. The list with its sentences and sources is [`catalogue`]. This module knows nothing of
-//! what it breaks; configurations carry the set to whoever decides.
+//! what it breaks; configurations carry the set to the code that decides.
 
 mod catalogue;
 mod release;
@@ -56,7 +56,7 @@ thread_local! {
     static ASKED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Which defects the decisions made on this thread have come to, whether they were on or not. Of any other it makes no
+/// Which defects the decisions made on this thread have reached, whether they were on or not. Of any other it makes no
 /// difference whether it is on.
 pub fn asked() -> Defects {
     Defects(ASKED.get())
@@ -70,14 +70,14 @@ pub struct Defects(u64);
 impl Defects {
     pub const NONE: Defects = Defects(0);
 
-    /// Asked where the answer makes a difference, and only there: behind the conditions that it depends on ([`asked`]).
+    /// Asked where the response makes a difference, and only there: behind the conditions that it depends on ([`asked`]).
     #[inline]
     pub fn has(self, defect: Defect) -> bool {
         ASKED.set(ASKED.get() | defect.bit());
         self.contains(defect)
     }
 
-    /// Whether it is in the set, for whoever does not decide by it.
+    /// Whether it is in the set, for code that does not decide by it.
     pub fn contains(self, defect: Defect) -> bool {
         self.0 & defect.bit() != 0
     }

@@ -89,7 +89,7 @@ pub fn deleted(facts: &Facts<'_>) -> u64 {
     facts.losses().iter().filter(is_deleted).count() as u64
 }
 
-/// What clients noticed besides lost records, the worst first: one explanation of each kind. Pauses come last.
+/// What clients noticed apart from lost records, the worst first: one explanation of each kind. Pauses come last.
 pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
     let mut all = facts.explain_clients();
     let duplicates = facts.anomalies.iter().filter(|(kind, _)| *kind == "duplicate");

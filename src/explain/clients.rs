@@ -1,4 +1,4 @@
-//! What clients noticed besides lost records: sends that failed, records that a group skipped, processed twice, or
+//! What clients noticed apart from lost records: sends that failed, records that a group skipped, processed twice, or
 //! processed after newer ones of their key.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -220,7 +220,7 @@ impl Life {
         Life { batch, appended, leader, turns: follower.turns, power_lost: follower.power_lost, fate }
     }
 
-    /// The answer to the producer, with what was true at that moment.
+    /// The response to the producer, with what was true at that moment.
     pub fn acknowledged(&self) -> Option<(i16, &Snapshot)> {
         self.turns.iter().find_map(|(_, turn)| {
             if let Turn::Acknowledged { required_acks, now } = turn { Some((*required_acks, now)) } else { None }

@@ -166,7 +166,7 @@ impl<'a> Facts<'a> {
                     self.time(at)
                 )
             }
-            Some((_, TraceKind::Failed { error, .. })) => format!("{producer} was told that {value} failed ({error})"),
+            Some((_, TraceKind::Failed { error, .. })) => format!("{producer} learned that {value} failed ({error})"),
             Some((_, TraceKind::Unknown { error, .. })) if error == "acks=0" => {
                 format!("{producer} sent {value} to {partition} with acks=0")
             }
@@ -494,7 +494,7 @@ fn lost_text(copy: &LostCopy) -> String {
     match &copy.loss {
         Loss::Power { flushed, comes_back_with } => {
             let disk = if *flushed == Offset::ZERO { String::new() } else { format!(" (flushed below {flushed})") };
-            let how = if copy.was_flushed { "although it was flushed" } else { "with it in its page cache" };
+            let how = if copy.was_flushed { "although it was flushed" } else { "before flushing the record" };
             format!("lost power {how}{disk}, and came back with log end {comes_back_with}; {left}")
         }
         Loss::Truncated { from, to, reason, leader, leader_epoch } => format!(

@@ -97,10 +97,10 @@ impl Facts<'_> {
             moments.push(Ranked::new(at, 0, format!("moved its position from {from} to {to}")));
             decision = match reason {
                 ResetReason::OutOfRange => {
-                    format!("the answer OFFSET_OUT_OF_RANGE at position {from}, upon which {reader} went to {to}")
+                    format!("the response OFFSET_OUT_OF_RANGE at position {from}, upon which {reader} went to {to}")
                 }
                 ResetReason::OutOfRangeAtFollower => format!(
-                    "the answer OFFSET_OUT_OF_RANGE at position {from} of a follower that it was sent to and does not read \
+                    "the response OFFSET_OUT_OF_RANGE at position {from} of a follower that it was sent to and does not read \
                      from any more, upon which {reader} went to {to}"
                 ),
                 ResetReason::Truncation => {

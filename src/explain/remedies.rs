@@ -87,7 +87,7 @@ fn lost_by(life: &Life, broker: BrokerId) -> Option<&LostCopy> {
     life.losses().filter(|copy| copy.broker == broker).last()
 }
 
-/// What was true when the producer was told, or when the leader appended it if it never was.
+/// What was true when the producer got its response, or when the leader appended it if it never was.
 fn told(life: &Life) -> &Snapshot {
     life.acknowledged().map_or(&life.appended, |(_, now)| now)
 }

@@ -18,7 +18,7 @@ fn set(key: &'static str, value: &str, why: &str) -> Remedy {
 }
 
 impl Facts<'_> {
-    /// One value at several offsets: the retry that a lost answer caused.
+    /// One value at several offsets: the retry that a lost response caused.
     pub fn explain_duplicate(&self, record: &Record, offsets: &[i64], ruling: Ruling) -> Option<Explanation> {
         let Record { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
@@ -32,10 +32,10 @@ impl Facts<'_> {
             moments.push(Ranked::new(append.at, 0, format!("appended it at offset {at} as leader in epoch {epoch}")));
         }
         let failure = self.failure_before(partition, sending, retry);
-        self.why_no_answer(partition, first.at, failure.map_or(retry, |(at, _)| at), &mut moments);
+        self.why_no_response(partition, first.at, failure.map_or(retry, |(at, _)| at), &mut moments);
         self.outcome_moment(sending, &mut moments);
         let producer = &self.case.trace[sending.sent].machine;
-        let error = failure.map_or("an answer that never came", |(_, error)| error);
+        let error = failure.map_or("a response that never came", |(_, error)| error);
         let (first_broker, second_broker) = (&self.case.trace[first.at].machine, &self.case.trace[second.at].machine);
         let remedies = match ruling {
             Ruling::Expected(Cause::RetryAppendedTwice) => {
@@ -103,7 +103,7 @@ impl Facts<'_> {
             moments.push(Ranked::new(append.at, 0, format!("appended {value} at offset {at} in epoch {epoch}")));
         }
         let failure = self.failure_before(partition, a_sending, retry);
-        let error = failure.map_or("an answer that never came", |(_, error)| error);
+        let error = failure.map_or("a response that never came", |(_, error)| error);
         let producer = &self.case.trace[a_sending.sent].machine;
         let mut remedies = Vec::new();
         if ruling == Ruling::Expected(Cause::RetryOvertaken) {
@@ -165,7 +165,7 @@ impl Facts<'_> {
         Some(explanation)
     }
 
-    /// A record that was read although its producer was told that it failed.
+    /// A record that was read although its producer learned that it failed.
     pub fn explain_aborted_read(&self, record: &Record, ruling: Ruling) -> Option<Explanation> {
         let Record { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
@@ -186,10 +186,10 @@ impl Facts<'_> {
             partition: partition.clone(),
             offset: Some(offset.0),
             value: Some(value.clone()),
-            summary: format!("{producer} was told that {value} definitely failed ({told}), and it was read."),
+            summary: format!("{producer} learned that {value} definitely failed ({told}), and it was read."),
             timeline: self.slice(moments, sending.outcome),
             decision: format!(
-                "the answer {told}, taken for proof that nothing was appended, although {} had appended an attempt",
+                "the response {told}, treated as proof that nothing was appended, although {} had appended an attempt",
                 self.case.trace[append.at].machine
             ),
             why: ruled(
@@ -244,9 +244,9 @@ impl Facts<'_> {
         })
     }
 
-    /// What happened to the answer between the append at `from` and the failure at `to`: the broker stopped, or it
-    /// answered and the answer did not arrive, or it was still waiting.
-    fn why_no_answer(&self, partition: &str, from: usize, to: usize, moments: &mut Vec<Ranked>) {
+    /// What happened to the response between the append at `from` and the failure at `to`: the broker stopped, or it
+    /// answered and the response did not arrive, or it was still waiting.
+    fn why_no_response(&self, partition: &str, from: usize, to: usize, moments: &mut Vec<Ranked>) {
         let trace = self.case.trace;
         let machine = &trace[from].machine;
         let faults = trace[..to].iter().enumerate().rev().filter(
@@ -284,7 +284,7 @@ impl Facts<'_> {
         let Some(at) = sending.outcome else { return };
         let (text, rank) = match &self.case.trace[at].what {
             TraceKind::Acked { .. } => ("got the acknowledgement".to_owned(), 0),
-            TraceKind::Failed { error, .. } => (format!("was told that it failed: {error}"), 0),
+            TraceKind::Failed { error, .. } => (format!("learned that it failed: {error}"), 0),
             TraceKind::Unknown { error, .. } if error == "acks=0" => ("counted it as done (acks=0)".to_owned(), 2),
             TraceKind::Unknown { error, .. } => (format!("gave it up, outcome unknown: {error}"), 1),
             _ => return,

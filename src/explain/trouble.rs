@@ -532,7 +532,9 @@ fn rule(name: &str) -> &'static str {
         "unawaited-sync" => {
             "until the rebalance timeout is over a coordinator waits for the SyncGroup of every member, and for no longer"
         }
-        "refused-join" => "FENCED_MEMBER_EPOCH tells a member to join with epoch 0, and is no answer to that (KIP-848)",
+        "refused-join" => {
+            "FENCED_MEMBER_EPOCH tells a member to join with epoch 0, and is no response to that (KIP-848)"
+        }
         "expired-in-rebalance" => {
             "what the members of a group that rebalances will subscribe to is not known: no offset of it expires (KAFKA-13636)"
         }

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Write};
 
 use super::{HistoryConfig, HistoryEvent, MicroOp};
 
-/// How many bad lines are told.
+/// How many bad lines are reported.
 const BAD_LINES_MAX: usize = 10;
 
 /// A history that cannot be read.

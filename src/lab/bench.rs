@@ -96,7 +96,7 @@ pub(crate) fn stopwatch() -> std::time::Instant {
     std::time::Instant::now()
 }
 
-/// The quickest of three runs: what the machine does besides only ever adds to one. Nothing is kept of a run, so that the next
+/// The quickest of three runs: other work of the machine only ever adds to one. Nothing is kept of a run, so that the next
 /// finds its memory again, as the runs of a campaign do.
 fn timed(scenario: &Scenario) -> Measured {
     let run = || {

@@ -89,7 +89,7 @@ fn measured(work: impl FnOnce()) -> Duration {
     clock.elapsed()
 }
 
-/// The shortest of several rounds: what the machine does besides only ever adds to one.
+/// The shortest of several rounds: other work of the machine only ever adds to one.
 fn best(mut work: impl FnMut()) -> Duration {
     (0..ROUNDS).map(|_| measured(&mut work)).min().expect("there are rounds")
 }

@@ -263,7 +263,7 @@ impl AdminProcess {
         let result = match self.admin.take_results().next() {
             Some(AdminResult { outcome: Ok(outcome), .. }) => judge(&outcome),
             Some(AdminResult { outcome: Err(error), .. }) => Err(error.to_string()),
-            None if overdue => Err("no answer".to_owned()),
+            None if overdue => Err("no response".to_owned()),
             None => return,
         };
         self.recorder.state().admin_done.insert(self.machine.clone(), result);

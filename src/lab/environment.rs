@@ -1,4 +1,4 @@
-//! From a variant to the parameters of its simulated world: links, clocks, and whether messages are told apart.
+//! From a variant to the parameters of its simulated world: links, clocks, and whether messages are distinguished.
 
 use std::collections::BTreeMap;
 

@@ -28,7 +28,7 @@ pub struct GroupFigures {
     pub reprocessed: u64,
     /// Acknowledged records below what the group has committed that nobody processed, and nobody is going to.
     pub skipped: u64,
-    /// Generations in which somebody was assigned something anew.
+    /// Generations in which somebody was assigned something again.
     pub rebalances: u64,
     /// Averages and maxima that members printed, and those that are not of consecutive records of one partition.
     pub windows: u64,
@@ -64,7 +64,7 @@ struct Owners {
     added_at: Option<Time>,
 }
 
-/// The generation of whoever was in a group that was deleted.
+/// The generation of a member that was in a group that was deleted.
 const EARLIER: i32 = -1;
 
 /// Two members that own a partition in a generation of one number.
@@ -75,7 +75,7 @@ struct Suspicion {
 }
 
 impl Owners {
-    /// A member owns it in that generation. Whoever else does is suspicious.
+    /// A member owns it in that generation. Any other owner is suspicious.
     fn own(&mut self, partition: &TopicPartition, member: &str, generation: i32, suspicions: &mut Vec<Suspicion>) {
         self.members.insert(member.to_owned(), generation);
         let is_same = |of: i32| of == generation && of != EARLIER;
@@ -100,7 +100,7 @@ struct Joined {
 /// What the applications of a group can be held to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Promise {
-    /// A poll's records are processed before `max.poll.interval.ms` is over: the group comes to rest.
+    /// A poll's records are processed before `max.poll.interval.ms` is over: the group settles.
     pub keeps_up: bool,
     /// Everything from the beginning on is read, and nothing committed before it was processed.
     pub is_at_least_once: bool,
@@ -131,7 +131,7 @@ struct Progress {
     committed_at: Time,
 }
 
-/// Memberships have names that are never given twice: whoever has the one that it had was in the group all the time.
+/// Memberships have names that are never given twice: a member that has the one that it had was in the group all the time.
 type MemberIds = Arc<BTreeSet<String>>;
 
 impl Progress {
@@ -321,8 +321,8 @@ impl Groups {
         *expired = offset.0.max(*expired);
     }
 
-    /// Its coordinator deleted a group that nobody was in: generations begin anew. Who still thinks that it is in it shares
-    /// no generation with whoever comes.
+    /// Its coordinator deleted a group that nobody was in: generations begin again. A member that still thinks that it is in it shares
+    /// no generation with a new member.
     pub fn deleted(&mut self, at: Time, group: &str) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.deletions += 1;
@@ -433,7 +433,7 @@ impl Groups {
     }
 
     /// A full group turned a member away (`group.max.size`), which will come again and again. A group that turns the last
-    /// one away it waited for waits on, until the rebalance timeout: it does not come to rest
+    /// one away it waited for waits on, until the rebalance timeout: it does not settle
     /// (`GroupMetadataManager.classicGroupJoinToClassicGroup`).
     pub fn turned_away(&mut self, group: &str) {
         if let Some(promise) = self.groups.get_mut(group).and_then(|group| group.promise.as_mut()) {
@@ -446,7 +446,7 @@ impl Groups {
         self.has_ended
     }
 
-    /// Groups that have not come to rest: each partition that a member subscribes to has one owner then, no more. With a
+    /// Groups that have not settled: each partition that a member subscribes to has one owner then, no more. With a
     /// sentence for the verdict.
     pub fn unsettled(&self) -> Vec<(TopicPartition, GroupCase, String)> {
         let mut unsettled = Vec::new();
@@ -613,7 +613,7 @@ impl Groups {
         group.committed.insert(*partition, offset.0);
         let progress = group.progress.entry(*partition).or_default();
         progress.acknowledged = Some(offset.0);
-        // Who has yet to be handed a record there commits where it will begin: that renews nothing that is beyond.
+        // A member that has yet to be handed a record there commits where it will begin: that renews nothing that is beyond.
         if offset.0 >= progress.floor {
             progress.witnesses = group.ids_by_topic.get(&partition.topic).cloned().unwrap_or_default();
             progress.committed_at = at;

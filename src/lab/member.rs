@@ -155,7 +155,7 @@ pub struct MemberProcess {
     generations: (i32, i32),
     /// How often it has joined one.
     joins: u64,
-    /// How often it has left its group, or was told that it is out of it.
+    /// How often it has left its group, or learned that it is out of it.
     memberships: u32,
     /// With `output`.
     writer: Option<Writer>,
@@ -299,11 +299,11 @@ impl MemberProcess {
         if more == 0 { *processing } else { *processing + Duration::from_nanos(self.rng.random_range(0..=more)) }
     }
 
-    /// Begins with the batch, or goes on with it.
+    /// Begins with the batch, or continues with it.
     fn process_first(&mut self, now: Time) {
         let done_at = match self.batch.front() {
             Some(work) if self.spec.membership.workers > 1 => work.done_at.max(now),
-            // The last one's time is over too: go on with the batch's end at once.
+            // The last one's time is over too: continue with the batch's end at once.
             None => now,
             Some(_) => now + self.draw_processing(),
         };
@@ -633,7 +633,7 @@ impl MemberProcess {
     }
 
     /// Names what it is in its group for as long as it is in it without a break. In the classic protocol that is its member
-    /// id: whoever is out is given another one. In the consumer protocol the id is the consumer's, and whoever is fenced or
+    /// id: a member that is out is given another one. In the consumer protocol the id is the consumer's, and a member that is fenced or
     /// has left joins again with it.
     fn membership(&self) -> String {
         let id = self.consumer.member_id();
@@ -670,7 +670,7 @@ impl MemberProcess {
             self.note_rebalance(now, rebalance);
         }
         for CommitResult { offsets, result, is_retried, .. } in self.consumer.take_commits() {
-            // The coordinator takes them for the topic that exists now, whatever the consumer has read.
+            // The coordinator treats them as the topic that exists now, whatever the consumer has read.
             let offsets = {
                 let state = self.recorder.state();
                 offsets
@@ -718,7 +718,7 @@ impl MemberProcess {
         for what in mishaps {
             self.recorder.state().push(now, self.spec.name, what);
         }
-        // Its consumer will do nothing more: the exception ends the application, and whoever watches it starts it again.
+        // Its consumer will do nothing more: the exception ends the application, and its supervisor starts it again.
         if !of_group.is_empty() && !matches!(self.doing, Doing::Away) {
             self.back_at = Some(now + RESTART);
             self.go_away(now);

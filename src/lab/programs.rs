@@ -189,10 +189,10 @@ impl Scribe {
     fn end_sends(&mut self, at: Time, sent: &[(TopicPartition, Vec<Sent>)], response: &ProduceResponse) {
         let mut state = self.recorder.state();
         for topic in &response.responses {
-            for answer in topic.partition_responses.iter().filter(|answer| answer.error_code == 0) {
-                let Some(partition) = self.partition(&topic.name, topic.topic_id, answer.index) else { continue };
+            for result in topic.partition_responses.iter().filter(|result| result.error_code == 0) {
+                let Some(partition) = self.partition(&topic.name, topic.topic_id, result.index) else { continue };
                 let records = sent.iter().filter(|(of, _)| *of == partition).flat_map(|(_, records)| records);
-                for (record, offset) in records.zip(answer.base_offset..) {
+                for (record, offset) in records.zip(result.base_offset..) {
                     let written = state.of_programs.entry((partition.name, record.value)).or_default();
                     written.offset.get_or_insert(Offset(offset));
                     if self.open.remove(&(partition, record.value)).is_some() {

@@ -73,7 +73,7 @@ pub struct State {
     pub keys_stay: bool,
     /// Which partition of a topic has each record key.
     key_places: BTreeMap<(String, String), i32>,
-    /// Batches that producers gave up when their time was over: since when they had them, and when that was.
+    /// Batches that producers failed when their time was over: since when they had them, and when that was.
     pub timed_out: Vec<(TopicPartition, Time, Time)>,
     /// Where consumers without a group stand, once the workloads are over.
     pub positions: BTreeMap<(Name, TopicPartition), Offset>,
@@ -90,7 +90,7 @@ pub struct GroupPoll<'a> {
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
 
-/// A client thread in the history. After an unknown outcome it goes on as a new process.
+/// A client thread in the history. After an unknown outcome it continues as a new process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProcessId(pub i64);
 
@@ -126,7 +126,7 @@ impl Recorder {
                 return;
             }
             let matters = match &observation {
-                // What is told of every record.
+                // What is recorded for every record.
                 Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
                     *as_leader && !state.ignores_progress
                 }
@@ -206,7 +206,7 @@ impl Sent {
 
 impl State {
     /// `min_insync_replicas`: by topic, what its leader must hold to. `records`: how many will be sent, at most; room for what
-    /// is told of them is reserved, because what grows by doubling copies everything into fresh memory time and again.
+    /// is recorded of them is reserved, because what grows by doubling copies everything into fresh memory time and again.
     pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> State {
         let records = records.min(RECORDS_RESERVED_MAX);
         let mut state = State {

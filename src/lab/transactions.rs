@@ -136,7 +136,7 @@ impl Writer {
         self.wanted.is_some()
     }
 
-    /// Goes on with the end of the transaction; tells when and how it has ended.
+    /// Continues with the end of the transaction; tells when and how it has ended.
     pub fn advance(&mut self, now: Time, net: &mut Endpoint) -> Option<End> {
         for report in self.producer.take_reports() {
             if let Outcome::Ok { offset } = report.outcome {

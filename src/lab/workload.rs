@@ -430,7 +430,7 @@ fn sample(id: u64, timestamp: i64) -> Bytes {
     Bytes::from(serde_json::to_vec(&sample).expect("numbers are JSON"))
 }
 
-/// The value of JSON record `id`: 1 to 100, all over the place, and known to whoever checks it.
+/// The value of JSON record `id`: 1 to 100, all over the place, and known to the checker.
 pub(super) fn sample_value(id: u64) -> u64 {
     1 + xxh3_64(&id.to_le_bytes()) % 100
 }
@@ -516,7 +516,7 @@ impl ConsumeProcess {
         bootstrap: Vec<HostPort>,
         recorder: Recorder,
     ) -> ConsumeProcess {
-        // Retention may overtake it: it goes on where the log begins now.
+        // Retention may overtake it: it continues where the log begins now.
         let auto_offset_reset = OffsetReset::Earliest;
         let isolation_level = if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let client_id = name.to_owned();

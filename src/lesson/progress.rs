@@ -40,7 +40,7 @@ impl<'a> Progress<'a> {
         Progress { outcome, next: 0, now, partitions, faults, controller: 1 }
     }
 
-    /// Goes on until the stop, and returns its time in microseconds since the workloads began. `None`: the end of the
+    /// Continues until the stop, and returns its time in microseconds since the workloads began. `None`: the end of the
     /// run. Nothing if the run ends before.
     pub fn reach(&mut self, when: Option<&(When, Duration)>) -> Option<u64> {
         let due = match when {
@@ -103,7 +103,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// As the faults' own conditions, which `lab::nemesis` follows while a run goes on.
+    /// As the faults' own conditions, which `lab::nemesis` follows while a run continues.
     fn holds(&self, condition: &Condition) -> bool {
         let one = |name: &str| self.partitions.iter().find(|(partition, _)| partition.is_of(name)).map(|(_, of)| of);
         match condition {

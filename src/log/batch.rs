@@ -5,7 +5,7 @@
 //! magic i8, CRC-32C u32 (of what follows it), attributes i16, last offset delta i32, base timestamp i64,
 //! max timestamp i64, producer id i64, producer epoch i16, base sequence i32, record count i32, records.
 //! Base offset, length, leader epoch and magic lie outside the CRC: a broker stamps the first and third
-//! without computing it anew, and a flipped bit there goes unnoticed.
+//! without computing it again, and a flipped bit there goes unnoticed.
 
 use bytes::{BufMut, Bytes};
 
@@ -90,7 +90,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads the header at the front of `bytes`, which may go on beyond the batch or stop right after the
+    /// Reads the header at the front of `bytes`, which may continue beyond the batch or stop right after the
     /// header. Checks magic and the length field's lower bound.
     pub fn parse(bytes: &[u8]) -> Result<Header, BatchError> {
         let Some(h) = bytes.first_chunk::<HEADER_BYTES>() else {

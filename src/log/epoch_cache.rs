@@ -23,7 +23,7 @@ impl EpochCache {
     /// next one, or `log_end` for the latest). `None`: undefined (no such epoch).
     ///
     /// An epoch below all known ones is answered with itself and the start of the first known one: its data
-    /// is gone, and a follower goes on from the leader's start. One above all known ones is undefined.
+    /// is gone, and a follower continues from the leader's start. One above all known ones is undefined.
     pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         if epoch == LeaderEpoch::NONE {
             return None;

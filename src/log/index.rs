@@ -1,7 +1,7 @@
 //! The offset index and the time index of one segment (Kafka's `OffsetIndex` and `TimeIndex`), written in Kafka's format.
 //! Where Kafka maps them into memory these are explicit appends, never padded with zeros.
 //!
-//! Lookups use the segment's list of batches; the files are for whoever reads the directory, and what a load finds in
+//! Lookups use the segment's list of batches; the files are for tools that read the directory, and what a load finds in
 //! them tells whether they can be kept.
 
 use std::io;
@@ -137,7 +137,7 @@ impl Indexes {
         Ok(())
     }
 
-    /// `TimeIndex.maybeAppend`. Also called when the segment is sealed or closed: whoever trusts the file goes by its
+    /// `TimeIndex.maybeAppend`. Also called when the segment is sealed or closed: a reader that trusts the file goes by its
     /// last entry.
     pub fn append_time(&mut self, max: TimestampOffset) -> io::Result<()> {
         if max.timestamp > self.last_timestamp {
@@ -187,14 +187,14 @@ impl Indexes {
         Ok(Some(TimestampOffset { timestamp: i64::from_be_bytes(*timestamp), offset }))
     }
 
-    /// Goes on after the last entries that are there. Returns that of the time index.
+    /// Continues after the last entries that are there. Returns that of the time index.
     pub fn keep(&mut self) -> io::Result<Option<TimestampOffset>> {
         let last = self.last_time()?;
         self.last_timestamp = last.map_or(NO_TIMESTAMP, |last| last.timestamp);
         Ok(last)
     }
 
-    /// Writes both files anew from the segment's batches (`LogSegment.recover`); the log file has `size_bytes`.
+    /// Writes both files again from the segment's batches (`LogSegment.recover`); the log file has `size_bytes`.
     pub fn rebuild(&mut self, config: IndexConfig, batches: &[Stored], size_bytes: u64) -> io::Result<()> {
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
         let mut max = TimestampOffset::none(self.base_offset);

@@ -166,7 +166,7 @@ struct Model {
     segments_start: Offset,
     /// Everything in the segments, also what lies below the log start.
     batches: Vec<Held>,
-    /// Where the log ends: behind the last batch, or where it began anew.
+    /// Where the log ends: behind the last batch, or where it began again.
     end: Offset,
     /// Everything below is durable.
     flushed: Offset,
@@ -390,7 +390,7 @@ impl Run {
         let to = self.model.start + (self.model.end - self.model.start) * thousandths / 1000;
         self.log.truncate_to(to).unwrap();
         self.model.batches.retain(|batch| batch.info.last_offset < to);
-        // Behind a gap nothing is cut, and the log ends where it was told to.
+        // Behind a gap nothing is cut, and the log ends where it was asked to.
         self.model.end = if to >= self.model.end { self.model.end } else { self.log.log_end() };
         let last = self.model.batches.last().map_or(self.model.segments_start, |batch| batch.info.last_offset + 1);
         assert!(last <= self.model.end && self.model.end <= to.max(last));
@@ -411,7 +411,7 @@ impl Run {
         self.assert_kept(&held);
     }
 
-    /// Nothing is gone, except that a log whose start lies behind its last record begins anew.
+    /// Nothing is gone, except that a log whose start lies behind its last record begins again.
     fn assert_kept(&self, held: &[BatchInfo]) {
         let is_anew = self.model.batches.is_empty() && held.iter().all(|batch| batch.last_offset < self.model.start);
         assert!(self.model.infos() == held || is_anew, "without a power loss nothing is lost");

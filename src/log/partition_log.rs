@@ -585,7 +585,7 @@ impl Log {
     /// Cuts the log so that its end is `to` (or the start of the batch that holds it). Epochs that begin
     /// there are forgotten even if no record goes: a leader that appended nothing leaves one behind.
     ///
-    /// Whoever truncates writes the recovery-point checkpoint afterwards, as Kafka's `LogManager.truncateTo`
+    /// The caller writes the recovery-point checkpoint afterwards, as Kafka's `LogManager.truncateTo`
     /// does.
     ///
     /// What goes is gone for good when this returns. Kafka does not sync here: it counts on a journal that
@@ -616,7 +616,7 @@ impl Log {
         self.truncate_epochs()
     }
 
-    /// Drops everything; the log starts anew at `offset`. Durable when this returns; the checkpoints are due
+    /// Drops everything; the log starts again at `offset`. Durable when this returns; the checkpoints are due
     /// afterwards, as for [`Log::truncate_to`].
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> io::Result<()> {
         assert!(offset >= Offset::ZERO, "cannot start at {offset}");

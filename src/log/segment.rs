@@ -413,7 +413,7 @@ impl Segment {
         self.indexes.are_sane(self.next_offset(), self.size_bytes, self.max_timestamp)
     }
 
-    /// Goes on after the last index entries that are there. Returns whether the time index ends with the segment's largest
+    /// Continues after the last index entries that are there. Returns whether the time index ends with the segment's largest
     /// timestamp.
     pub fn keep_indexes(&mut self) -> io::Result<bool> {
         Ok(self.indexes.keep()? == Some(self.max_timestamp))
@@ -426,7 +426,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes both indexes anew from the list of batches, and takes the largest timestamp from it.
+    /// Writes both indexes again from the list of batches, and takes the largest timestamp from it.
     pub fn rebuild_indexes(&mut self, indexes: IndexConfig) -> io::Result<()> {
         self.max_timestamp = TimestampOffset::none(self.base_offset);
         for batch in &self.batches {

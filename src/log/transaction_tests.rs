@@ -144,7 +144,7 @@ fn a_batch_that_comes_after_the_marker_opens_no_transaction() {
         assert_eq!(write_with(&mut log, (1, 0, 0), None), Err(ErrorCode::InvalidTxnState), "nobody was asked");
         let guard = log.producers_mut().verify((1, 0), 0, false, 0).unwrap();
         end(&mut log, (1, 0), false, 0).unwrap();
-        assert_eq!(write_with(&mut log, (1, 0, 0), guard), Err(ErrorCode::InvalidTxnState), "the answer is outdated");
+        assert_eq!(write_with(&mut log, (1, 0, 0), guard), Err(ErrorCode::InvalidTxnState), "the response is outdated");
         assert_eq!(write(&mut log, 1, 0, 0), Ok(1));
         assert_eq!(write_with(&mut log, (1, 0, 1), None), Ok(2), "of an open transaction nobody is asked");
         let plain = batch_of(1, 1, 0);
@@ -163,7 +163,7 @@ fn a_marker_needs_a_newer_epoch_unless_it_is_repeated() {
         assert_eq!(end(&mut log, (1, 2), true, 0), Err(ErrorCode::InvalidProducerEpoch));
         assert_eq!(end(&mut log, (1, 3), true, 2), Err(ErrorCode::InvalidProducerEpoch), "a marker of an earlier one");
         assert_eq!(end(&mut log, (1, 4), true, 2), Ok(1));
-        assert_eq!(end(&mut log, (1, 4), true, 2), Ok(2), "a coordinator that did not hear the answer");
+        assert_eq!(end(&mut log, (1, 4), true, 2), Ok(2), "a coordinator that did not hear the response");
         assert_eq!(write(&mut log, 1, 3, 1), Err(ErrorCode::InvalidProducerEpoch));
         assert_eq!(write(&mut log, 1, 4, 0), Ok(3), "a new epoch begins at 0");
         let late = EndMarker { is_commit: true, coordinator_epoch: 6 }.batch(1, 5, 0);

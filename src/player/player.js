@@ -231,7 +231,7 @@
 
   // ---- Sentences: for the life of a record, and for moments that nobody wrote about.
 
-  // What follows from other changes is told only if nothing else happened.
+  // What follows from other changes is shown only if nothing else happened.
   const QUIET = ['hw', 'disk', 'leads', 'follows', 'stable'];
 
   function sentence(run, { kind, args: a }, S) {

@@ -1,7 +1,7 @@
 //! The playground: a cluster to break with the mouse.
 //!
 //! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the run follows from the text,
-//! from its beginning. [`answer`] does both. It does not know HTTP: the server of `faultline play` does.
+//! from its beginning. [`respond`] does both. It does not know HTTP: the server of `faultline play` does.
 //! On a site, the page calls the same function in a WebAssembly module (`web`).
 
 mod edit;
@@ -32,7 +32,7 @@ const RECORDS_MAX: u64 = 50_000;
 /// What the page asks for.
 #[derive(Clone, PartialEq, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Question {
+pub struct PlayRequest {
     /// The scenario.
     pub text: String,
     /// A change to make first.
@@ -45,7 +45,7 @@ pub struct Question {
 
 /// What the page shows.
 #[derive(Clone, Debug, Serialize)]
-pub struct Answer {
+pub struct PlayResponse {
     /// The scenario, changed.
     pub text: String,
     #[serde(flatten)]
@@ -97,14 +97,14 @@ pub struct Fault {
 }
 
 /// Changes the scenario, and runs it. `name` and `file`: as in [`scenario::parse`].
-pub fn answer(name: &str, file: &str, question: &Question) -> Answer {
-    let text = match &question.edit {
-        None => question.text.clone(),
-        Some(edit) => match edit.apply(&question.text) {
+pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
+    let text = match &request.edit {
+        None => request.text.clone(),
+        Some(edit) => match edit.apply(&request.text) {
             Ok(text) => text,
             Err(error) => {
                 let result = Outcome::Mistakes { text: error, line: 0 };
-                return Answer { text: question.text.clone(), result };
+                return PlayResponse { text: request.text.clone(), result };
             }
         },
     };
@@ -124,10 +124,10 @@ pub fn answer(name: &str, file: &str, question: &Question) -> Answer {
         Ok(mut scenario) => {
             // The page says what became of the records. Whether that was claimed is for `faultline run`.
             scenario.variants.iter_mut().for_each(|variant| variant.expect.clear());
-            Outcome::Played(play(&scenario, &text, question.at))
+            Outcome::Played(play(&scenario, &text, request.at))
         }
     };
-    Answer { text, result }
+    PlayResponse { text, result }
 }
 
 /// Of all variants together.
@@ -206,7 +206,7 @@ fn ends(subject: Subject<'_>) -> Option<[String; 2]> {
     }
 }
 
-/// What the page needs on a site, where no binary answers its questions.
+/// What the page needs on a site, where no binary responds to its requests.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Site {
     /// Address of the simulator: the WebAssembly module, compressed with gzip.
@@ -232,13 +232,13 @@ pub fn address(text: &str) -> String {
 ///
 /// # Errors
 /// None, as long as the template fits.
-pub fn page(name: &str, mut first: Answer, site: Option<&Site>) -> Result<String, minijinja::Error> {
+pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<String, minijinja::Error> {
     // The player has them already.
     let tabs = match &mut first.result {
         Outcome::Played(played) => std::mem::take(&mut played.tabs),
         Outcome::Mistakes { .. } => Vec::new(),
     };
-    let first = serde_json::to_string(&first).expect("an answer has string keys and finite numbers");
+    let first = serde_json::to_string(&first).expect("a response has string keys and finite numbers");
     let mut environment = Environment::new();
     environment.add_template("play.html", include_str!("play.html"))?;
     environment.get_template("play.html")?.render(context! {

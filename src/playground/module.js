@@ -19,7 +19,7 @@ const simulator = (() => {
   }
 
   return {
-    async answer(question) {
+    async respond(request) {
       const module = await loading;
       if (module instanceof Error) {
         const advice = location.protocol === 'file:' ? 'The playground works only on a web server.' : 'Reload the page to try again.';
@@ -29,12 +29,12 @@ const simulator = (() => {
       worker ??= new Worker(script);
       isBusy = true;
       return new Promise((resolve, reject) => {
-        worker.onmessage = ({ data: { answer, error } }) => {
+        worker.onmessage = ({ data: { response, error } }) => {
           isBusy = false;
-          if (error == null) resolve(JSON.parse(answer));
+          if (error == null) resolve(JSON.parse(response));
           else reject(new Error(`The simulator failed. Please report this with the scenario.\n${error}`));
         };
-        worker.postMessage({ module, question: JSON.stringify(question) });
+        worker.postMessage({ module, request: JSON.stringify(request) });
       });
     },
     stop,

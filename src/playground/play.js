@@ -16,33 +16,33 @@
     selected = 'broker(1)',
     asked = 0;
 
-  // ---- Questions and answers.
+  // ---- Requests and responses.
 
   // `at`: the moment to show afterwards. `isNew`: Undo leads back to what is there now.
-  async function ask(question, at, isNew) {
+  async function ask(request, at, isNew) {
     const number = ++asked;
     simulator.stop();
     document.body.classList.add('busy');
-    let answer;
+    let response;
     try {
-      answer = await simulator.answer({ at: at ?? null, ...question });
+      response = await simulator.respond({ at: at ?? null, ...request });
     } catch (error) {
-      answer = { text: question.text, mistakes: { text: error.message, line: 0 } };
+      response = { text: request.text, mistakes: { text: error.message, line: 0 } };
     }
-    const { mistakes } = answer,
-      address = mistakes ? '' : `/${await packed(answer.text)}`;
+    const { mistakes } = response,
+      address = mistakes ? '' : `/${await packed(response.text)}`;
     // Somebody clicked again meanwhile.
     if (number !== asked) return;
     document.body.classList.remove('busy');
     complain(mistakes ? mistakes.text.trim() : '');
-    if (question.edit) write(answer.text);
+    if (request.edit) write(response.text);
     if (mistakes) return;
     const depth = history.state?.depth ?? 0;
     if (isNew) {
       history.replaceState({ depth, text, at: player.moment.at }, '');
       history.pushState({ depth: depth + 1 }, '');
     }
-    ({ text, played } = answer);
+    ({ text, played } = response);
     history.replaceState({ ...history.state, text, at }, '');
     player.address = address;
     player.play(played.tabs, at);

@@ -2,18 +2,18 @@
 const simulator = (() => {
   let waiting;
   return {
-    async answer(question) {
+    async respond(request) {
       waiting = new AbortController();
       let response;
       try {
         response = await fetch('run', {
           method: 'POST',
           headers: { 'Content-Type': 'application/json' },
-          body: JSON.stringify(question),
+          body: JSON.stringify(request),
           signal: waiting.signal,
         });
       } catch (error) {
-        throw new Error(`There is no answer (${error.message}). Is \`faultline play\` still running?`);
+        throw new Error(`There is no response (${error.message}). Is \`faultline play\` still running?`);
       }
       if (!response.ok) throw new Error(await response.text());
       return response.json();

@@ -3,15 +3,15 @@ use serde_json::{Value, json};
 use super::*;
 use crate::player::Change;
 
-fn asked(text: &str, edit: Value) -> Answer {
-    let question = serde_json::from_value(json!({ "text": text, "edit": edit })).expect("the page asks like this");
-    answer("playground", "", &question)
+fn asked(text: &str, edit: Value) -> PlayResponse {
+    let request = serde_json::from_value(json!({ "text": text, "edit": edit })).expect("the page asks like this");
+    respond("playground", "", &request)
 }
 
-fn played(answer: &Answer) -> &Played {
-    match &answer.result {
+fn played(response: &PlayResponse) -> &Played {
+    match &response.result {
         Outcome::Played(played) => played,
-        Outcome::Mistakes { text, .. } => panic!("{text}\n{}", answer.text),
+        Outcome::Mistakes { text, .. } => panic!("{text}\n{}", response.text),
     }
 }
 

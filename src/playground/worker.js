@@ -16,9 +16,9 @@ async function call(module, name, text) {
   }
 }
 
-onmessage = async ({ data: { module, question } }) => {
+onmessage = async ({ data: { module, request } }) => {
   try {
-    postMessage({ answer: await call(module, 'faultline_answer', question) });
+    postMessage({ response: await call(module, 'faultline_respond', request) });
   } catch (error) {
     postMessage({ error: error.message });
   }

@@ -44,7 +44,7 @@ pub struct PartitionData {
     pub records: Option<Bytes>,
 }
 
-/// What the producer is answered.
+/// What the producer is returned.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct ProduceResponse {
     pub topics: Few<TopicResponse>,
@@ -419,9 +419,9 @@ mod tests {
         fn what_is_cut_or_garbled_is_refused_or_read_but_never_panics(
             request in request(), response in response(), version in VERSIONS, at: usize, byte: u8,
         ) {
-            let (asked, answered) = (written(&request, version), response.encode(version, 7));
+            let (asked, returned) = (written(&request, version), response.encode(version, 7));
             prop_assert!(ProduceRequest::decode(&asked.slice(..at % asked.len()), 0, version).is_err());
-            prop_assert!(ProduceResponse::decode(&answered.slice(..at % answered.len()), version).is_err());
+            prop_assert!(ProduceResponse::decode(&returned.slice(..at % returned.len()), version).is_err());
             let garbled = |bytes: &Bytes| {
                 let mut bytes = bytes.to_vec();
                 let at = at % bytes.len();
@@ -429,7 +429,7 @@ mod tests {
                 Bytes::from(bytes)
             };
             let _ = ProduceRequest::decode(&garbled(&asked), 0, version);
-            let _ = ProduceResponse::decode(&garbled(&answered), version);
+            let _ = ProduceResponse::decode(&garbled(&returned), version);
         }
     }
 }

@@ -378,7 +378,7 @@ impl<T> RpcClient<T> {
         true
     }
 
-    /// Gives up on what is overdue and reconnects where a backoff has ended.
+    /// Fails what is overdue and reconnects where a backoff has ended.
     pub fn on_timer(&mut self, now: Time, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return;

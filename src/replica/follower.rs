@@ -161,7 +161,7 @@ impl Partition {
 
     fn still_asks(&self, asked: AskedFetch) -> bool {
         // A response that was on its way while leadership or our log changed belongs to another log (v3_5:1022).
-        // v3_5:281: the fetch goes on, although the leader epoch that it was sent in is over.
+        // v3_5:281: the fetch continues, although the leader epoch that it was sent in is over.
         let is_same_session =
             self.leader_epoch == asked.leader_epoch || self.defects().has(Defect::KeepOldFetchSession);
         let Some(fetch) = self.fetch_state() else { return false };
@@ -296,7 +296,7 @@ impl Partition {
     ) -> io::Result<FetchOutcome> {
         let (log_end, high_watermark) = (self.log.log_end(), self.log.high_watermark());
         let to = if self.defects().has(Defect::OfleV0) {
-            // KIP-101's answer is an offset alone: that our records below it are of another epoch cannot be seen.
+            // KIP-101's response is an offset alone: that our records below it are of another epoch cannot be seen.
             leader_end.min(log_end)
         } else {
             truncation_offset(self.log.epochs(), log_end, high_watermark, leader_epoch, leader_end)

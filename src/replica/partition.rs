@@ -58,7 +58,7 @@ pub enum Transition {
     /// Older than what we have.
     Stale,
     BecameLeader(Effects),
-    /// Follower now; `is_new_leader_epoch`: fetching starts anew.
+    /// Follower now; `is_new_leader_epoch`: fetching starts again.
     BecameFollower {
         is_new_leader_epoch: bool,
     },
@@ -106,7 +106,7 @@ impl Partition {
         (&self.topic_partition, &mut self.log)
     }
 
-    /// Goes on with another log, which holds the same.
+    /// Continues with another log, which holds the same.
     pub fn replace_log(&mut self, log: Log) {
         let before = std::mem::replace(&mut self.log, log);
         self.log.inherit_producers(before);
@@ -160,7 +160,7 @@ impl Partition {
                 leader.remotes.push(RemoteReplica::new(id));
             }
         }
-        // The state that AlterPartition's answer told us of comes once more with the metadata. It knows nothing of what
+        // The state that AlterPartition's response told us of comes once more with the metadata. It knows nothing of what
         // we have proposed since, and the controller may be about to grant that (KIP-497).
         let is_known = !is_new_leader_epoch && state.partition_epoch == self.partition_epoch;
         if !is_known || self.defects().has(Defect::EqualEpochDropsPending) {
@@ -203,7 +203,7 @@ impl Partition {
             self.role = Role::Follower(FollowerState::default());
         }
         if is_new_leader_epoch {
-            // Whoever the leader is, a new epoch may have another log: fetching starts anew with our own last
+            // Even with the same leader, a new epoch may have another log: fetching starts again with our own last
             // epoch, so that the leader finds where we diverge (KAFKA-7164).
             self.restart_fetching(now, env, is_same_leader)?;
             env.observe(

@@ -1,5 +1,5 @@
 //! Which replica a consumer is sent to (KIP-392): `ReplicaManager.findPreferredReadReplica` with
-//! `RackAwareReplicaSelector`. Only a leader decides it; whoever is sent is served by `read`, as far as the follower's own
+//! `RackAwareReplicaSelector`. Only a leader decides it; the consumer is served by `read`, as far as the follower's own
 //! log and high watermark go.
 
 use std::cmp::Reverse;
@@ -41,8 +41,8 @@ impl Partition {
     }
 }
 
-/// Does it have `offset`, as far as we know, and will it have what follows? Outside the ISR a follower may lag for ever, and
-/// every time that the consumer asks anew it would be sent there again.
+/// Does it have `offset`, as far as we know, and will it have what follows? Outside the ISR a follower may lag forever, and
+/// every time that the consumer asks again it would be sent there again.
 fn is_candidate(leader: &LeaderState, replica: &RemoteReplica, offset: Offset) -> bool {
     leader.isr.isr().contains(&replica.id) && replica.log_end >= offset && replica.log_start <= offset
 }

@@ -210,7 +210,7 @@ impl Partition {
         if request.offset < self.log.log_start() {
             return Err(ReplicaError::Refused(ErrorCode::OffsetOutOfRange));
         }
-        // KIP-101's answer has no epoch in it that could be compared (KIP-279).
+        // KIP-101's response has no epoch in it that could be compared (KIP-279).
         let is_earlier_epoch = epoch < last_fetched_epoch && !self.defects().has(Defect::OfleV0);
         let diverges = is_earlier_epoch || end < request.offset;
         Ok(diverges.then_some((epoch, end)))

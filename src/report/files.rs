@@ -46,7 +46,7 @@ impl Kept {
 }
 
 /// Writes everything on one scenario's `runs` into `directory`, creating it; names the saved files in
-/// `runs`. `kept`: what is told in detail, each with its place among the runs.
+/// `runs`. `kept`: what is shown in detail, each with its place among the runs.
 pub fn write(directory: &Path, runs: &mut [RunReport], kept: Vec<(usize, Kept)>) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     for (run, of_run) in &kept {

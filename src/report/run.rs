@@ -89,7 +89,7 @@ impl RunReport {
         report
     }
 
-    /// All but the verdict, and what is told of harm.
+    /// All but the verdict, and what is said about harm.
     fn begin(
         (scenario, point): (&Scenario, &Variant),
         outcome: &RunOutcome,

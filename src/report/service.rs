@@ -1,4 +1,4 @@
-//! What a run's clients got besides their records: how long a send took, when none succeeded, and for how long partitions
+//! What a run's clients got apart from their records: how long a send took, when none succeeded, and for how long partitions
 //! had fewer in-sync replicas than replicas.
 
 use std::collections::{BTreeMap, BTreeSet};

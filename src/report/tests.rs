@@ -50,7 +50,7 @@ fn variant_of(scenario: &Scenario, acks: &str) -> usize {
 }
 
 /// A run in which broker-1 leads, acknowledges ten records' worth of history, loses power at 0.5 s, and
-/// broker-2 goes on without [`TAIL`].
+/// broker-2 continues without [`TAIL`].
 struct RunOf {
     acks: &'static str,
     loses_tail: bool,

@@ -2,7 +2,7 @@
 //!
 //! A file is read into a draft that keeps every place (`draft`, `machines`, `faults`, `expect`, over the typed tables of
 //! `table` and the small languages of `expression` and `quantity`), then `resolve` makes one variant per point of the matrix. Every mistake
-//! is noted and reading goes on, so that one look shows them all. Nothing here runs anything.
+//! is noted and reading continues, so that one look shows them all. Nothing here runs anything.
 
 mod catalogue;
 mod diagnostics;

@@ -446,7 +446,7 @@ pub struct Poison {
 pub enum PoisonReaction {
     /// The application dies of the exception, and is started again.
     Crash,
-    /// It goes on with the next record.
+    /// It continues with the next record.
     Skip,
 }
 
@@ -593,7 +593,7 @@ pub struct Fault {
     pub target: Option<Target>,
     /// How long it lasts; `None`: until healed by another fault or the end of the run.
     pub duration: Option<Duration>,
-    /// Up to so much more than what is said above, drawn anew in each run.
+    /// Up to so much more than what is said above, drawn again in each run.
     pub leeway: Leeway,
     /// The `do` and `target` as written, for reports.
     pub text: (String, String),

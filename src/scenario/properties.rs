@@ -101,7 +101,7 @@ fn in_milliseconds(key: String, value: String) -> (String, String) {
 }
 
 /// Keys and values with their line, as `java.util.Properties` reads them: `=`, `:` or blanks in between, `#` and `!` begin a
-/// comment, a backslash at the end goes on with the next line. Of a key that is set twice the last value counts.
+/// comment, a backslash at the end continues with the next line. Of a key that is set twice the last value counts.
 fn pairs(text: &str) -> Vec<(usize, String, String)> {
     let mut pairs: Vec<(usize, String, String)> = Vec::new();
     let mut lines = (1..).zip(text.lines());

@@ -1,4 +1,4 @@
-//! The quantities that a scenario writes with a unit, besides durations: latency distributions, bandwidths, shares,
+//! The quantities that a scenario writes with a unit, apart from durations: latency distributions, bandwidths, shares,
 //! and how wrong a clock is. Pure functions from text to value, exact: no floating point.
 
 use std::time::Duration;

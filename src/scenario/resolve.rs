@@ -362,7 +362,7 @@ fn workload(draft: &WorkloadDraft, release: Option<Release>, pins: &[Pin<'_>], m
             if let Some(membership) = membership {
                 config.group_id = Some(membership.group.clone());
                 config.group_instance_id = is_static.then(|| name.clone());
-                // Who commits by hand has switched the other off, unless the file says otherwise.
+                // A consumer that commits by hand has switched the other off, unless the file says otherwise.
                 config.enable_auto_commit &= set("enable.auto.commit") || membership.commit == CommitStyle::Automatic;
             }
             if let Err(error) = config.validate(set) {

@@ -14,7 +14,7 @@ use minijinja::{Environment, context};
 
 use self::markdown::Html;
 use crate::lesson::{self, Lesson};
-use crate::playground::{self, PLAYGROUND, Question};
+use crate::playground::{self, PLAYGROUND, PlayRequest};
 use crate::scenario::{Shipped, ShippedScenario};
 
 /// A document, or a picture in one.
@@ -89,9 +89,9 @@ impl Site<'_> {
     }
 
     fn playground(&self) -> anyhow::Result<File> {
-        let question = Question { text: PLAYGROUND.to_owned(), edit: None, at: None };
+        let request = PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None };
         let site = playground::Site { module: MODULE, navigation: self.navigation("", "playground")? };
-        let page = playground::page("playground", playground::answer("playground", "", &question), Some(&site))?;
+        let page = playground::page("playground", playground::respond("playground", "", &request), Some(&site))?;
         Ok(("playground.html".to_owned(), page.into_bytes()))
     }
 

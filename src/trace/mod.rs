@@ -94,7 +94,7 @@ pub enum TraceKind {
         from: i64,
         to: i64,
     },
-    /// A member's commit was acknowledged: the group goes on from there.
+    /// A member's commit was acknowledged: the group continues from there.
     Committed {
         partition: Name,
         offset: i64,

@@ -22,7 +22,7 @@ pub trait Network {
     fn poll_read(&self, connection: u64, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>>;
     fn write(&self, connection: u64, bytes: &[u8]) -> io::Result<()>;
     fn close(&self, connection: u64);
-    /// The program has come to its end.
+    /// The program has ended.
     fn exited(&self);
 }
 
@@ -41,7 +41,7 @@ pub fn detach(node: NodeId) {
     drop(NETWORKS.with_borrow_mut(|networks| networks.remove(&node)));
 }
 
-/// The program that is running has come to its end.
+/// The program that is running has ended.
 pub fn exited() {
     if let Ok(network) = network_of(madsim::plugin::node()) {
         network.exited();

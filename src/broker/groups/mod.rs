@@ -1,5 +1,5 @@
 //! The broker's side of group coordination: finds coordinators, carries requests to
-//! [`coordinator`](crate::coordinator) and answers back, appends what it decides, and tells it of elections and of the
+//! [`coordinator`](crate::coordinator) and responses back, appends what it decides, and tells it of elections and of the
 //! high watermark (`KafkaApis`, `BrokerMetadataPublisher.updateCoordinator`, `CoordinatorPartitionWriter`).
 
 mod requests;
@@ -34,7 +34,7 @@ pub(super) struct Groups {
     coordinator: GroupCoordinator,
     /// The id of `__consumer_offsets`, once it exists.
     topic: Option<Uuid>,
-    /// The coordinator was asked or told something: it may have answers.
+    /// The coordinator was asked or told something: it may have responses.
     has_news: bool,
     last_ticket: u64,
     waiting: FxHashMap<Ticket, Waiting>,

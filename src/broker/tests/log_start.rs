@@ -97,7 +97,7 @@ fn deleted_records_are_gone_on_every_replica_and_from_every_query() {
         assert_eq!(client.offset_at(leader, 0).await, (0, 3, 400), "no query by time finds what was deleted");
         assert_eq!(client.fetch(leader, topic_id, 2).await.error_code, ErrorCode::OffsetOutOfRange.code());
         assert_eq!(client.fetch(leader, topic_id, 3).await.log_start_offset, 3);
-        // It was answered when all had followed: whoever leads next begins there too.
+        // It was answered when all had followed: the next leader begins there too.
         client.order(Order::Kill(leader));
         let next = client.leader_other_than(leader).await;
         assert_eq!(client.offset_at(next, EARLIEST).await, (0, 3, -1));

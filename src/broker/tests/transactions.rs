@@ -136,7 +136,7 @@ fn a_transaction_is_committed_although_its_coordinator_and_its_leader_die() {
             error = client.write(producer, 0, 3).await;
         }
         assert_eq!(client.end(producer, false).await.error_code, 0);
-        // Who reads leaves out what was aborted.
+        // The consumer leaves out what was aborted.
         client.reads_committed(&[1, 2, 3], 1).await;
     });
 }

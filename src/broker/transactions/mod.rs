@@ -1,5 +1,5 @@
 //! The broker's side of transactions. As coordinator it carries requests to
-//! [`coordinator`](crate::coordinator) and answers back (`requests`), and sends markers to the leaders of partitions
+//! [`coordinator`](crate::coordinator) and responses back (`requests`), and sends markers to the leaders of partitions
 //! (`markers`). As leader it writes them (`write_markers`), and asks the coordinator before it takes a transaction's first
 //! batch (`verification`).
 
@@ -37,7 +37,7 @@ pub(super) struct Transactions {
     coordinator: TransactionCoordinator,
     /// The id of `__transaction_state`, once it exists.
     topic: Option<Uuid>,
-    /// The coordinator was asked or told something: it may have answers and markers.
+    /// The coordinator was asked or told something: it may have responses and markers.
     has_news: bool,
     last_ticket: u64,
     waiting: BTreeMap<Ticket, Waiting>,
@@ -60,7 +60,7 @@ enum Waiting {
 struct Adding {
     to: ReplyTo,
     results: Vec<AddPartitionsToTxnResult>,
-    unanswered: usize,
+    outstanding: usize,
 }
 
 impl Transactions {
@@ -126,7 +126,7 @@ fn event_of(step: TransactionStep) -> TransactionEvent {
 }
 
 impl Broker {
-    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends answers and markers.
+    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends responses and markers.
     fn coordinate_transactions<T>(
         &mut self,
         now: Time,

@@ -176,7 +176,7 @@ impl Broker {
                 let topics = &mut adding.results[at].topic_results;
                 let partitions = topics.iter_mut().flat_map(|topic| &mut topic.results_by_partition);
                 partitions.for_each(|partition| partition.partition_error_code = error_code);
-                adding.unanswered -= 1;
+                adding.outstanding -= 1;
                 self.respond_added(id, net);
             }
         }
@@ -200,13 +200,13 @@ impl Broker {
             ],
         };
         let id = self.background.transactions.last_ticket;
-        let unanswered = transactions.len();
+        let outstanding = transactions.len();
         let results = transactions.iter().map(|transaction| {
             let topics = transaction.topics.iter().map(|topic| results_of(topic, |_| 0)).collect();
             let result = AddPartitionsToTxnResult::default().with_topic_results(topics);
             result.with_transactional_id(transaction.transactional_id.clone())
         });
-        let adding = Adding { to, results: results.collect(), unanswered };
+        let adding = Adding { to, results: results.collect(), outstanding };
         self.background.transactions.adding.insert(id, adding);
         for (at, transaction) in transactions.into_iter().enumerate() {
             self.add_partitions(now, (id, at), transaction, net);
@@ -265,14 +265,14 @@ impl Broker {
         };
         if let Some(adding) = self.background.transactions.adding.get_mut(&id) {
             adding.results[at].topic_results = results;
-            adding.unanswered -= 1;
+            adding.outstanding -= 1;
         }
     }
 
     /// Answers an AddPartitionsToTxn request once nothing of it is pending.
     fn respond_added(&mut self, id: u64, net: &mut Endpoint) {
         let adding = &mut self.background.transactions.adding;
-        if adding.get(&id).is_none_or(|adding| adding.unanswered > 0) {
+        if adding.get(&id).is_none_or(|adding| adding.outstanding > 0) {
             return;
         }
         let Some(Adding { to, mut results, .. }) = adding.remove(&id) else { return };

@@ -67,7 +67,7 @@ pub fn node(args: &AloneArgs) -> anyhow::Result<Exit> {
         {
             let ended = pin!(poll_fn(|context| node.poll_ended(context)));
             if let Either::Left(_) = select(ended, pin!(stop_signal())).await {
-                complain(&format!("{name} cannot go on"));
+                complain(&format!("{name} cannot continue"));
                 return Ok(Exit::Broken);
             }
         }

@@ -188,7 +188,7 @@ async fn run(
     match select(pin!(stop), pin!(supervise(&mut cluster, &mut control, &page, schedule))).await {
         Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
         Either::Right((name, _)) => {
-            complain(&format!("{name} cannot go on, so the server stops"));
+            complain(&format!("{name} cannot continue, so the server stops"));
             return Ok(None);
         }
     }

@@ -26,7 +26,7 @@ enum Order {
 pub struct Node {
     terminate: TerminateHandle,
     orders: mpsc::UnboundedSender<Order>,
-    /// While it is frozen: dropping it lets the node go on.
+    /// While it is frozen: dropping it lets the node continue.
     thaw: Option<blocking::Sender<()>>,
     gone: oneshot::Receiver<()>,
 }
@@ -114,7 +114,7 @@ async fn live(mut process: impl Process, net: RealEndpoint, mut orders: mpsc::Un
             let _ = until.recv();
         }
     });
-    // Orders come first: who is killed while it is frozen does nothing more.
+    // Orders come first: a node that is killed while it is frozen does nothing more.
     if let Either::Left(_) = select(killed, pin!(world::run(&mut process, &mut net))).await {
         return;
     }

@@ -84,7 +84,7 @@
         const process = processOf(name),
           leads = cluster.partitions.filter(({ leader }) => `broker-${leader}` === name).length;
         e.className = `machine ${process !== 'running' ? 'down' : network ? 'hit' : leads ? 'leads' : ''}`;
-        note.textContent = process !== 'running' ? process : network.replace('cut', 'cut off') || (leads ? `leads ${leads}` : process);
+        note.textContent = process !== 'running' ? process : network.replace('cut', 'cut off') || (leads ? 'leader' : process);
       }).append(title(name), note);
     }
   }
@@ -104,7 +104,7 @@
     }
     painters.forEach(paint => paint());
     const sum = key => cluster.partitions.reduce((all, partition) => all + partition[key], 0);
-    $('.headline').textContent = `${sum('acknowledged')} records acknowledged, ${sum('lost') || 'none'} lost`;
+    $('.headline').textContent = `${sum('acknowledged')} acknowledged, ${sum('lost') || 'none'} lost`;
     $('.headline').classList.toggle('bad', sum('lost') > 0);
     const list = ids => ids.join(', ') || '–';
     const rows = cluster.partitions.map(p => [
@@ -125,7 +125,7 @@
     if (offer.join() === offered) return;
     offered = offer.join();
     const button = ([verb, text]) =>
-      Object.assign(make('button', ['start', 'resume'].includes(verb) ? 'end' : '', text), { name: verb, onclick: () => click(verb) });
+      Object.assign(make('button', ['start', 'resume'].includes(verb) ? 'end' : '', text), { value: verb, onclick: () => click(verb) });
     $('.act div').replaceChildren(...offer.map(button));
     if (hasFocus) $('.act button').focus();
   }

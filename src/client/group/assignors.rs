@@ -50,7 +50,7 @@ pub(super) fn assign(
         Assignor::Sticky => sticky(partitions, subscribers, defects).0,
         Assignor::CooperativeSticky => {
             let (mut assignment, moving) = sticky(partitions, subscribers, defects);
-            // Who is to get it must wait until its owner has let go of it (KIP-429).
+            // The next owner must wait until its owner has released it (KIP-429).
             for partitions in assignment.values_mut() {
                 partitions.retain(|partition| !moving.contains(partition));
             }

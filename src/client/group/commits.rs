@@ -7,7 +7,7 @@ use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, Offset
 use kafka_protocol::protocol::StrBytes;
 use std::time::Duration;
 
-use super::{Action, Call, Group, State, View};
+use super::{Action, Call, ClassicState, Group, View};
 use crate::client::error::ErrorName;
 use crate::protocol::rpc::{Reply, RpcError};
 use crate::protocol::{ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition};
@@ -264,7 +264,7 @@ impl Group {
 
     /// Between leaving one generation and being assigned in the next, which there is only in the classic protocol.
     fn is_rebalancing(&self) -> bool {
-        self.modern.is_none() && self.state != State::Stable
+        self.modern.is_none() && self.state != ClassicState::Stable
     }
 
     /// Errors that mean something else under `group.protocol=consumer`: whether it is fenced a member learns by its
@@ -327,7 +327,7 @@ impl Group {
         self.rpc.send(now, coordinator, OFFSET_FETCH_VERSION, &request, self.config.request_timeout, call, net);
     }
 
-    /// Another assignment: answers to what was asked before tell of a time when others may still have committed.
+    /// Another assignment: responses to what was asked before tell of a time when others may still have committed.
     pub(super) fn forget_offsets(&mut self, keep: &[TopicPartition]) {
         self.known.retain(|partition| keep.contains(partition));
         self.fetching.clear();

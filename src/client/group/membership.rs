@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::assignors::{Subscriber, assign};
 use super::wire::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
-use super::{Action, Call, Closing, Group, Leading, Prepare, RebalanceEvent, State, View};
+use super::{Action, Call, ClassicState, Closing, Group, Leading, Prepare, RebalanceEvent, View};
 use crate::config::Assignor;
 use crate::defect::Defect;
 use crate::protocol::rpc::{Reply, RpcError};
@@ -39,7 +39,7 @@ impl Group {
     pub(super) fn poll_membership(&mut self, now: Time, net: &mut Endpoint, view: &mut View<'_>) {
         self.rejoin_if_changed(view);
         if let Some(assigned) = self.taking_up.take() {
-            // Told in the poll before: the application has let go, and may still be committing.
+            // Told in the poll before: the application has released its partitions, and may still be committing.
             match self.is_committing_by_hand() {
                 true => self.taking_up = Some(assigned),
                 false => self.take_up(now, assigned, view),
@@ -55,7 +55,7 @@ impl Group {
         if self.prepare != Prepare::Done && !self.prepare_join(now, net, view) {
             return;
         }
-        if self.state == State::PreparingRebalance || self.state == State::CompletingRebalance {
+        if self.state == ClassicState::PreparingRebalance || self.state == ClassicState::CompletingRebalance {
             return;
         }
         match self.join_at > now {
@@ -66,7 +66,7 @@ impl Group {
 
     /// Another subscription, or as leader other partitions, than the group was shared out by.
     fn rejoin_if_changed(&mut self, view: &mut View<'_>) {
-        if self.state != State::Stable {
+        if self.state != ClassicState::Stable {
             return;
         }
         let counts_differ = |counts: &BTreeMap<TopicName, i32>| {
@@ -100,7 +100,7 @@ impl Group {
             self.actions.push(Action::Assign(Vec::new()));
             self.forget_offsets(&[]);
             self.prepare = Prepare::Done;
-            // The consumer lets go first, then the join goes out.
+            // The consumer releases its partitions first, then the join goes out.
             self.wake_by(now);
             return false;
         }
@@ -142,7 +142,7 @@ impl Group {
             .with_protocols(assignors.iter().map(protocol).collect());
         self.life += 1;
         self.asked_at = now;
-        self.state = State::PreparingRebalance;
+        self.state = ClassicState::PreparingRebalance;
         self.joined_topics.clone_from(&self.topics);
         let timeout = self.join_timeout();
         self.rpc.send(now, coordinator, JOIN_GROUP_VERSION, &request, timeout, Call::Join(self.life), net);
@@ -154,7 +154,7 @@ impl Group {
     }
 
     pub(super) fn on_join(&mut self, now: Time, life: u64, result: Result<Reply, RpcError>) {
-        if life != self.life || self.state != State::PreparingRebalance {
+        if life != self.life || self.state != ClassicState::PreparingRebalance {
             return;
         }
         let Some(response) = result.ok().and_then(|reply| reply.decode::<JoinGroupRequest>().ok()) else {
@@ -166,7 +166,7 @@ impl Group {
         match error {
             ErrorCode::MemberIdRequired => {
                 self.member_id = response.member_id;
-                self.state = State::Unjoined;
+                self.state = ClassicState::Unjoined;
                 self.wake_by(now);
             }
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => self.reset_by(now, error),
@@ -180,7 +180,7 @@ impl Group {
     }
 
     fn retry_join(&mut self, now: Time) {
-        self.state = State::Unjoined;
+        self.state = ClassicState::Unjoined;
         self.needs_rejoin = true;
         self.join_at = now + self.retry_backoff.after(self.join_attempts, &mut self.rng);
         self.join_attempts += 1;
@@ -194,7 +194,7 @@ impl Group {
         self.joined_asked_at = self.asked_at;
         let is_leader = response.leader == response.member_id;
         self.member_id = response.member_id;
-        self.state = State::CompletingRebalance;
+        self.state = ClassicState::CompletingRebalance;
         self.session_from = now;
         self.heartbeat_at = now + self.config.heartbeat_interval;
         self.is_heartbeat_in_flight = false;
@@ -242,7 +242,7 @@ impl Group {
                     })
                     .collect();
             }
-            // A static leader that has come back takes what there is now for what was shared out (KIP-814).
+            // A static leader that has come back treats what there is now as what was shared out (KIP-814).
             self.assigned_by = Some(counts);
         }
         let request = SyncGroupRequest::default()
@@ -258,7 +258,7 @@ impl Group {
     }
 
     pub(super) fn on_sync(&mut self, now: Time, life: u64, result: Result<Reply, RpcError>) {
-        if life != self.life || self.state != State::CompletingRebalance {
+        if life != self.life || self.state != ClassicState::CompletingRebalance {
             return;
         }
         let Some(response) = result.ok().and_then(|reply| reply.decode::<SyncGroupRequest>().ok()) else {
@@ -266,7 +266,7 @@ impl Group {
         };
         match ErrorCode::try_from_code(response.error_code) {
             None => {
-                self.state = State::Stable;
+                self.state = ClassicState::Stable;
                 self.needs_rejoin = false;
                 self.session_from = now;
                 self.synced = Some(response.assignment);
@@ -276,7 +276,7 @@ impl Group {
             }
             Some(error @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => self.reset_by(now, error),
             Some(ErrorCode::RebalanceInProgress) => {
-                self.state = State::Unjoined;
+                self.state = ClassicState::Unjoined;
                 self.needs_rejoin = true;
                 self.wake_by(now);
             }
@@ -300,7 +300,7 @@ impl Group {
             return self.take_up(now, assigned, view);
         }
         self.events.push(RebalanceEvent::Revoked(revoked));
-        // Whoever is to get them is assigned them in another generation (KIP-429).
+        // Their next owner is assigned them in another generation (KIP-429).
         self.needs_rejoin = true;
         self.taking_up = Some(assigned);
         self.wake_by(now);
@@ -319,7 +319,7 @@ impl Group {
 
     /// Sessions, heartbeats, and the application's absence (`HeartbeatThread`).
     pub(super) fn drive_heartbeat(&mut self, now: Time, net: &mut Endpoint) {
-        if !matches!(self.state, State::CompletingRebalance | State::Stable) {
+        if !matches!(self.state, ClassicState::CompletingRebalance | ClassicState::Stable) {
             return;
         }
         if self.is_poll_overdue(now) {
@@ -361,7 +361,7 @@ impl Group {
         match ErrorCode::try_from_code(response.error_code) {
             None => {}
             Some(ErrorCode::RebalanceInProgress) => {
-                self.needs_rejoin |= self.state == State::Stable;
+                self.needs_rejoin |= self.state == ClassicState::Stable;
                 self.wake_by(now);
             }
             Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator) => self.mark_coordinator_unknown(),
@@ -399,7 +399,7 @@ impl Group {
     /// Not a member any more (`resetStateOnResponseError`): what it owned is lost with the next poll.
     pub(super) fn reset(&mut self) {
         self.life += 1;
-        self.state = State::Unjoined;
+        self.state = ClassicState::Unjoined;
         self.generation = -1;
         self.stored_generation = -1;
         self.member_id = StrBytes::default();

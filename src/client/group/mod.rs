@@ -57,7 +57,7 @@ pub struct GroupError(pub ErrorCode);
 
 /// `AbstractCoordinator.MemberState`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum ClassicState {
     Unjoined,
     /// A JoinGroup is in flight.
     PreparingRebalance,
@@ -66,7 +66,7 @@ enum State {
     Stable,
 }
 
-/// What a response is to. The number tells a member's lives apart: answers to an earlier one mean nothing.
+/// What a response is to. The number tells a member's lives apart: responses to an earlier one mean nothing.
 enum Call {
     FindCoordinator,
     Join(u64),
@@ -85,7 +85,7 @@ enum Prepare {
     NotStarted,
     /// Positions are being committed, not beyond this.
     Committing(CommitId, Time),
-    /// The application has been told what goes, and goes on with the next poll.
+    /// The application has been told what goes, and continues with the next poll.
     Telling,
     Done,
 }
@@ -129,7 +129,7 @@ pub(super) struct Group {
     find_attempts: u32,
     topics: Vec<TopicName>,
     joined_topics: Vec<TopicName>,
-    state: State,
+    state: ClassicState,
     generation: i32,
     /// How many JoinGroups were answered with one: of one number there may be several, of several coordinators.
     joins: u64,
@@ -154,7 +154,7 @@ pub(super) struct Group {
     assigned_by: Option<BTreeMap<TopicName, i32>>,
     /// An assignment that the next poll takes up.
     synced: Option<Bytes>,
-    /// The new assignment, once the application has let go of what is not in it.
+    /// The new assignment, once the application has released what is not in it.
     taking_up: Option<Vec<TopicPartition>>,
     /// What was owned when the rebalance began: for the sticky assignor.
     had: Vec<TopicPartition>,
@@ -171,7 +171,7 @@ pub(super) struct Group {
     /// Partitions whose committed offsets are known, or looked up.
     known: BTreeSet<TopicPartition>,
     fetching: BTreeSet<TopicPartition>,
-    /// Counts assignments: what was committed is to be asked for by whoever is to begin there, not earlier.
+    /// Counts assignments: what was committed is to be asked for by the member that begins there, not earlier.
     assignment: u64,
     fetch_at: Time,
     events: Vec<RebalanceEvent>,
@@ -219,7 +219,7 @@ impl Group {
             find_attempts: 0,
             topics: Vec::new(),
             joined_topics: Vec::new(),
-            state: State::Unjoined,
+            state: ClassicState::Unjoined,
             generation: -1,
             joins: 0,
             asked_at: Time::ZERO,
@@ -331,7 +331,7 @@ impl Group {
         self.known.contains(partition)
     }
 
-    /// Whether records may be handed out: not while the application is to let go of them.
+    /// Whether records may be handed out: not while the application is to release them.
     pub fn hands_out(&self) -> bool {
         if let Some(modern) = &self.modern {
             return modern.hands_out();
@@ -391,7 +391,7 @@ impl Group {
         self.wake_at = Some(self.wake_at.map_or(at, |wake_at| wake_at.min(at)));
     }
 
-    /// Everything that needs no application: the heartbeat thread's work, and what answers lead to.
+    /// Everything that needs no application: the heartbeat thread's work, and what responses lead to.
     fn drive(&mut self, now: Time, net: &mut Endpoint, mut view: View<'_>) {
         if self.is_fatal || self.is_closed() {
             return;
@@ -455,7 +455,7 @@ impl Group {
         self.coordinator = None;
     }
 
-    /// Nothing helps: the application is told, and the group left alone.
+    /// Nothing helps: the application gets an error, and the group left alone.
     fn fail(&mut self, error: ErrorCode) {
         self.is_fatal = true;
         self.errors.push(GroupError(error));

@@ -44,7 +44,7 @@ enum State {
     Fenced,
     /// It has left because the application did not poll; with the next poll as after fencing.
     Stale,
-    /// As after fencing, but for good.
+    /// As after fencing, but permanently.
     Fatal,
     Left,
 }
@@ -58,12 +58,12 @@ struct LocalAssignment {
 }
 
 /// How far taking up an assignment has come.
-enum Step {
+enum ReconcileStep {
     /// The application has not polled since.
     Begun,
     /// Positions are being committed.
     Committing(CommitId),
-    /// The application has been told what goes, and goes on with the next poll.
+    /// The application has been told what goes, and continues with the next poll.
     Telling,
 }
 
@@ -71,10 +71,10 @@ struct Reconciliation {
     to: LocalAssignment,
     /// The partitions whose topics are known by name.
     assigned: Vec<TopicPartition>,
-    step: Step,
+    step: ReconcileStep,
 }
 
-/// What the coordinator was told last; it remembers that.
+/// What the coordinator received last; it remembers that.
 #[derive(Default)]
 struct Sent {
     topics: Option<Vec<TopicName>>,
@@ -124,7 +124,7 @@ impl Modern {
         StrBytes::from_string(uuid_text::encode(Uuid::from_u128(rng.random())))
     }
 
-    /// Not while the application is to let go of partitions.
+    /// Not while the application is to release partitions.
     pub fn hands_out(&self) -> bool {
         self.reconciliation.is_none() && !self.is_telling_loss
     }
@@ -218,18 +218,18 @@ impl Group {
         let Some(under_way) = self.modern().reconciliation.take() else { return };
         let Reconciliation { to, assigned, step } = under_way;
         let step = match step {
-            Step::Begun => {
+            ReconcileStep::Begun => {
                 let commits = self.config.enable_auto_commit && self.is_in_generation();
                 let until = Some(now + self.config.max_poll_interval);
                 match commits.then(|| self.commit_positions(now, until, net, view)).flatten() {
-                    Some(id) => Step::Committing(id),
+                    Some(id) => ReconcileStep::Committing(id),
                     None => return self.revoke_and_assign(now, to, assigned, view),
                 }
             }
-            Step::Committing(id) if self.is_committing(id) => step,
-            Step::Committing(_) => return self.revoke_and_assign(now, to, assigned, view),
-            Step::Telling if self.is_committing_by_hand() => step,
-            Step::Telling => return self.take_up_assignment(now, to, assigned, view),
+            ReconcileStep::Committing(id) if self.is_committing(id) => step,
+            ReconcileStep::Committing(_) => return self.revoke_and_assign(now, to, assigned, view),
+            ReconcileStep::Telling if self.is_committing_by_hand() => step,
+            ReconcileStep::Telling => return self.take_up_assignment(now, to, assigned, view),
         };
         self.modern().reconciliation = Some(Reconciliation { to, assigned, step });
     }
@@ -256,7 +256,7 @@ impl Group {
             assigned.extend(partitions.iter().map(|index| TopicPartition::new(name, *index)));
         }
         assigned.sort();
-        modern.reconciliation = Some(Reconciliation { to, assigned, step: Step::Begun });
+        modern.reconciliation = Some(Reconciliation { to, assigned, step: ReconcileStep::Begun });
     }
 
     /// The part of an assignment whose topics are known by name; metadata is asked for the rest.
@@ -283,7 +283,7 @@ impl Group {
             return self.take_up_assignment(now, to, assigned, view);
         }
         self.events.push(RebalanceEvent::Revoked(revoked));
-        self.modern().reconciliation = Some(Reconciliation { to, assigned, step: Step::Telling });
+        self.modern().reconciliation = Some(Reconciliation { to, assigned, step: ReconcileStep::Telling });
         self.wake_by(now);
     }
 

@@ -31,7 +31,7 @@ fn flat(topic: &TopicName, partitions: &[i32]) -> Vec<TopicPartition> {
 }
 
 /// What a member says of itself under one assignor. `owned` is what it still owns: nothing under eager assignors, which
-/// give up everything first; the sticky one then tells what it `had`.
+/// release everything first; the sticky one then tells what it `had`.
 pub(super) fn encode_subscription(
     assignor: Assignor,
     topics: &[TopicName],

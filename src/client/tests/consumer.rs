@@ -19,7 +19,7 @@ pub(super) struct Served {
     pub log_start: i64,
     /// (base offset, records, leader epoch), contiguous.
     batches: Vec<(i64, i64, i32)>,
-    /// Answer of every fetch instead of data.
+    /// Response to every fetch instead of data.
     pub fetch_error: Option<ErrorCode>,
     /// How long it takes over errors.
     pub errs_after: Duration,

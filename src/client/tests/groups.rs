@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
     GroupId, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
 
-/// When the member is to give up its only partition, and the coordinator stores nothing any more.
+/// When the member is to release its only partition, and the coordinator stores nothing any more.
 const REVOKED_AT: Time = Time::from_millis(1_000);
 /// Of heartbeats, and of the application's polls.
 const INTERVAL: Duration = Duration::from_millis(100);

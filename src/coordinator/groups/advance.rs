@@ -125,7 +125,7 @@ pub(super) fn advance(
     Ok(Advance { records, member, looked_up, has_moved, unclaimed, refreshes_regexes: regex.refreshes, awaits_clock })
 }
 
-/// What goes from one state to the next without the member having let go of it, as far as is known, by the names of the
+/// What goes from one state to the next without the member having released it, as far as is known, by the names of the
 /// topics: it has not been asked for it; or it has, and does not name it, but never named it since it was assigned it, and
 /// so may not have heard that it is asked for it and be about to take it up. (A member of the classic protocol has what it
 /// says that it has: it takes nothing up while it joins.)

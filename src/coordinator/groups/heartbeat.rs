@@ -1,5 +1,5 @@
 //! ConsumerGroupHeartbeat and what it sets off (`GroupMetadataManager`, its consumer half): members join, change their
-//! subscription, confirm what they gave up, leave, and are fenced when they are silent or keep what was taken from them.
+//! subscription, confirm what they released, leave, and are fenced when they are silent or keep what was taken from them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -344,7 +344,7 @@ fn find_member(
     }
     match group.static_member(instance) {
         None => Ok(Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id)))),
-        // Its predecessor must have left: two processes with one instance id would fence each other for ever.
+        // Its predecessor must have left: two processes with one instance id would fence each other forever.
         Some(former) if !former.uses_classic_protocol() && former.current.member_epoch != LEAVE_STATIC_EPOCH => {
             let message = format!(
                 "Static member {id} with instance id {instance} cannot join the group because the instance id is owned \

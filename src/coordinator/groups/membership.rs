@@ -27,9 +27,9 @@ use crate::protocol::{ErrorCode, duration_of};
 
 /// How long a new member may wait in its first JoinGroup (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// From this version of JoinGroup on a dynamic member is told its id first (KIP-394).
+/// From this version of JoinGroup on a dynamic member receives its id first (KIP-394).
 pub(super) const JOIN_REQUIRES_MEMBER_ID: i16 = 4;
-/// From this version on a static leader that comes back is told not to assign (KIP-814).
+/// From this version on a static leader that comes back is asked not to assign (KIP-814).
 const JOIN_KNOWS_SKIP_ASSIGNMENT: i16 = 9;
 
 impl Shard {
@@ -262,7 +262,7 @@ impl Shard {
                 .with_members(members)
                 .with_skip_assignment(is_leader)
         } else {
-            // An old client would take itself for a leader that must assign: it is told the former one.
+            // An old client would treat itself as a leader that must assign: it receives the former one.
             join_response(step.group, member.clone(), leader)
         };
         step.complete_join(&member, response);
@@ -279,7 +279,7 @@ impl Shard {
         if members.len() > max_size { step.prepare_rebalance() } else { Outcome::default() }
     }
 
-    /// Whoever waits in a JoinGroup or SyncGroup looks for the new coordinator (`onUnloaded`).
+    /// A member that waits in a JoinGroup or SyncGroup looks for the new coordinator (`onUnloaded`).
     pub fn refuse_waiting_members(&mut self) {
         let classic = self.groups.values_mut().filter_map(Group::classic_mut);
         for group in classic {
@@ -295,7 +295,7 @@ impl Shard {
     }
 
     /// The group of a consumer group that has become a classic one (`convertToClassicGroup`): its members must be heard of
-    /// and, unless one took another's place, share out anew.
+    /// and, unless one took another's place, share out again.
     pub fn on_downgraded(&mut self, moment: Moment<'_>, group: &StrBytes, rebalances: bool) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         let members: Vec<StrBytes> = step.group.members.keys().cloned().collect();
@@ -303,10 +303,10 @@ impl Shard {
         if rebalances { step.prepare_rebalance() } else { Outcome::default() }
     }
 
-    fn step<'a>(&'a mut self, moment: Moment<'a>, group: &StrBytes) -> Option<Step<'a>> {
+    fn step<'a>(&'a mut self, moment: Moment<'a>, group: &StrBytes) -> Option<GroupUpdate<'a>> {
         let group = self.groups.get_mut(group)?.classic_mut()?;
         let (timers, responses, news) = (&mut self.timers, &mut self.responses, &mut self.news);
-        Some(Step { moment, group, timers, responses, config: &self.config, news })
+        Some(GroupUpdate { moment, group, timers, responses, config: &self.config, news })
     }
 }
 
@@ -345,7 +345,7 @@ fn join_response(group: &ClassicGroup, member: StrBytes, leader: Option<StrBytes
 }
 
 /// One step of one group, with what it can reach.
-struct Step<'a> {
+struct GroupUpdate<'a> {
     moment: Moment<'a>,
     group: &'a mut ClassicGroup,
     timers: &'a mut Timers,
@@ -355,12 +355,12 @@ struct Step<'a> {
 }
 
 /// What holds for a group after every step.
-impl Drop for Step<'_> {
+impl Drop for GroupUpdate<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             return;
         }
-        // Who is refused for the group's size leaves without a word to those that waited for it (`acceptJoiningMember`).
+        // A member that is rejected for the group's size leaves without a word to those that waited for it (`acceptJoiningMember`).
         let may_be_full = self.config.max_size < GroupCoordinatorConfig::default().max_size;
         let is_over = self.group.may_complete_join();
         assert!(!is_over || may_be_full, "a rebalance ends as soon as all members have joined");
@@ -376,7 +376,7 @@ impl Drop for Step<'_> {
     }
 }
 
-impl Step<'_> {
+impl GroupUpdate<'_> {
     fn respond(&mut self, ticket: Ticket, response: Response) {
         self.responses.push((ticket, response));
     }
@@ -413,7 +413,7 @@ impl Step<'_> {
         if context.api_version < JOIN_REQUIRES_MEMBER_ID {
             return self.add_member(context, request, id, ticket);
         }
-        // KIP-394: a client that gives up and tries again must not leave a member behind each time.
+        // KIP-394: a client that times out and tries again must not leave a member behind each time.
         self.group.pending_join.insert(id.clone());
         self.schedule_heartbeat(&id, duration_of(request.session_timeout_ms));
         self.respond(ticket, join_error(&id, ErrorCode::MemberIdRequired));
@@ -445,7 +445,7 @@ impl Step<'_> {
             State::PreparingRebalance => false,
             // The response may have been lost.
             State::CompletingRebalance => is_unchanged,
-            // The leader rejoins to have partitions assigned anew.
+            // The leader rejoins to have partitions assigned again.
             State::Stable => is_unchanged && !is_leader,
             State::Empty => {
                 self.respond(ticket, join_error(id, ErrorCode::UnknownMemberId));
@@ -495,7 +495,7 @@ impl Step<'_> {
         let instance = request.group_instance_id.as_ref().expect("the caller found it by its instance");
         let leader = self.group.leader.clone();
         let former = self.group.replace_static_member(instance, old, new);
-        // Whoever waits under the old id is fenced.
+        // A member that waits under the old id is fenced.
         if let Some(waiting) = former.awaiting_join {
             self.respond(waiting, join_error(old, ErrorCode::FencedInstanceId));
         }

@@ -62,7 +62,7 @@ impl Shard {
             && group.members.len() <= self.config.consumer_max_size
     }
 
-    /// A consumer group is about to take the place of a classic one: whoever waits there joins again, and is waited for.
+    /// A consumer group is about to take the place of a classic one: a member that waits there joins again, and is waited for.
     /// Assignments that were withdrawn count for nothing, although who had one may consume until it has joined again; nor
     /// does what members said in JoinGroup that they own (`ConsumerGroup.fromClassicGroup`).
     pub(super) fn abandon_classic_group(&mut self, moment: Moment<'_>, id: &StrBytes) {
@@ -178,7 +178,7 @@ impl Shard {
         let is_new = !group.members.contains_key(&found.member.id);
         let mut advance = advance(moment, &self.config, group, found, Update { member, owned: Some(&owned) })?;
         let member = advance.member.clone();
-        // One that was taken out comes back under its id as if it were new, and is not told: what it has it has not let go
+        // One that was taken out comes back under its id as if it were new, and is not told: what it has it has not released
         // of (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
         if is_new {
             advance.unclaimed.extend(claimed_without(group, &owned, &member));
@@ -365,7 +365,7 @@ impl Shard {
         Ok((group, member, classic))
     }
 
-    /// A classic member was told to rejoin, and has its rebalance timeout for that, counted from the first time.
+    /// A classic member was asked to rejoin, and has its rebalance timeout for that, counted from the first time.
     fn expect_join(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes, timeout: Duration) {
         let key = TimerKey::ClassicJoin { group: group.clone(), member: member.clone() };
         self.timers.set_if_absent(key, moment.now + timeout);

@@ -49,9 +49,9 @@ pub const TOPIC: &str = "__consumer_offsets";
 /// What an observer of groups wants to know.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupNews {
-    /// The group is not there any more, or begins anew.
+    /// The group is not there any more, or begins again.
     Deleted(StrBytes),
-    /// A partition goes to others although nobody has heard that the member of a consumer group lets go of it. It was
+    /// A partition goes to others although nobody has heard that the member of a consumer group releases it. It was
     /// assigned it and says what it consumes, not naming it (nor before, if it was asked to give it up), and may be about to
     /// take it up; or, of the classic protocol, it was taken out, has not heard of that, and comes back with it; or the group
     /// moves to the classic protocol while it consumes what is to be another's, and would move back
@@ -60,10 +60,10 @@ pub enum GroupNews {
     Unclaimed { group: StrBytes, topic: StrBytes, partition: i32 },
     /// A SyncGroup came of a member that had sent none in this generation, and it was not waited for any more.
     UnawaitedSync(StrBytes),
-    /// A member of a consumer group that begins anew is told to begin anew.
+    /// A member of a consumer group that begins again is asked to begin again.
     RefusedJoin(StrBytes),
-    /// A consumer group becomes a classic one of this generation because a member is gone, and is to be shared out anew:
-    /// that is nowhere written, and the next coordinator takes it for stable.
+    /// A consumer group becomes a classic one of this generation because a member is gone, and is to be shared out again:
+    /// that is nowhere written, and the next coordinator treats it as stable.
     Downgraded { group: StrBytes, generation: i32 },
     /// The wall clock is behind the time of the last target assignment, so there is no new one until it has caught up
     /// (`group.consumer.assignment.interval.ms`).
@@ -72,7 +72,7 @@ pub enum GroupNews {
     OffsetExpired { group: StrBytes, topic: StrBytes, partition: i32, offset: i64, is_rebalancing: bool },
 }
 
-/// The coordinator of one broker. Every call may yield answers: [`GroupCoordinator::take_answers`].
+/// The coordinator of one broker. Every call may yield responses: [`GroupCoordinator::take_responses`].
 pub struct GroupCoordinator {
     config: GroupCoordinatorConfig,
     runtime: Runtime<Shard>,
@@ -213,12 +213,12 @@ impl GroupCoordinator {
         self.runtime.all().map(|(partition, _)| partition)
     }
 
-    /// Whether a partition is being loaded, as of the last [`GroupCoordinator::take_answers`].
+    /// Whether a partition is being loaded, as of the last [`GroupCoordinator::take_responses`].
     pub fn is_loading(&self) -> bool {
         self.runtime.is_loading()
     }
 
-    /// Of what is loaded, as of the last [`GroupCoordinator::take_answers`].
+    /// Of what is loaded, as of the last [`GroupCoordinator::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.runtime.deadline()
     }

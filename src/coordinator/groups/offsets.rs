@@ -36,10 +36,10 @@ use crate::protocol::{ErrorCode, Offset, duration_of};
 /// `INVALID_OFFSET` and `NO_PARTITION_LEADER_EPOCH`
 const NONE: (i64, i32) = (-1, -1);
 
-/// From this version of OffsetCommit on an unknown group is told as such.
+/// From this version of OffsetCommit on an unknown group is reported as such.
 const COMMIT_KNOWS_GROUP_ID_NOT_FOUND: i16 = 9;
 
-/// From this version of TxnOffsetCommit on an unknown group, and an old member epoch, are told as such.
+/// From this version of TxnOffsetCommit on an unknown group, and an old member epoch, are reported as such.
 const TRANSACTIONAL_COMMIT_KNOWS_ERRORS: i16 = 6;
 
 /// What was written for one partition: the last one that is committed, and those after it, in order.
@@ -390,7 +390,7 @@ impl Shard {
         committed: Option<Offset>,
     ) -> OffsetFetchResponseGroup {
         let group = &request.group_id.0;
-        // Who wants stable offsets waits for the end of transactions that may change them.
+        // A client that wants stable offsets waits for the end of transactions that may change them.
         let is_unstable =
             |topic: &StrBytes, partition| committed.is_none() && self.offsets.is_pending(group, topic, partition);
         let seen = |written: &'_ Written| match committed {

@@ -106,7 +106,7 @@ impl CoordinatorShard for Shard {
             self.news.extend(promised);
         }
         for (id, generation) in removed {
-            // A group that only moves to the other protocol goes on counting.
+            // A group that only moves to the other protocol continues counting.
             if self.groups.get(&id).is_none_or(|group| group.generation() < generation) {
                 self.news.push(GroupNews::Deleted(id));
             }

@@ -129,7 +129,7 @@ pub(super) type Outcome = runtime::Outcome<Shard>;
 /// A consumer group that is a classic one from now on.
 pub(super) struct Becomes {
     pub group: Box<ClassicGroup>,
-    /// A member has left: the others share out anew.
+    /// A member has left: the others share out again.
     pub rebalances: bool,
 }
 

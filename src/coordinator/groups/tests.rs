@@ -62,7 +62,7 @@ type Share = BTreeMap<String, BTreeSet<i32>>;
 
 #[derive(Clone, Default)]
 struct Member {
-    /// As it was told, or chose it.
+    /// As it received it, or chose it.
     id: String,
     instance: Option<String>,
     is_classic: bool,
@@ -362,7 +362,7 @@ impl Bench {
                 let member = self.member(who);
                 assert!(!member.id.is_empty() || member.instance.is_some(), "it is told its id first (KIP-394)");
                 (member.id, member.epoch) = (joined.member_id.to_string(), joined.generation_id);
-                // Who has come back with another id, which we have not heard of yet, is known by its instance.
+                // A member that has come back with another id, which we have not heard of yet, is known by its instance.
                 let name = |m: &JoinGroupResponseMember| match self.name_of(&m.member_id) {
                     Some(name) => name.to_owned(),
                     None => m.group_instance_id.as_deref().unwrap_or("?").to_owned(),
@@ -441,7 +441,7 @@ impl Bench {
         line
     }
 
-    /// `join NAME [instance=ID] [owns=0,1]`: a new member is told its id first (KIP-394).
+    /// `join NAME [instance=ID] [owns=0,1]`: a new member receives its id first (KIP-394).
     fn join(&mut self, name: &str, args: &Args<'_>) {
         let member = self.member(name);
         (member.is_classic, member.instance) = (true, args.get("instance").or(member.instance.take()));
@@ -540,7 +540,7 @@ impl Bench {
         }
     }
 
-    /// The member gives up what it is not assigned, and takes up what it is.
+    /// The member releases what it is not assigned, and takes up what it is.
     fn follow(&mut self, name: &str) {
         let member = self.member(name);
         member.has_news |= member.owned != member.assigned;

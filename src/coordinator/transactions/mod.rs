@@ -117,7 +117,7 @@ pub enum EndedBy {
     Timeout,
 }
 
-/// The transaction coordinator of one broker. Every call may yield answers, markers and news.
+/// The transaction coordinator of one broker. Every call may yield responses, markers and news.
 pub struct TransactionCoordinator {
     config: TransactionCoordinatorConfig,
     runtime: Runtime<Shard>,

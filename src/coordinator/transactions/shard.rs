@@ -214,7 +214,7 @@ impl Shard {
         }
     }
 
-    /// `prepareInitProducerIdTransit`. `expected`: id and epoch that the producer has and wants to go on from (KIP-360).
+    /// `prepareInitProducerIdTransit`. `expected`: id and epoch that the producer has and wants to continue from (KIP-360).
     fn begin(
         &mut self,
         moment: Moment<'_>,

@@ -1,11 +1,11 @@
-//! Faults that go on and off, and the end of all loads and wrong clocks.
+//! Faults that switch on and off, and the end of all loads and wrong clocks.
 
 use super::{EntryState, Nemesis};
 use crate::scenario::Cycle;
 use crate::world::Time;
 use crate::world::sim::Load;
 
-/// Where a fault that goes on and off stands.
+/// Where a fault that switches on and off stands.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Turn {
     pub(super) next_at: Time,
@@ -46,7 +46,7 @@ impl Nemesis {
         }
     }
 
-    /// The next turn of a fault that runs, if it has one, and whether it will come to an end by itself.
+    /// The next turn of a fault that runs, if it has one, and whether it will end by itself.
     pub(super) fn next_turn(&self, index: usize) -> Option<(Time, bool)> {
         let entry = &self.entries[index];
         let (EntryState::Started(until), Some(turn)) = (entry.state, entry.turn) else { return None };

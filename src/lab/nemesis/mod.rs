@@ -33,7 +33,7 @@ struct Entry {
     state: EntryState,
     resolved: Vec<String>,
     links: Vec<Link>,
-    /// While it runs, if it goes on and off.
+    /// While it runs, if it switches on and off.
     turn: Option<Turn>,
     /// Running faults of disks, by machine.
     disk_faults: Vec<(String, FaultId)>,
@@ -130,7 +130,7 @@ impl Nemesis {
         self.boot_after_shutdown();
         self.note_hits();
         self.note_strikes();
-        // A fault may be the condition of another one: go on until nothing moves.
+        // A fault may be the condition of another one: continue until nothing moves.
         while (0..self.entries.len()).any(|i| self.step_entry(i, now)) {}
     }
 
@@ -155,7 +155,7 @@ impl Nemesis {
         })
     }
 
-    /// True when the schedule has nothing left that will happen by the clock and come to an end.
+    /// True when the schedule has nothing left that will happen by the clock and end.
     pub fn is_idle(&self) -> bool {
         let turns = (0..self.entries.len()).filter_map(|index| self.next_turn(index));
         self.restarts.is_empty() && self.times().next().is_none() && !turns.into_iter().any(|(_, ends)| ends)
@@ -188,7 +188,7 @@ impl Nemesis {
         self.heal_links();
         self.heal_machines();
         self.everyone().iter().for_each(|machine| self.cluster.testbed.resume(machine));
-        // Whoever still shuts down in an orderly way is booted when that is done.
+        // A process that still shuts down in an orderly way is booted when that is done.
         self.restarts.append(&mut self.shutting_down);
         let with_failed_dirs = std::mem::take(&mut self.cluster.recorder.state().ghost.with_failed_dirs);
         with_failed_dirs.iter().for_each(|machine| self.stop(machine, None, now));
@@ -291,7 +291,7 @@ impl Nemesis {
         };
         let hits_nothing = match fault.action.subject() {
             Subject::Links(_) | Subject::Groups { .. } => links.is_empty(),
-            // Who they name may never send anything: it fires with the first message.
+            // The machines that they name may never send anything: it fires with the first message.
             Subject::Messages(_) => false,
             Subject::Target | Subject::Surroundings => fault.target.is_some() && places.is_empty(),
         };

@@ -10,9 +10,9 @@ use crate::log::{CleanError, Log};
 struct Reach {
     /// So many of the oldest batches may be gone, the oldest of all first.
     deletable: usize,
-    /// What ends below is there, but for the deletable ones.
+    /// What ends below is there, except for the deletable ones.
     kept_to: Offset,
-    /// What may be there besides.
+    /// What may also be there.
     appended: Vec<Held>,
     /// What it may have compacted.
     cleaning: Option<Cleaning>,
@@ -20,7 +20,7 @@ struct Reach {
 
 impl Run {
     /// Does `op` until the process dies instead of making another change to the disk after `calls`, and the power is
-    /// lost with it if `loss` says so. What was flushed is still there, but for what the operation was to remove.
+    /// lost with it if `loss` says so. What was flushed is still there, except for what the operation was to remove.
     pub(super) async fn cut_short(&mut self, op: &Op, calls: u64, loss: Option<&Loss>) {
         if let Op::LosePower(first) = op {
             // The recovery that follows is what is cut short.
@@ -46,7 +46,7 @@ impl Run {
         self.directory.checkpoint_log_starts([(&orders(), &self.log)].into_iter()).unwrap();
         self.model.start_checkpointed();
         if loss.is_none() {
-            // What an interrupted operation removed, and did not come to sync, a power loss before the next flush would bring
+            // What an interrupted operation removed, and did not sync, a power loss before the next flush would bring
             // back: as if it had not begun, and as Kafka leaves it with every truncation.
             self.model.flushed = self.log.flush().unwrap();
         }
@@ -155,7 +155,7 @@ impl Reach {
 }
 
 impl Model {
-    /// The log holds what it may, and the model goes on with that.
+    /// The log holds what it may, and the model continues with that.
     fn cut_short(&mut self, recovery: &RecoveryReport, log: &Log, mut reach: Reach) {
         let appended = std::mem::take(&mut reach.appended);
         let before: Vec<Held> = std::mem::take(&mut self.batches).into_iter().chain(appended).collect();

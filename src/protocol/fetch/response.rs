@@ -45,7 +45,7 @@ pub struct PartitionResponse {
 }
 
 impl PartitionResponse {
-    /// An answer without records.
+    /// A response without records.
     pub fn error(index: i32, error: ErrorCode) -> PartitionResponse {
         const UNKNOWN: Offset = Offset(-1);
         PartitionResponse {

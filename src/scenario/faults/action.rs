@@ -172,7 +172,7 @@ impl Action {
         matches!(self, Action::Clock(_))
     }
 
-    /// The rhythm of an action that goes on and off: it begins and ends in each period.
+    /// The rhythm of an action that switches on and off: it begins and ends in each period.
     pub fn cycle(&self) -> Option<Cycle> {
         match self {
             Action::Process(action) => action.cycle(),

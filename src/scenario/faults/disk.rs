@@ -166,7 +166,7 @@ impl BatchField {
     }
 }
 
-/// As scenario files name them, besides lists of numbers.
+/// As scenario files name them, apart from lists of numbers.
 pub const SURVIVALS: &[(&str, Survival)] = &[
     ("nothing", Survival::Nothing),
     ("prefix", Survival::Prefix),
@@ -399,7 +399,7 @@ fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option
         }
         valid
     });
-    // All of them are looked at, so that every mistake is told.
+    // All of them are looked at, so that every mistake is reported.
     let read: Vec<Option<u32>> = read.collect();
     read.into_iter().collect::<Option<Numbers>>().map(Survival::Chosen)
 }

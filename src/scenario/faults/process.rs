@@ -30,7 +30,7 @@ pub enum ProcessAction {
     CrashLoop {
         cycle: Cycle,
     },
-    /// Start the process again, killing it if it runs, under another address, as a pod that was deployed anew. With a
+    /// Start the process again, killing it if it runs, under another address, as a pod that was deployed again. With a
     /// duration: after it, the old address leads to the machine again.
     ChangeAddress,
     /// Orderly stop (SIGTERM): leadership moves first, logs are flushed. With a duration: started again after it.

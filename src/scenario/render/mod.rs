@@ -1,6 +1,6 @@
 //! A [`Scenario`] as the text of a scenario file, as a person would write it: what has its default is left out.
 //!
-//! `parse(render(s))` is `s` again, but for lines and file name. The fuzzer runs nothing that has not been through
+//! `parse(render(s))` is `s` again, except for lines and file name. The fuzzer runs nothing that has not been through
 //! both, so a generated scenario is a valid file by construction.
 
 mod fault;
@@ -337,7 +337,7 @@ fn broker_settings(scenario: &Scenario) -> Entries {
     settings(Scope::Broker, &BrokerConfig::default().entries(), of, &scenario.matrix)
 }
 
-/// What workload number `index` sets; `acks` is told even where it is Kafka's default, because it would be an axis
+/// What workload number `index` sets; `acks` is written even where it is Kafka's default, because it would be an axis
 /// otherwise.
 fn workload_settings(scenario: &Scenario, index: usize) -> Entries {
     let workloads = || scenario.variants.iter().map(|variant| &variant.workloads[index]);

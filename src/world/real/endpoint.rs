@@ -62,7 +62,7 @@ enum Arrival {
 /// What a conversation does for the process, in order.
 enum Outgoing {
     Frame(Chain),
-    /// Go on reading.
+    /// Continue reading.
     Unmute,
 }
 

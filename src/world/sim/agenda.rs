@@ -1,4 +1,4 @@
-//! Simulated time, and who goes on when.
+//! Simulated time, and who continues when.
 //!
 //! A run is one thread, which always continues with the process that is due next. Wake-ups at the same instant are served in
 //! the order in which they were requested, so a change of the code does not reorder them.
@@ -19,7 +19,7 @@ impl Clock {
         Time::from_nanos(self.0.load(Ordering::Relaxed))
     }
 
-    /// Goes on to `time`, unless it is there already.
+    /// Advances to `time`, unless it is there already.
     #[cfg(feature = "programs")]
     pub(super) fn catch_up(&self, time: Time) {
         self.advance_to(time.max(self.now()));
@@ -59,7 +59,7 @@ impl Task {
     }
 }
 
-/// Wakes to come: the next of each task. Whoever is woken says anew until when it waits.
+/// Wakes to come: the next of each task. A task that is woken says again until when it waits.
 pub(super) struct Agenda {
     clock: Clock,
     /// By task, its next wake. There are few tasks: to look through them is faster than any heap.
@@ -104,7 +104,7 @@ impl Agenda {
         self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)
     }
 
-    /// Goes on to the next wake: whose it is. `None` if nobody waits for anything that will come.
+    /// Advances to the next wake: whose it is. `None` if nobody waits for anything that will come.
     pub(super) fn advance(&mut self) -> Option<Task> {
         let at = self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)?;
         let then = self.next.iter().enumerate().filter(|(_, wake)| wake.at == at);

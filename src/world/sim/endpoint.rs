@@ -43,7 +43,7 @@ impl SimEndpoint {
         poll_fn(move |_| self.poll_next(deadline))
     }
 
-    /// As [`SimEndpoint::next`]; whoever is told to wait is polled again when there is something to see.
+    /// As [`SimEndpoint::next`]; a task that must wait is polled again when there is something to see.
     pub fn poll_next(&mut self, deadline: Option<Time>) -> Poll<Option<Event>> {
         self.core.network.borrow_mut().poll_next(self.machine, self.incarnation, deadline)
     }

@@ -57,7 +57,7 @@ impl Link {
         link
     }
 
-    /// What is sent from now on meets these conditions, besides what the link is like anyway.
+    /// What is sent from now on meets these conditions, apart from what the link is like anyway.
     pub(super) fn set_conditions(&mut self, seed: u64, names: [&str; 2], conditions: LinkConditions) {
         let LinkModel { latency: _, jitter, bandwidth, loss, forgets_idle: _ } = self.model;
         let conditions = conditions.and(LinkConditions { delay: Duration::ZERO, jitter, bandwidth, loss });

@@ -130,11 +130,11 @@ pub struct SimConfig {
     pub machines: BTreeMap<String, MachineModel>,
     /// How to tell frames apart, for [`MessageRule`]s. `None`: they cannot be used, and cost nothing.
     pub frame_reader: Option<FrameReader>,
-    /// Machines that listen have addresses besides their names, and these can change.
+    /// Machines that listen have addresses apart from their names, and these can change.
     pub has_addresses: bool,
 }
 
-/// Which way a message goes. Who opened the connection sends requests.
+/// Which way a message goes. The side that opened the connection sends requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Direction {
     Request,

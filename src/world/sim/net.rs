@@ -12,10 +12,10 @@
 //! - A machine that loses power says nothing. Frames to it vanish, frames that it already put on the wire arrive. Its
 //!   connections are half-open: once it is up again, whatever is sent or retransmitted on them is answered by a reset.
 //! - Connecting to a machine whose process does not run or does not listen is refused after a round trip; to a machine
-//!   without power it stays unanswered, and is retried when the power is back.
+//!   without power it stays outstanding, and is retried when the power is back.
 //! - A connection closed by its opener before it is established is abandoned, with what was sent on it.
 //! - A name always leads to its machine. An address that the machine has lost leads nowhere: nobody responds there.
-//! - A link may forget connections that are idle: what is sent on them from then on vanishes, and neither end is told.
+//! - A link may forget connections that are idle: what is sent on them from then on vanishes, and neither end notices.
 //! - A message that a rule drops ends its connection: its receiver sees it closed where the message would have come, its
 //!   sender a way back later.
 
@@ -65,7 +65,7 @@ pub(super) struct Machine {
     pub(super) incarnation: Incarnation,
     pub(super) has_power: bool,
     pub(super) is_running: bool,
-    /// Its process does not go on, whatever comes.
+    /// Its process does not continue, whatever comes.
     is_paused: bool,
     listens: bool,
     /// How many addresses it had before this one.
@@ -78,7 +78,7 @@ pub(super) struct Machine {
     /// The ends that its process holds.
     open: BTreeSet<ConnId>,
     /// Ends of this machine that were sent something while it had no power: the peer keeps retransmitting.
-    unanswered: BTreeSet<ConnId>,
+    outstanding: BTreeSet<ConnId>,
 }
 
 /// One end of a connection. The opener's id is even, the acceptor's the odd one above it.
@@ -96,7 +96,7 @@ enum EndState {
     /// The opener's end, until it learns the response.
     Opening,
     Open,
-    /// Closed here. `has_told`: the peer was or is being told; if not, it is told when it next sends something.
+    /// Closed here. `has_told`: the peer was or is being told; if not, it learns when it next sends something.
     Gone {
         has_told: bool,
     },
@@ -226,7 +226,7 @@ impl Network {
             moves: 0,
             inbox: Inbox::new(Task::Process(id)),
             open: BTreeSet::new(),
-            unanswered: BTreeSet::new(),
+            outstanding: BTreeSet::new(),
         });
         if self.config.has_addresses && listens {
             self.addresses.insert(address(id, 0), (id, true));
@@ -296,13 +296,13 @@ impl Network {
         let incarnation = machine.incarnation;
         self.agenda.arm(Task::Process(id), now);
         self.digest.record(Kind::ProcessStarted, id, [incarnation.0, now.as_nanos()]);
-        for conn in std::mem::take(&mut machine.unanswered) {
+        for conn in std::mem::take(&mut machine.outstanding) {
             self.transmit_late(conn, Packet::Knock, RETRANSMISSION_TIMEOUT, now);
         }
         incarnation
     }
 
-    /// Whether the machine's process goes on when it is woken.
+    /// Whether the machine's process continues when it is woken.
     pub(super) fn is_going_on(&self, id: MachineId) -> bool {
         let machine = self.machine(id);
         machine.is_running && !machine.is_paused
@@ -336,7 +336,7 @@ impl Network {
         match why {
             Stop::Process => open.into_iter().for_each(|conn| self.close_end(conn, now)),
             Stop::PowerLoss => {
-                machine.unanswered.extend(in_flight.iter().filter_map(|due| travels_on(&due.what)));
+                machine.outstanding.extend(in_flight.iter().filter_map(|due| travels_on(&due.what)));
                 open.into_iter().for_each(|conn| self.vanish(conn));
             }
         }
@@ -350,7 +350,7 @@ impl Network {
         for link in &mut self.links[id.index()] {
             link.held.clear();
         }
-        // A farewell may have been among the held, so every closed end answers anew when knocked at.
+        // A farewell may have been among the held, so every closed end answers again when knocked at.
         for end in self.ends.iter_mut().filter(|end| end.machine == id) {
             if let EndState::Gone { has_told } = &mut end.state {
                 *has_told = false;
@@ -358,7 +358,7 @@ impl Network {
         }
     }
 
-    /// The machine's disk goes on after a stall.
+    /// The machine's disk continues after a stall.
     pub(super) fn announce_io_ready(&mut self, id: MachineId) {
         let now = self.clock.now();
         let machine = &mut self.machines[id.index()];
@@ -576,7 +576,7 @@ impl Network {
         self.transmit_late(conn, Packet::Event(Event::Closed(conn)), there - now, now);
     }
 
-    /// What is known of a connection besides the state of its ends.
+    /// What is known of a connection apart from the state of its ends.
     fn forget(&mut self, conn: ConnId) {
         self.early.remove(&conn);
         if let Some(tap) = &mut self.tap {
@@ -649,7 +649,7 @@ impl Network {
         let End { machine: id, state, .. } = *self.end(to);
         let machine = &mut self.machines[id.index()];
         if !machine.has_power {
-            machine.unanswered.insert(to);
+            machine.outstanding.insert(to);
             return;
         }
         let accepts = machine.is_running && machine.listens;

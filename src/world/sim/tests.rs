@@ -228,7 +228,7 @@ fn a_blocked_link_silences_connects_and_closes_until_it_heals() {
         a.order(Order::Connect("b"));
         pass(&sim, 500 * MS).await;
         assert_eq!(a.seen(), NOTHING);
-        assert_eq!(b.seen(), ["accepted"], "the SYN arrived, its answer did not");
+        assert_eq!(b.seen(), ["accepted"], "the SYN arrived, its response did not");
         b.order(Order::Close);
         pass(&sim, 500 * MS).await;
         sim.heal();

@@ -93,13 +93,13 @@ impl Member {
         metadata.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
     }
 
-    /// Whoever waits for a rebalance need not send heartbeats; a new member has no id to send them with, and is given
+    /// A member that waits for a rebalance need not send heartbeats; a new member has no id to send them with, and is given
     /// up when its time is over.
     pub fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
 
-    /// For DescribeGroups; the subscription is told of a stable group only.
+    /// For DescribeGroups; the subscription is returned for a stable group only.
     pub fn describe(&self, protocol: Option<&StrBytes>) -> DescribedGroupMember {
         DescribedGroupMember::default()
             .with_member_id(self.id.clone())

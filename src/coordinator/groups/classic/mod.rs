@@ -240,7 +240,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A static member comes back under a new id (KIP-345). Whoever waits under the old one is returned.
+    /// A static member comes back under a new id (KIP-345). A member that waits under the old one is returned.
     pub fn replace_static_member(&mut self, instance: &StrBytes, old: &StrBytes, new: &StrBytes) -> Member {
         assert!(!self.members.contains_key(new), "a member id is given once");
         let (at, _, removed) = self.members.shift_remove_full(old).expect("static members are members");

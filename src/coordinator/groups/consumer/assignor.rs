@@ -114,7 +114,7 @@ fn flat(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> + '_ {
 }
 
 /// `UniformHeterogeneousAssignmentBuilder`, for members with different subscriptions: everybody keeps what is still
-/// subscribed to, the rest goes to whoever has least, then partitions move from the most to the least loaded subscriber
+/// subscribed to, the rest goes to the member that has least, then partitions move from the most to the least loaded subscriber
 /// of a topic as long as that evens out.
 struct Mixed<'a> {
     members: &'a [Subscriber<'a>],
@@ -335,7 +335,7 @@ mod tests {
         assert!(of(&share, "m1").keys().all(|topic| *topic == A) && of(&share, "m3").keys().all(|topic| *topic == B));
         // Nothing to gain: nothing moves.
         assert_eq!(shares(ServerAssignor::Uniform, &members, &share, &[(A, 4), (B, 5)]), share);
-        // A member that had everything gives up what others may take.
+        // A member that had everything releases what others may take.
         let all = Partitions::from([(A, (0..4).collect()), (B, (0..5).collect())]);
         let had = Assignment::from([(StrBytes::from_static_str("m2"), all)]);
         let evened = shares(ServerAssignor::Uniform, &members, &had, &[(A, 4), (B, 5)]);

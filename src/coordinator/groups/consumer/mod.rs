@@ -97,7 +97,7 @@ pub(super) struct ConsumerGroup {
     /// Until when `topics` is believed, and of which group epoch. Not persisted.
     metadata_deadline: Option<(Time, i32)>,
     /// What each member said last that it consumes, to this coordinator. Nothing is decided by it: it tells whether what a
-    /// member does not name is what it has let go of, or what it has yet to take up. Not persisted.
+    /// member does not name is what it has released, or what it has yet to take up. Not persisted.
     pub said: BTreeMap<StrBytes, Partitions>,
     /// The target assignment that the clock is behind, if this was noted. Not persisted.
     pub awaits_clock_after: Option<i32>,

@@ -1,4 +1,4 @@
-//! One step of a member from what it has to what it is to have (`CurrentAssignmentBuilder`): it gives up first, and
+//! One step of a member from what it has to what it is to have (`CurrentAssignmentBuilder`): it releases first, and
 //! gets nothing that another member has not given up.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ pub(in crate::coordinator) struct Target<'a> {
     pub partitions: &'a Partitions,
 }
 
-/// The member's next state; the same one if it cannot go on. `owned` is what it says that it consumes, if it says so.
+/// The member's next state; the same one if it cannot continue. `owned` is what it says that it consumes, if it says so.
 /// `is_taken`: whether any member, this one included, has been assigned a partition or has yet to give it up.
 ///
 /// Errors: FENCED_MEMBER_EPOCH for a member in a state that we do not know, unless it owns nothing.
@@ -27,7 +27,7 @@ pub(in crate::coordinator) fn reconcile(
 ) -> Result<CurrentAssignment, ErrorCode> {
     let epoch = current.member_epoch;
     let from = match current.state {
-        // It may have to give up what it has unsubscribed from.
+        // It may have to release what it has unsubscribed from.
         MemberState::Stable if epoch == target.epoch && is_part_of(&current.assigned, target.partitions) => {
             return Ok(current.clone());
         }
@@ -66,7 +66,7 @@ fn next(
         put(&mut revoked, topic, assigned - wanted);
         let mut missing = wanted - assigned;
         let count = missing.len();
-        // What it has just let go of itself may come back.
+        // What it has just released itself may come back.
         let let_go = current.pending_revocation.get(topic).unwrap_or(&nothing);
         missing.retain(|partition| let_go.contains(partition) || !is_taken(*topic, *partition));
         waits |= missing.len() < count;
@@ -76,7 +76,7 @@ fn next(
     let assigned_in = |partition| Some((partition, *current.assigned_in.get(&partition)?));
     let known = |partitions: &Partitions| each(partitions).filter_map(assigned_in).collect::<Vec<_>>().into_iter();
     if !revoked.is_empty() && owns_any(owned, &revoked) {
-        // It stays in its epoch until it has let go.
+        // It stays in its epoch until it has released its partitions.
         return CurrentAssignment {
             member_epoch: epoch,
             previous_member_epoch,

@@ -134,9 +134,9 @@ pub struct ClassicMemberMetadata {
 pub enum MemberState {
     /// At the target assignment, as far as it knows.
     Stable,
-    /// It was told to give partitions up and has not confirmed that.
+    /// It was asked to give partitions up and has not confirmed that.
     UnrevokedPartitions,
-    /// What it is to get others have yet to give up.
+    /// What it is to get others have yet to release.
     UnreleasedPartitions,
     /// Written by a later version.
     Unknown,

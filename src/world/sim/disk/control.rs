@@ -65,7 +65,7 @@ impl Simulation {
     }
 
     /// Puts an empty disk in the place of the machine's, or of one of its log directories. Its process should not run:
-    /// what it has open it would go on writing to the old one. The new one has none of the old one's faults: returns
+    /// what it has open it would continue writing to the old one. The new one has none of the old one's faults: returns
     /// those that are over.
     pub fn replace_disk(&self, machine: &str, log_dir: Option<&str>) -> Vec<FaultId> {
         let network = self.core.network();
