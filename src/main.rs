@@ -184,6 +184,7 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "half-open-connection",
         "idle-connection-forgotten",
         "isolated-leader",
+        "latency-spikes",
         "one-reachable-broker",
         "producers-miss-last-broker",
         "slow-and-lossy",
