@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 const MAY_USE: &[(&str, &[&str])] = &[
     ("world", &[]),
     ("name", &[]),
+    ("memory", &[]),
     // Golden scripts, for tests.
     ("script", &["protocol"]),
     // The names of known defects; whoever decides asks whether one is on.
@@ -98,7 +99,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("shard", &["report"]),
     (
         "fuzz",
-        &["config", "defect", "judge", "lab", "observe", "protocol", "report", "scenario", "shard", "trace", "world"],
+        &["config", "coordinator", "defect", "judge", "lab", "name", "observe", "protocol", "report", "scenario", "shard", "trace", "world"],
     ),
 ];
 

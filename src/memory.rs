@@ -1,0 +1,44 @@
+//! The allocator: mimalloc, because a simulated message makes some thirty small allocations.
+
+use std::alloc::{GlobalAlloc, Layout};
+
+use mimalloc::MiMalloc;
+
+/// `MiMalloc` asks for an alignment with every call, which takes a longer path. Almost no allocation needs that.
+struct Allocator;
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
+// SAFETY: every block of `mi_malloc` is aligned to a word, and mimalloc frees and resizes all of its blocks in the same way.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        match layout.align() <= align_of::<usize>() {
+            true => unsafe { libmimalloc_sys::mi_malloc(layout.size()).cast() },
+            false => unsafe { MiMalloc.alloc(layout) },
+        }
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        unsafe { MiMalloc.realloc(block, layout, size) }
+    }
+}
+
+/// Keeps the memory of a run for the next: to give it back to the system, and to have it cleared again, is a tenth of a short
+/// run. To be called first, while there is one thread.
+pub fn keep_memory() {
+    /// `mi_option_purge_delay` of mimalloc.h, in milliseconds; -1 is never.
+    const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
+    // SAFETY: options may not be set while another thread does so; nobody else does.
+    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, -1) };
+}
