@@ -151,9 +151,12 @@ struct RunArgs {
     /// [default: reports/<scenario>]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Play the scenarios on real processes too, and show both verdicts. A run takes minutes.
-    #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["seeds", "jobs", "keep", "open", "shard"])]
+    /// Play the scenarios on real processes too, and show both verdicts. A run takes a minute, and --jobs is 1 unless you set it.
+    #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["seeds", "keep", "open", "shard"])]
     on: Option<real::On>,
+    /// With --on kafka: the release to play on, from 4.0 to 4.4 [default: 4.4]
+    #[arg(long, value_name = "RELEASE", requires = "on", value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
+    kafka: Option<String>,
     /// Run one part of the scenarios, which are shared by several machines: 3/8 is the third of eight. A part that was
     /// killed continues after the last scenario that it completed. `faultline merge` joins all parts.
     #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]

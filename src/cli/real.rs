@@ -9,11 +9,12 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::pool::{self, Task};
 use super::{Exit, RunArgs, RunFormat, complain, print, stdout_look, stop_on_signal};
 use crate::lab::real::{Software, missing, play};
 use crate::lab::run::run_one;
@@ -30,19 +31,26 @@ pub enum On {
     Serve,
 }
 
+const NEWEST: &str = "4.4";
+
 /// Of several scenarios, those that take longer are left out.
 const LONGEST_MS: u64 = 600_000;
 
 impl On {
-    fn software(self) -> anyhow::Result<Software> {
-        match self {
-            On::Kafka => {
-                let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
-                let home = home.or_else(|| Some(std::env::home_dir()?.join(".cache/kafka-reference")));
-                Software::kafka(&home.context("set KAFKA_HOME")?).map_err(anyhow::Error::msg)
-            }
-            On::Serve => Ok(Software::Faultline(std::env::current_exe()?)),
+    fn software(self, release: Option<&str>) -> anyhow::Result<Software> {
+        if self == On::Serve {
+            ensure!(release.is_none(), "--kafka needs --on kafka");
+            return Ok(Software::Faultline(std::env::current_exe()?));
         }
+        let home = std::env::var_os("KAFKA_HOME").map(PathBuf::from);
+        let home = home.or_else(|| Some(std::env::home_dir()?.join(".cache/kafka-reference")));
+        let mut home = home.context("set KAFKA_HOME")?;
+        // Older releases are in folders below the newest.
+        let release = release.unwrap_or(NEWEST);
+        home.extend((release != NEWEST).then_some(release));
+        Software::kafka(&home).with_context(|| {
+            format!("no Apache Kafka in {}: run `tests/kafka/kafka install {release}`", home.display())
+        })
     }
 
     fn word(self) -> &'static str {
@@ -107,7 +115,7 @@ impl Pair {
 }
 
 pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exit> {
-    let (software, stop) = (on.software()?, stop_on_signal());
+    let (software, stop) = (on.software(args.kafka.as_deref())?, stop_on_signal());
     let directory = args.out.clone().unwrap_or_else(|| PathBuf::from("reports"));
     if let [scenario] = scenarios {
         return one(args, &software, scenario, &directory, stop);
@@ -120,27 +128,27 @@ pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exi
     let _ = writeln!(io::stderr(), "{playable} of {all} scenarios are playable on {name}");
     fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
     let file = directory.join(format!("on-{}.jsonl", on.word()));
-    let mut done = read(&file);
-    let mut log = File::options().create(true).append(true).open(&file).with_context(|| file.display().to_string())?;
-    let mut order = Vec::new();
-    for scenario in scenarios {
+    let known = read(&file);
+    let log = File::options().create(true).append(true).open(&file).with_context(|| file.display().to_string())?;
+    let task = |scenario: usize| Task { scenario, variant: 0, seed: args.seed.unwrap_or(scenarios[scenario].seed) };
+    let tasks: Vec<Task> = (0..all).map(task).collect();
+    let done = pool::run_all(&tasks, args.jobs.or(Some(1)), |_, Task { scenario, seed, .. }| {
+        let scenario = &scenarios[scenario];
         let hash = format!("{:016x}", xxh3_64(render(scenario, &[]).as_bytes()));
-        let is_known = |done: &Done| done.hash == hash && done.on == name;
-        order.push(scenario.name.clone());
-        if done.get(&scenario.name).is_some_and(is_known) || stop.load(Ordering::Relaxed) {
-            continue;
+        if let Some(done) = known.get(&scenario.name).filter(|done| done.hash == hash && done.on == name) {
+            return Ok(Some(done.clone()));
         }
-        let seed = args.seed.unwrap_or(scenario.seed);
         let pairs = play_all(&software, scenario, seed, &directory, Some(LONGEST_MS), stop);
         if pairs.len() < scenario.variants.len() {
-            continue;
+            return Ok(None);
         }
         let variants = pairs.iter().map(Pair::done).collect();
         let line = Done { scenario: scenario.name.clone(), hash, on: name.clone(), variants };
-        log.write_all((serde_json::to_string(&line)? + "\n").as_bytes())?;
-        done.insert(scenario.name.clone(), line);
-    }
-    let done: Vec<&Done> = order.iter().filter_map(|name| done.get(name)).collect();
+        (&log).write_all((serde_json::to_string(&line)? + "\n").as_bytes())?;
+        Ok(Some(line))
+    });
+    let done = done.into_iter().collect::<io::Result<Vec<_>>>().with_context(|| file.display().to_string())?;
+    let done: Vec<&Done> = done.iter().flatten().collect();
     let table = directory.join(format!("on-{}.md", on.word()));
     fs::write(&table, markdown(&done, &name)).with_context(|| table.display().to_string())?;
     match args.format {

@@ -578,6 +578,8 @@ impl Producer {
         let timeout = self.config.request_timeout;
         let is_version_1 = self.coordination.as_ref().is_some_and(|coordination| !coordination.is_version_2());
         let version = if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
+        // Kafka 4.0 knows topics by name only.
+        let version = self.rpc.usable_version::<ProduceRequest>(peer, version);
         match self.config.acks {
             Acks::One | Acks::All => {
                 self.rpc.send(now, peer, version, &request, timeout, Tag::Produce(tag), net);
@@ -590,7 +592,7 @@ impl Producer {
             Acks::Zero => {
                 let mut completed = Vec::new();
                 let tag = Tag::Produce(tag);
-                self.rpc.send_oneway(now, peer, PRODUCE_VERSION, &request, timeout, tag, net, &mut completed);
+                self.rpc.send_oneway(now, peer, version, &request, timeout, tag, net, &mut completed);
                 self.complete(now, &mut completed);
             }
         }

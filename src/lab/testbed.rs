@@ -5,7 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::trace::Phase;
-use crate::world::sim::{Hit, LinkConditions, MessageRule, ProcessFuture, RuleId, Simulation, Survivors};
+use crate::world::sim::{
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, ProcessFuture, RuleId, Simulation, Survivors,
+};
 use crate::world::{Endpoint, Rng, Time, World};
 
 /// Makes the process of a machine, at each start.
@@ -47,7 +49,12 @@ pub trait Testbed {
     /// Has `notify` called at every hit.
     fn on_hit(&self, notify: Rc<dyn Fn()>);
 
-    /// The simulated world, for what only that has: disks and clocks that break, and a digest.
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId;
+    fn end_disk_fault(&self, machine: &str, fault: FaultId);
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool;
+    fn heal_disks(&self);
+
+    /// The simulated world, for what only that has: bit rot, clocks that break, and a digest.
     fn simulation(&self) -> Option<&Simulation> {
         None
     }
@@ -131,6 +138,22 @@ impl Testbed for Simulation {
 
     fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
         Simulation::set_conditions(self, from, to, conditions);
+    }
+
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
+        Simulation::begin_disk_fault(self, machine, fault, scope)
+    }
+
+    fn end_disk_fault(&self, machine: &str, fault: FaultId) {
+        Simulation::end_disk_fault(self, machine, fault);
+    }
+
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool {
+        Simulation::disk_fault_has_struck(self, machine, fault)
+    }
+
+    fn heal_disks(&self) {
+        Simulation::heal_disks(self);
     }
 
     fn heal(&self) {

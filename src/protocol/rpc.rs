@@ -247,6 +247,12 @@ impl<T> RpcClient<T> {
         PeerId(self.peers.len() - 1)
     }
 
+    /// `wanted`, or the newest version that `peer` serves if that is older (`NodeApiVersions.latestUsableVersion`).
+    pub fn usable_version<R: Ask>(&self, peer: PeerId, wanted: i16) -> i16 {
+        let served = self.peers[peer.0].versions.iter().find(|(key, ..)| *key == R::KEY);
+        served.map_or(wanted, |(.., newest)| wanted.min(*newest))
+    }
+
     /// Requests sent or waiting to be sent to `peer`.
     pub fn in_flight(&self, peer: PeerId) -> usize {
         self.peers[peer.0].in_flight.len() + self.peers[peer.0].queued.len()

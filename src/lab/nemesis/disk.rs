@@ -21,11 +21,10 @@ impl Nemesis {
         machines: &[String],
         now: Time,
     ) -> Vec<String> {
-        let sim = self.cluster.simulation().clone();
         match what {
             DiskAction::Fault(fault) => {
                 for machine in machines {
-                    let begun = sim.begin_disk_fault(machine, fault.clone(), on.clone());
+                    let begun = self.cluster.testbed.begin_disk_fault(machine, fault.clone(), on.clone());
                     self.entries[index].disk_faults.push((machine.clone(), begun));
                 }
                 machines.to_vec()
@@ -34,10 +33,11 @@ impl Nemesis {
                 machines.iter().flat_map(|machine| rot_bits(&self.cluster, machine, rot, on)).collect()
             }
             DiskAction::DropCache => {
-                machines.iter().for_each(|machine| sim.drop_page_cache(machine));
+                machines.iter().for_each(|machine| self.cluster.simulation().drop_page_cache(machine));
                 machines.to_vec()
             }
             DiskAction::Replace => {
+                let sim = self.cluster.simulation().clone();
                 for machine in machines {
                     // Without power goes what was not synced, a log's directory too.
                     let logs = logs_on(&sim.disk(machine), on);
@@ -73,8 +73,8 @@ impl Nemesis {
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
             let Some(at) = entry.idle_since else { continue };
-            let sim = self.cluster.simulation();
-            if entry.disk_faults.iter().any(|(machine, fault)| sim.disk_fault_has_struck(machine, *fault)) {
+            let testbed = &self.cluster.testbed;
+            if entry.disk_faults.iter().any(|(machine, fault)| testbed.disk_fault_has_struck(machine, *fault)) {
                 let fired = FiredFault { index, at, ended_at: None, resolved: entry.resolved.clone(), refused: None };
                 self.cluster.recorder.state().faults.push(fired);
                 self.entries[index].idle_since = None;
@@ -86,7 +86,7 @@ impl Nemesis {
     pub(super) fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
         self.note_strikes();
         for (machine, fault) in std::mem::take(&mut self.entries[index].disk_faults) {
-            self.cluster.simulation().end_disk_fault(&machine, fault);
+            self.cluster.testbed.end_disk_fault(&machine, fault);
         }
         if *what == DiskAction::Replace {
             machines.iter().for_each(|machine| self.boot(machine));

@@ -55,6 +55,7 @@ impl Nemesis {
 
     /// Loads, clocks, addresses and disks are as they were before any fault.
     pub(super) fn heal_machines(&mut self) {
+        self.cluster.testbed.heal_disks();
         let Some(sim) = self.cluster.testbed.simulation() else { return };
         for machine in std::mem::take(&mut self.loads).into_keys() {
             sim.set_load(&machine, Load::default());
@@ -63,6 +64,5 @@ impl Nemesis {
             sim.reset_clock(&machine);
             sim.restore_addresses(&machine);
         }
-        sim.heal_disks();
     }
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 
-use crate::world::sim::{Survival, Survivors};
+use crate::world::sim::{DiskFault, DiskScope, FaultId, Survival, Survivors};
 
 const SOURCE: &str = include_str!("../../../tests/kafka/powerloss/durable.c");
 
@@ -28,6 +28,45 @@ pub fn library(directory: &Path) -> io::Result<PathBuf> {
     match compiled.status.success() {
         true => Ok(library),
         false => Err(io::Error::other(String::from_utf8_lossy(&compiled.stderr).into_owned())),
+    }
+}
+
+/// The faults of one server's `fsync`. Each is a file that the library reads at every call: `fault-N` says what happens to
+/// which files, and the library creates `struck-N` when it has happened.
+pub struct SyncFaults {
+    pub directory: PathBuf,
+}
+
+impl SyncFaults {
+    /// How the library calls a fault, with a delay in milliseconds. `None`: it does not have this one.
+    pub fn effect(fault: &DiskFault) -> Option<String> {
+        match fault {
+            DiskFault::SyncSlow(by) => Some(format!("slow {}", by.as_millis())),
+            DiskFault::SyncFail => Some("fail 0".to_owned()),
+            DiskFault::SyncLie => Some("lie 0".to_owned()),
+            _ => None,
+        }
+    }
+
+    pub fn begin(&self, FaultId(id): FaultId, fault: &DiskFault, scope: &DiskScope) -> io::Result<()> {
+        let effect = SyncFaults::effect(fault).ok_or(io::ErrorKind::Unsupported)?;
+        let log_dir = scope.log_dir.as_deref().unwrap_or("*");
+        let files = scope.files.as_ref().map_or("*", |files| files.as_str());
+        fs::create_dir_all(&self.directory)?;
+        fs::write(self.directory.join(format!("fault-{id}")), format!("{effect} */{log_dir}/{files}\n"))
+    }
+
+    /// It may have ended before.
+    pub fn end(&self, FaultId(id): FaultId) {
+        let _ = fs::remove_file(self.directory.join(format!("fault-{id}")));
+    }
+
+    pub fn end_all(&self) {
+        let _ = for_each_file(&self.directory, &mut |path| fs::remove_file(path));
+    }
+
+    pub fn has_struck(&self, FaultId(id): FaultId) -> bool {
+        self.directory.join(format!("struck-{id}")).exists()
     }
 }
 
@@ -76,6 +115,29 @@ fn for_each_file(directory: &Path, act: &mut dyn FnMut(&Path) -> io::Result<()>)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fsync_fails_or_lies_for_the_files_of_a_fault() {
+        let directory = tempfile::tempdir().unwrap();
+        let (data, library) = (directory.path().join("data"), library(directory.path()).unwrap());
+        fs::create_dir(&data).unwrap();
+        let faults = SyncFaults { directory: directory.path().join("faults") };
+        let syncs = |file: &str| {
+            fs::write(data.join(file), "1").unwrap();
+            let variables = [("LD_PRELOAD", &library), ("DURABLE_FAULTS", &faults.directory)];
+            Command::new("sync").arg(data.join(file)).envs(variables).output().unwrap().status.success()
+        };
+        for (id, fault, files) in [(0, DiskFault::SyncFail, "fail*"), (1, DiskFault::SyncLie, "lie*")] {
+            faults.begin(FaultId(id), &fault, &DiskScope { log_dir: None, files: files.parse().ok() }).unwrap();
+        }
+        assert!(syncs("sound") && !faults.has_struck(FaultId(0)));
+        assert!(!syncs("failed") && faults.has_struck(FaultId(0)) && syncs("lied"));
+        faults.end(FaultId(0));
+        assert!(syncs("failed-once"));
+        cut(&data, Survivors::NOTHING).unwrap();
+        let left = ["sound", "failed", "lied", "failed-once"].map(|file| data.join(file).exists());
+        assert_eq!(left, [true, false, false, true]);
+    }
 
     #[test]
     fn what_was_not_synced_is_gone_with_the_power() {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::Software;
+use super::durable::SyncFaults;
 use crate::defect::{Defect, Defects};
+use crate::scenario::disk::DiskAction;
 use crate::scenario::{Action, ProcessAction, Scenario, Variant, Workload};
 use crate::world::sim::{Survival, Survivors};
 
@@ -17,7 +19,8 @@ pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Opti
 fn missing_for(action: &Action) -> Option<String> {
     let is_whole = |survival| matches!(survival, Survival::Nothing | Survival::Everything);
     match action {
-        Action::Disk { what: _, on: _ } => Some(format!("`{}`: a disk that fails as it is told", action.name())),
+        Action::Disk { what: DiskAction::Fault(fault), on: _ } if SyncFaults::effect(fault).is_some() => None,
+        Action::Disk { what: _, on: _ } => Some(format!("`{}`: a simulated disk", action.name())),
         Action::Clock(_) => Some(format!("`{}`: a clock for each machine", action.name())),
         Action::Process(ProcessAction::SlowCpu { .. } | ProcessAction::SlowDrain { .. }) => {
             Some(format!("`{}`: a processor for each machine", action.name()))

@@ -44,7 +44,9 @@ use crate::protocol::TopicPartition;
 use crate::scenario::{Scenario, Variant};
 use crate::trace::Phase;
 use crate::world::real::{RealEndpoint, RealWorld};
-use crate::world::sim::{Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture, RuleId, Survivors};
+use crate::world::sim::{
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture, RuleId, Survivors,
+};
 use crate::world::{Endpoint, Rng, Time, World};
 
 pub use self::missing::missing;
@@ -101,6 +103,8 @@ struct Processes {
     /// Those whose logs are watched.
     topics: Vec<String>,
     failure: RefCell<Option<String>>,
+    /// How many have begun.
+    disk_faults: Cell<u64>,
     /// When it was looked last, and how long servers have been starting since the workloads began.
     looked_at: Cell<Time>,
     time_to_start: Cell<Duration>,
@@ -161,6 +165,7 @@ impl Processes {
             recorder,
             topics: variant.topics.iter().map(|topic| topic.name.clone()).collect(),
             failure: RefCell::default(),
+            disk_faults: Cell::default(),
             time_to_start: Cell::default(),
             say,
         }))
@@ -309,6 +314,24 @@ impl Testbed for Processes {
 
     fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
         self.network.set_conditions(from, to, conditions);
+    }
+
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
+        let id = FaultId(self.disk_faults.replace(self.disk_faults.get() + 1));
+        self.note(machine, self.servers.borrow().sync_faults(machine).begin(id, &fault, &scope));
+        id
+    }
+
+    fn end_disk_fault(&self, machine: &str, fault: FaultId) {
+        self.servers.borrow().sync_faults(machine).end(fault);
+    }
+
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool {
+        self.servers.borrow().sync_faults(machine).has_struck(fault)
+    }
+
+    fn heal_disks(&self) {
+        self.servers.borrow().heal_disks();
     }
 
     fn heal(&self) {

@@ -32,18 +32,15 @@ pub enum Software {
 }
 
 impl Software {
-    /// Apache Kafka as `tests/kafka/kafka install` leaves it in `home`. The error says what to do.
-    pub fn kafka(home: &Path) -> Result<Software, String> {
+    /// Apache Kafka as `tests/kafka/kafka install` leaves it in `home`.
+    pub fn kafka(home: &Path) -> Option<Software> {
         let libs = home.join("libs");
         let names = fs::read_dir(&libs).into_iter().flatten().flatten().map(|entry| entry.file_name());
         let version = names.filter_map(|name| {
             let name = name.into_string().ok()?;
             Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.to_owned())
         });
-        match version.max() {
-            Some(version) => Ok(Software::Kafka { libs, version }),
-            None => Err(format!("no Apache Kafka in {}: run `tests/kafka/kafka install`", home.display())),
-        }
+        Some(Software::Kafka { version: version.max()?, libs })
     }
 
     /// As reports call it.
@@ -105,10 +102,11 @@ impl Servers {
         configs: Configs,
         port: u16,
     ) -> io::Result<Servers> {
-        let loses_power = |action: &Action| matches!(action, Action::Process(ProcessAction::PowerLoss(_)));
-        let loses_power = variant.faults.iter().any(|fault| loses_power(&fault.action));
+        let mut actions = variant.faults.iter().map(|fault| &fault.action);
+        let needs_library =
+            actions.any(|action| matches!(action, Action::Process(ProcessAction::PowerLoss(_)) | Action::Disk { .. }));
         fs::create_dir_all(&directory)?;
-        let library = loses_power.then(|| durable::library(&directory)).transpose()?;
+        let library = needs_library.then(|| durable::library(&directory)).transpose()?;
         let voters = voters(variant, port);
         let server = |id, is_controller, rack| Server {
             id,
@@ -163,7 +161,8 @@ impl Servers {
             fs::create_dir_all(&to)?;
             for entry in fs::read_dir(metadata)? {
                 let entry = entry?;
-                fs::copy(entry.path(), to.join(entry.file_name()))?;
+                let name = entry.file_name();
+                fs::copy(entry.path(), if name == BOOTSTRAP { to.with_file_name(name) } else { to.join(name) })?;
             }
         }
         if self.library.is_some() { durable::note_all(&directory) } else { Ok(()) }
@@ -171,6 +170,14 @@ impl Servers {
 
     pub fn directory(&self, name: &str) -> PathBuf {
         self.directory.join(name)
+    }
+
+    pub fn sync_faults(&self, name: &str) -> durable::SyncFaults {
+        durable::SyncFaults { directory: self.directory.join(format!("{name}.faults")) }
+    }
+
+    pub fn heal_disks(&self) {
+        self.all.keys().for_each(|name| self.sync_faults(name).end_all());
     }
 
     /// What it prints.
@@ -237,6 +244,7 @@ impl Servers {
             }
         };
         command.envs(self.library.iter().map(|library| ("LD_PRELOAD", library)));
+        command.env("DURABLE_FAULTS", self.sync_faults(name).directory);
         let log = fs::File::options().create(true).append(true).open(self.log(name))?;
         let starting_from = Some(log.metadata()?.len());
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
@@ -332,12 +340,14 @@ impl Servers {
         let first_words = self.software.first_words();
         for name in self.all.keys().cloned().collect::<Vec<_>>() {
             let path = self.log(&name);
+            // A broker halts when its only log directory fails.
+            let has_bad_disk = self.sync_faults(&name).directory.exists();
             let server = self.all.get_mut(&name).expect("it is one of them");
             if let Some(process) = &mut server.process
                 && let Ok(Some(status)) = process.try_wait()
             {
                 server.process = None;
-                if !server.may_end {
+                if !server.may_end && !has_bad_disk {
                     return Err(format!("{name} has ended by itself ({status}); {}", last_words(&path)));
                 }
             }
@@ -357,10 +367,15 @@ impl Drop for Servers {
 }
 
 const METADATA: &str = "__cluster_metadata-0";
+/// Older releases keep the first metadata in this file, beside the metadata log.
+const BOOTSTRAP: &str = "bootstrap.checkpoint";
 
 fn java(libs: &Path) -> Command {
     let mut command = Command::new("java");
     command.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+    // `tests/kafka/kafka install` leaves the classes of a server there, already parsed.
+    let classes = libs.with_file_name("classes.jsa");
+    command.args(classes.exists().then(|| format!("-XX:SharedArchiveFile={}", classes.display())));
     command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "-cp"]).arg(libs.join("*"));
     command
 }
@@ -376,7 +391,7 @@ fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
     if kept.exists() {
         return Ok(kept);
     }
-    let work = libs.with_file_name(format!("formatting-{}", std::process::id()));
+    let work = libs.with_file_name(format!("formatting-{}-{:?}", std::process::id(), std::thread::current().id()));
     fs::create_dir_all(&work)?;
     let (properties, data) = (work.join("controller.properties"), work.join("data"));
     let listen = "CONTROLLER://localhost:9093";
@@ -392,6 +407,10 @@ fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
     command.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]).arg(&properties);
     command.args(features.iter().flat_map(|feature| ["--feature", feature]));
     let output = command.output().map_err(|error| io::Error::other(format!("cannot run `java`: {error}")))?;
+    if data.join(BOOTSTRAP).exists() {
+        fs::create_dir_all(data.join(METADATA))?;
+        fs::rename(data.join(BOOTSTRAP), data.join(METADATA).join(BOOTSTRAP))?;
+    }
     let moved = fs::rename(data.join(METADATA), &kept);
     fs::remove_dir_all(&work)?;
     // Somebody else may have been quicker.

@@ -7,7 +7,7 @@ use super::{DiskFault, DiskScope};
 
 /// A fault that was begun, to be ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FaultId(u64);
+pub struct FaultId(pub u64);
 
 // Disks.
 impl Simulation {
