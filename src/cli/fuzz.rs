@@ -14,7 +14,8 @@ use super::shard::Log;
 use super::{Exit, HumanOrJson, print, stop_on_signal, tell_mistakes};
 use crate::config::nearest;
 use crate::defect::Defect;
-use crate::fuzz::campaign::{self, Campaign, Found, Own, Part, Tally};
+use crate::fuzz::campaign::{self, Campaign, Found, Own, Part, Steering, Tally};
+use crate::fuzz::coverage::Store;
 use crate::fuzz::hunt::BLOCK;
 use crate::fuzz::report::{FailureReport, Report, as_drawn};
 use crate::fuzz::{Profile, found, table};
@@ -53,6 +54,9 @@ pub struct FuzzArgs {
     /// scenario expects, or shows a bug.
     #[arg(long, value_name = "SCENARIO", conflicts_with = "defects_table")]
     cluster: Option<PathBuf>,
+    /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds each campaign to it.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "defects_table"])]
+    coverage: Option<PathBuf>,
     /// What to look at [default: all; with --defects-table the profile that each defect belongs to]
     #[arg(long, value_enum)]
     profile: Option<ProfileArg>,
@@ -133,8 +137,10 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
             return Ok(Exit::Usage);
         }
     };
+    let profile = args.profile.unwrap_or(ProfileArg::All).profile();
     let campaign = Campaign {
-        profile: args.profile.unwrap_or(ProfileArg::All).profile(),
+        profile,
+        steering: args.coverage.as_deref().map(|path| steering(path, profile, args.shard.is_some())).transpose()?,
         defects: args.defects.iter().copied().collect(),
         first_seed: args.seed,
         seeds: args.seeds.unwrap_or(u64::MAX),
@@ -165,6 +171,23 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
         HumanOrJson::Json => report.json(),
     })?;
     Ok(exit(&tally))
+}
+
+/// Reads the file of `--coverage`. A campaign that will be merged may be the first one.
+fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Result<Steering> {
+    let file = path.display().to_string();
+    let store = match path.exists() {
+        false if will_be_merged => Store::new(profile),
+        false => bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it"),
+        true => {
+            let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
+            Store::parse(&text).with_context(|| format!("{file} is not a coverage file of `faultline merge`"))?
+        }
+    };
+    if store.profile != profile {
+        bail!("{file} belongs to the profile {}: use one file for each profile", store.profile.name());
+    }
+    Ok(Steering { file, store })
 }
 
 /// Reads the scenario of `--cluster`, and finds its mistakes.

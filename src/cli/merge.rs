@@ -15,7 +15,8 @@ use super::pool::{self, Task};
 use super::run::{Scenarios, below};
 use super::shard::build;
 use super::{Exit, HumanOrJson, open_page, print};
-use crate::fuzz::campaign::{Campaign, Tally};
+use crate::fuzz::campaign::{Campaign, Steering, Tally};
+use crate::fuzz::coverage::{Discovery, Store};
 use crate::fuzz::found;
 use crate::fuzz::report::{FailureReport, Report};
 use crate::lab::run::run_one;
@@ -148,6 +149,7 @@ fn tell(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
 fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
     let out = args.out.as_ref().unwrap_or(&args.directories[0]);
     let (campaign, blocks) = join_all(args, shards)?;
+    let discovery = Discovery::of(blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 
@@ -166,7 +168,11 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
         failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
         failures.push(failure);
     }
-    let report = Report::of(campaign, &tally, failures);
+    let mut report = Report::of(campaign, &tally, failures);
+    report.coverage = Some(discovery);
+    if let Some(steering) = &campaign.steering {
+        learn(steering, &tally).with_context(|| steering.file.clone())?;
+    }
     let page = out.join("report.html");
     fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
     fs::write(&page, report.page(&command(args))?)?;
@@ -181,6 +187,19 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
     tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
     Ok(exit(&tally))
+}
+
+/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that merging
+/// twice neither counts runs twice nor undoes a later campaign.
+fn learn(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
+    if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
+        let _ = writeln!(io::stderr(), "{file} has changed since this campaign began, so nothing is added");
+        return Ok(());
+    }
+    let (mut store, next) = (store.clone(), format!("{file}.new"));
+    store.coverage.add(&tally.coverage);
+    fs::write(&next, serde_json::to_string(&store)?)?;
+    Ok(fs::rename(next, file)?)
 }
 
 /// The files of shards in `directories`, by path.

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::coverage::{Coverage, Points, Store};
 use super::hunt::{self, Trial};
 use super::shrink::{self, Budget, Oracle, Shrunk, unexcused, unexpected};
 use super::{Profile, generate, written};
@@ -34,6 +35,15 @@ pub struct Campaign {
     /// Without it the cluster, its topics and its clients are drawn too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<Own>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steering: Option<Steering>,
+}
+
+/// The file of `--coverage` as it was when the campaign began. All shards must have read the same.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Steering {
+    pub file: String,
+    pub store: Store,
 }
 
 /// A scenario of the user's, of which a campaign draws the faults only. What it expects must hold.
@@ -61,16 +71,29 @@ impl Plan for Campaign {
         let defects: String = self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
         let Campaign { profile, first_seed, seeds, .. } = self;
         let own = self.own.as_ref().map_or_else(String::new, |own| format!(" --cluster {}", own.file));
-        format!("faultline fuzz{own} --profile {}{defects} --seed {first_seed} --seeds {seeds}", profile.name())
+        let steering = self.steering.as_ref().map_or_else(String::new, |by| format!(" --coverage {}", by.file));
+        format!(
+            "faultline fuzz{own}{steering} --profile {}{defects} --seed {first_seed} --seeds {seeds}",
+            profile.name()
+        )
     }
 }
 
 impl Campaign {
+    /// So many seeds from 1 on, without defects.
+    pub const fn plain(profile: Profile, seeds: u64) -> Campaign {
+        Campaign { profile, defects: Defects::NONE, first_seed: 1, seeds, own: None, steering: None }
+    }
+
     /// The scenario of one seed.
     pub fn scenario(&self, seed: u64) -> Scenario {
-        let Some(own) = &self.own else { return scenario(self.profile, self.defects, seed) };
+        self.scenario_with(self.defects, seed)
+    }
+
+    fn scenario_with(&self, defects: Defects, seed: u64) -> Scenario {
+        let Some(own) = &self.own else { return scenario(self.profile, defects, seed) };
         let own = own.scenario().expect("checked before the campaign began");
-        with_defects(generate::schedule(&own, self.profile, seed), self.defects)
+        with_defects(generate::schedule(&own, self.profile, seed), defects)
     }
 
     /// What makes a run fail.
@@ -125,6 +148,9 @@ impl Found {
 pub struct Tally {
     pub runs: u64,
     pub found: Vec<Found>,
+    /// Only blocks and their sums have it.
+    #[serde(default)]
+    pub coverage: Coverage,
     #[serde(skip)]
     pub wall: Duration,
 }
@@ -150,12 +176,13 @@ impl Tally {
     /// Adds the runs of another tally.
     pub fn add(&mut self, other: Tally) {
         self.runs += other.runs;
+        self.coverage.add(&other.coverage);
         other.found.into_iter().for_each(|found| self.note(found));
     }
 
     fn add_run(&mut self, seed: u64, failure: Option<Failure>) {
         let found = failure.map(|failure| Found { failure, seeds: BTreeSet::from([seed]) });
-        self.add(Tally { runs: 1, found: found.into_iter().collect(), wall: Duration::ZERO });
+        self.add(Tally { runs: 1, found: found.into_iter().collect(), ..Tally::default() });
     }
 
     fn note(&mut self, new: Found) {
@@ -213,7 +240,7 @@ struct Task {
 struct Started {
     seeds_left: u64,
     variations_left: usize,
-    /// Seeds that came to a defect.
+    /// Seeds that are worth variations.
     came: Vec<u64>,
     tally: Tally,
 }
@@ -244,20 +271,23 @@ impl Work {
             let seeds_left = hunt::BLOCK.min(campaign.seeds - start);
             Started { seeds_left, ..Started::default() }
         });
-        Some(Task { seed: campaign.first_seed.wrapping_add(number), block, is_variation: false })
+        let seed = campaign.first_seed.wrapping_add(number);
+        let seed = campaign.steering.as_ref().map_or(seed, |steering| steering.store.steer(seed));
+        Some(Task { seed, block, is_variation: false })
     }
 
     /// Once a block is through its variations are next, whatever the order in which its seeds were done. Returns the block
     /// if this run was its last.
-    fn done(&mut self, task: Task, came: bool, failure: Option<Failure>) -> Option<Block> {
+    fn done(&mut self, task: Task, Attempt { is_promising, failure, points }: Attempt) -> Option<Block> {
         let Task { seed, block, is_variation } = task;
         self.tally.add_run(seed, failure.clone());
         let started = self.started.get_mut(&block).expect("a block stays until all of it is done");
         started.tally.add_run(seed, failure);
+        started.tally.coverage.add_run(seed, &points);
         if is_variation {
             started.variations_left -= 1;
         } else {
-            started.came.extend(came.then_some(seed));
+            started.came.extend((is_promising && generate::variation(seed, 0) == seed).then_some(seed));
             started.seeds_left -= 1;
             if started.seeds_left == 0 {
                 started.came.sort_unstable();
@@ -276,17 +306,23 @@ impl Work {
     }
 }
 
-/// Whether a run came to one of the campaign's defects, and how it fails by their doing; without defects, how it fails.
-fn attempt(campaign: &Campaign, seed: u64) -> (bool, Option<Failure>) {
-    let with = Trial::run(|| campaign.scenario(seed), campaign.oracle());
-    if campaign.defects.is_empty() {
-        return (false, with.failure);
-    }
-    let came = campaign.defects.iter().any(|defect| with.asked.contains(defect));
-    let without = Campaign { defects: Defects::NONE, ..campaign.clone() };
-    let without = || Trial::run(|| without.scenario(seed), campaign.oracle());
-    let is_their_doing = |failure: &Failure| came && !without().fails_like(failure);
-    (came, with.failure.filter(is_their_doing))
+/// The result of one seed.
+struct Attempt {
+    /// It reached one of the campaign's defects, or something that no earlier campaign has seen.
+    is_promising: bool,
+    /// With defects, only a failure that they cause.
+    failure: Option<Failure>,
+    points: Points,
+}
+
+fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
+    let trial = |defects| Trial::run(|| campaign.scenario_with(defects, seed), campaign.oracle());
+    let Trial { asked, failure, points, .. } = trial(campaign.defects);
+    let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
+    let is_new = campaign.steering.as_ref().is_some_and(|steering| steering.store.is_new(&points));
+    let counts =
+        |failure: &Failure| campaign.defects.is_empty() || is_reached && !trial(Defects::NONE).fails_like(failure);
+    Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), points }
 }
 
 /// Runs a part of a campaign. `stop` ends it early; `progress` sees the tally after every run, `complete` each block as soon
@@ -309,7 +345,7 @@ fn run_with(
     campaign: &Campaign,
     part: &Part,
     stop: &AtomicBool,
-    attempt: impl Fn(u64) -> (bool, Option<Failure>) + Sync,
+    attempt: impl Fn(u64) -> Attempt + Sync,
     progress: impl Fn(&Tally) + Sync,
     complete: impl Fn(Block) + Sync,
 ) -> Tally {
@@ -326,9 +362,9 @@ fn run_with(
         for _ in 0..part.jobs.max(1) {
             scope.spawn(|| {
                 while let Some(task) = next() {
-                    let (came, failure) = attempt(task.seed);
+                    let attempt = attempt(task.seed);
                     let mut work = lock(&work);
-                    let block = work.done(task, came, failure);
+                    let block = work.done(task, attempt);
                     work.tally.wall = clock.elapsed();
                     progress(&work.tally);
                     block.into_iter().for_each(&complete);
@@ -348,8 +384,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Runs per second of each profile, measured: the figures of the ledger.
 pub fn speed(profile: Profile, runs: u64) -> Tally {
-    let campaign = Campaign { profile, defects: Defects::NONE, first_seed: 1, seeds: runs, own: None };
-    run(&campaign, &Part::whole(1), &AtomicBool::new(false), |_| (), |_| ())
+    run(&Campaign::plain(profile, runs), &Part::whole(1), &AtomicBool::new(false), |_| (), |_| ())
 }
 
 #[cfg(test)]
@@ -359,13 +394,7 @@ mod tests {
     use crate::judge::Signature;
 
     /// Seven blocks, the last one short.
-    const CAMPAIGN: Campaign = Campaign {
-        profile: Profile::All,
-        defects: Defects::NONE,
-        first_seed: 1,
-        seeds: 7 * hunt::BLOCK - 40,
-        own: None,
-    };
+    const CAMPAIGN: Campaign = Campaign::plain(Profile::All, 7 * hunt::BLOCK - 40);
 
     /// The variations that follow from three blocks of which every seventh seed comes to the defect, done in this order.
     fn variations(order: impl Fn(&mut Vec<Task>)) -> Vec<u64> {
@@ -377,7 +406,7 @@ mod tests {
         assert!(taken.iter().map(|task| task.seed).eq(1..=campaign.seeds));
         order(&mut taken);
         for task in taken {
-            work.done(task, task.seed.is_multiple_of(7), None);
+            work.done(task, pretend(task.seed));
         }
         std::iter::from_fn(|| work.take(&campaign, Shard::WHOLE).map(|task| task.seed)).collect()
     }
@@ -391,11 +420,13 @@ mod tests {
     }
 
     /// Some seeds come to a defect, and some of those fail, in one of three ways.
-    fn pretend(seed: u64) -> (bool, Option<Failure>) {
+    fn pretend(seed: u64) -> Attempt {
         let rule = ["lost-write", "duplicate", "unseen"][(seed % 3) as usize].to_owned();
         let signature = Signature { rule: rule.clone(), site: String::new() };
         let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
-        (seed.is_multiple_of(7), seed.is_multiple_of(49).then_some(Failure { signature, broken }))
+        let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
+        let points = [("leader: just elected", ["crash", "pause"][(seed % 2) as usize])].into();
+        Attempt { is_promising: seed.is_multiple_of(7), failure, points }
     }
 
     /// The blocks of a part, and all of its runs.

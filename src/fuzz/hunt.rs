@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use super::coverage::{self, Points};
 use super::shrink::{Oracle, unexcused};
 use super::{Profile, campaign, generate};
 use crate::defect::Defects;
@@ -26,6 +27,7 @@ pub struct Trial {
     pub scenario: Scenario,
     /// The defects that its decisions came to.
     pub asked: Defects,
+    pub points: Points,
     pub failure: Option<Failure>,
     /// A run has a thread of its own: of that and of this one.
     pub cpu_us: u64,
@@ -44,7 +46,8 @@ impl Trial {
         let failure = oracle(&scenario, &outcome);
         let own = thread_cpu_time().zip(before).map_or(Duration::ZERO, |(after, before)| after.saturating_sub(before));
         let cpu = outcome.cpu.unwrap_or(Duration::from_millis(outcome.wall_ms)) + own;
-        Trial { scenario, asked: outcome.asked, failure, cpu_us: cpu.as_micros() as u64 }
+        let points = coverage::points(&scenario.variants[0], &outcome);
+        Trial { scenario, points, asked: outcome.asked, failure, cpu_us: cpu.as_micros() as u64 }
     }
 
     pub fn fails_like(&self, other: &Failure) -> bool {

@@ -3,12 +3,13 @@
 //! [`generate`] draws a scenario from a seed, [`crate::judge`] says whether its run shows a bug, [`campaign`] does it over
 //! many seeds, [`hunt`] is about known defects, [`shrink`] keeps of a failing
 //! scenario what the failure needs, [`found`] writes it down as a scenario file that is an executable claim, [`report`] lists
-//! all failures.
+//! all failures, and [`coverage`] steers the next campaign.
 //!
 //! A generated scenario is rendered and read back before it runs: it is a valid file by construction, and nothing is
 //! drawn at random while it runs but what its seed says.
 
 pub mod campaign;
+pub mod coverage;
 pub mod found;
 pub mod generate;
 pub mod hunt;

@@ -8,6 +8,7 @@ use minijinja::{Environment, Value, context};
 use serde::Serialize;
 
 use super::campaign::{Campaign, Found, Tally};
+use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::defect::Defect;
 use crate::report::{SCHEMA, Verdict};
@@ -29,6 +30,9 @@ pub struct Report {
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     speed: Option<Speed>,
     failures: Vec<FailureReport>,
+    /// Of a merged campaign.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Discovery>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -86,7 +90,7 @@ impl FailureReport {
             seed: found.seed(),
             seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
             runs: found.seeds.len(),
-            command: Campaign { first_seed: found.seed(), seeds: 1, ..campaign.clone() }.command(),
+            command: Campaign { first_seed: found.seed(), seeds: 1, steering: None, ..campaign.clone() }.command(),
             scenario: None,
             page: None,
             faults_before: faults,
@@ -155,6 +159,7 @@ impl Report {
             failing_runs: tally.failing_runs(),
             speed: (!tally.wall.is_zero()).then(speed),
             failures,
+            coverage: None,
         }
     }
 
@@ -198,10 +203,21 @@ impl Report {
         }
     }
 
+    /// What the runs reached, and whether more of them would reach more, by the same estimate.
+    fn reach(&self) -> String {
+        let Some(Discovery { points, reached_once, never_reached, .. }) = &self.coverage else { return String::new() };
+        let never: usize = never_reached.values().map(Vec::len).sum();
+        let outlook = match self.seeds_run.checked_div(*reached_once) {
+            Some(runs) => format!("About one more run in {} would reach a new point.", runs.max(1)),
+            None => "More seeds will hardly reach another point.".to_owned(),
+        };
+        format!("Coverage: {points} points were reached, {never} were not.\n{outlook}\n")
+    }
+
     pub fn text(&self) -> String {
         let failures: String = self.failures.iter().map(FailureReport::text).collect();
         // A campaign that ended early says little of what is left.
-        let outlook = if self.speed.is_none() { self.outlook() + "\n" } else { String::new() };
+        let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
         format!("{} in {}\n{outlook}{failures}", self.verdict(), self.what())
     }
 
@@ -215,6 +231,8 @@ impl Report {
             what => self.what(),
             outlook => self.outlook(),
             failures => Value::from(Serde(&self.failures)),
+            reach => self.reach(),
+            coverage => Value::from(Serde(&self.coverage)),
             command,
         })
     }
@@ -225,7 +243,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::defect::Defects;
     use crate::fuzz::Profile;
     use crate::judge::{Failure, Signature};
 
@@ -238,8 +255,7 @@ mod tests {
             },
             seeds: (1..=*runs).collect::<BTreeSet<u64>>(),
         };
-        let campaign =
-            Campaign { profile: Profile::All, defects: Defects::NONE, first_seed: 1, seeds: 3_000, own: None };
+        let campaign = Campaign::plain(Profile::All, 3_000);
         let tally = Tally { runs: 3_000, found: failing.iter().enumerate().map(found).collect(), ..Tally::default() };
         let report = |found: &Found| FailureReport {
             is_new: Some(found.failure.signature.rule == "rule-1"),

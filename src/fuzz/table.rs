@@ -13,19 +13,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
 
+use super::Profile;
+use super::generate::fingerprint;
 use super::hunt::{self, Trial};
 use super::shrink::{self, Budget};
-use super::{Profile, generate};
 use crate::defect::{Defect, Defects};
 use crate::judge::Failure;
 use crate::report::median;
-use crate::scenario::{Scenario, render};
+use crate::scenario::Scenario;
 
 /// Campaigns per defect: medians are of these.
 pub const CAMPAIGNS: u64 = 5;
@@ -52,20 +52,6 @@ impl Search {
     fn profile_of(&self, defect: Defect) -> Profile {
         self.profile.unwrap_or_else(|| home(defect))
     }
-}
-
-/// Tells one generator from another: a change of what it draws makes what was measured before worthless.
-fn fingerprint(profile: Profile) -> &'static str {
-    const SEEDS: u64 = 16;
-    static DRAWN: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
-        let of = |profile: Profile| {
-            let seeds = (1..=SEEDS).flat_map(|seed| [seed, generate::variation(seed, 1)]);
-            let drawn: String = seeds.map(|seed| render(&generate::scenario(profile, seed), &[])).collect();
-            (profile.name(), format!("{:016x}", xxh3_64(drawn.as_bytes())))
-        };
-        Profile::ALL.map(of).into()
-    });
-    &DRAWN[profile.name()]
 }
 
 /// The profile whose subject a defect spoils.

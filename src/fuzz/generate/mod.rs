@@ -20,6 +20,7 @@ mod transactions;
 mod workloads;
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use proptest::collection::vec;
@@ -129,6 +130,16 @@ pub fn variation(seed: u64, number: u16) -> u64 {
 }
 
 const VARIATION: u64 = 1 << 48;
+
+/// Tells one generator from another. When it changes, seeds mean other scenarios than before.
+pub fn fingerprint(profile: Profile) -> &'static str {
+    static DRAWN: [OnceLock<String>; Profile::ALL.len()] = [const { OnceLock::new() }; _];
+    DRAWN[profile as usize].get_or_init(|| {
+        let seeds = (1..=16).flat_map(|seed| [seed, variation(seed, 1)]);
+        let drawn: String = seeds.map(|seed| crate::scenario::render(&scenario(profile, seed), &[])).collect();
+        format!("{:016x}", xxh3_64(drawn.as_bytes()))
+    })
+}
 
 fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64) -> T {
     let mut key = [0; 32];
@@ -291,12 +302,12 @@ impl Draft {
         let duration = Duration::from_secs(self.shape.pace.seconds());
         let absence = self.absence.as_ref();
         let jump = absence.and_then(|absence| absence.happen(&mut self.cluster, &mut self.workloads, duration));
-        if let Some(transactions) = &self.transactions {
-            transactions.apply(&mut self.cluster, &mut self.shape.topics, &mut self.workloads);
-        }
+        let of_transactions = self.transactions.as_ref().map_or_else(Vec::new, |transactions| {
+            transactions.apply(&mut self.cluster, &mut self.shape.topics, &mut self.workloads)
+        });
         let Draft { shape, mut cluster, mut workloads, faults, controllers, recreation, addresses, .. } = self;
         let of_controllers = controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
-        let faults = faults::schedule(faults, &shape).into_iter().chain(jump);
+        let faults = faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
         let of_topics = recreation.map(|recreation| recreation.happen(&mut cluster, &shape.topics, &workloads));
         let of_addresses = addresses.map(|addresses| addresses.change(&mut workloads));
         let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());

@@ -3,15 +3,23 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::ApiKey;
+use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Pace, Profile};
 use crate::config::{Acks, Isolation, ProducerConfig};
-use crate::scenario::{Cluster, CommitStyle, Topic, Workload};
+use crate::scenario::{
+    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic, When, Workload,
+};
+use crate::world::sim::Direction;
 
 /// Where members write what they make of their topic.
 const OUTPUT: &str = "invoices";
+
+/// The `transactional.id` of the first producer.
+const FIRST_ID: &str = "job";
 
 /// What the clients of a scenario have in common.
 #[derive(Clone, Debug)]
@@ -33,6 +41,7 @@ pub(super) struct Transactions {
     verifies: bool,
     /// `producer.id.expiration.ms`, where it is not so long that nobody notices.
     producer_expiration: Option<Duration>,
+    faults: Vec<Fault>,
 }
 
 pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option<Transactions>> {
@@ -45,35 +54,74 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
     let last_ms = pace.seconds() * 800;
     let exits_after = prop_oneof![5 => Just(None), 1 => (500..last_ms).prop_map(Some)];
     let flags = (prop::bool::weighted(0.15), prop::bool::weighted(0.7), prop::bool::weighted(0.8));
-    let version = prop_oneof![5 => Just(2), 1 => Just(0)];
+    let version = prop_oneof![2 => Just(2), 1 => Just(0)];
     let expiration = prop_oneof![7 => Just(None), 1 => select(&[1_000, 5_000, 20_000][..]).prop_map(Some)];
     let forgets = (prop::bool::weighted(0.8), expiration);
-    let drawn = (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets);
-    let drawn = drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets)| {
-        let (is_shared, is_transforming, reads_committed) = flags;
-        let exits_after = exits_after.map(Duration::from_millis);
-        Transactions {
-            records,
-            aborts,
-            timeout,
-            exits_after,
-            is_shared,
-            version,
-            is_transforming,
-            reads_committed,
-            log_partitions,
-            verifies: forgets.0,
-            producer_expiration: forgets.1.map(Duration::from_millis),
-        }
-    });
+    let drawn = (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, vec(fault(pace), 0..=3));
+    let drawn =
+        drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets, faults)| {
+            let (is_shared, is_transforming, reads_committed) = flags;
+            let exits_after = exits_after.map(Duration::from_millis);
+            Transactions {
+                records,
+                aborts,
+                timeout,
+                exits_after,
+                is_shared,
+                version,
+                is_transforming,
+                reads_committed,
+                log_partitions,
+                faults,
+                verifies: forgets.0,
+                producer_expiration: forgets.1.map(Duration::from_millis),
+            }
+        });
     match profile {
         Profile::Transactions => drawn.prop_map(Some).boxed(),
         _ => prop::option::weighted(0.15, drawn).boxed(),
     }
 }
 
+/// A fault of the requests that transactions consist of, or of the first producer's coordinator.
+fn fault(pace: Pace) -> BoxedStrategy<Fault> {
+    let key = select(
+        &[
+            ApiKey::EndTxn,
+            ApiKey::EndTxn,
+            ApiKey::AddPartitionsToTxn,
+            ApiKey::AddPartitionsToTxn,
+            ApiKey::Produce,
+            ApiKey::Produce,
+            ApiKey::WriteTxnMarkers,
+            ApiKey::TxnOffsetCommit,
+            ApiKey::InitProducerId,
+        ][..],
+    );
+    let direction = select(&[Direction::Request, Direction::Response][..]);
+    let messages = (key, direction, prop::option::of(1..=3_u32), any::<bool>());
+    let messages = messages.prop_map(|(key, direction, count, is_verification)| {
+        // Leaders send this request too, to verify a transaction (KIP-890).
+        let ends = (key == ApiKey::AddPartitionsToTxn && is_verification).then_some(Target::Brokers);
+        Messages { request: (format!("{key:?}"), key as i16), direction, from: ends.clone(), to: ends, count }
+    });
+    // Longer than many of the clients' timeouts, which do not depend on the pace.
+    let by = (200..12_000_u64).prop_map(Duration::from_millis);
+    let action = prop_oneof![
+        5 => (messages.clone(), by).prop_map(|(messages, by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
+        1 => messages.prop_map(|messages| Action::Network(NetworkAction::DropMessage { messages })),
+        2 => select(vec![ProcessAction::Crash, ProcessAction::Pause]).prop_map(Action::Process),
+    ];
+    let fault = move |(action, at, lasts)| {
+        let target = matches!(action, Action::Process(_)).then(|| Target::Coordinator(FIRST_ID.to_owned()));
+        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, Some(pace.time(lasts)))
+    };
+    (action, 0..24_000_u64, 300..15_000_u64).prop_map(fault).boxed()
+}
+
 impl Transactions {
-    pub fn apply(&self, cluster: &mut Cluster, topics: &mut Vec<Topic>, workloads: &mut [Workload]) {
+    /// Makes the clients transactional, and returns the faults that are aimed at their transactions.
+    pub fn apply(&self, cluster: &mut Cluster, topics: &mut Vec<Topic>, workloads: &mut [Workload]) -> Vec<Fault> {
         let config = &mut cluster.config.transactions;
         config.transaction_version = self.version;
         config.topic_num_partitions = self.log_partitions;
@@ -107,11 +155,13 @@ impl Transactions {
         if let Some(like) = topics.first().cloned().filter(|_| has_output) {
             topics.push(Topic { name: OUTPUT.to_owned(), config: Default::default(), ..like });
         }
+        self.faults.clone()
     }
 
     fn configure(&self, config: &mut ProducerConfig, number: usize) {
         let defaults = ProducerConfig::default();
-        config.transactional_id = if self.is_shared { "job".to_owned() } else { format!("job-{number}") };
+        config.transactional_id =
+            if self.is_shared || number == 0 { FIRST_ID.to_owned() } else { format!("job-{number}") };
         config.transaction_timeout = self.timeout;
         (config.acks, config.enable_idempotence, config.retries) = (Acks::All, true, defaults.retries);
         let in_flight = config.max_in_flight_requests_per_connection;

@@ -1,0 +1,226 @@
+//! What the runs of campaigns have reached, and how that steers the next campaign to what is rare.
+//!
+//! A *point* is a kind of fault that hit a machine in some role and phase ([`situations`]), or a decision of the product that
+//! a known defect marks. A [`Store`] counts the runs that reached each point, and keeps some of their seeds.
+//!
+//! A steered campaign replaces most of its seeds by variations of those that reached rare points. Such a variation is an
+//! ordinary seed, so a failure can be repeated without the store.
+
+mod situations;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Profile, generate};
+use crate::defect::Defect;
+use crate::lab::outcome::RunOutcome;
+use crate::scenario::Variant;
+
+/// Stands in place of a situation for the points that are decisions.
+const DECISION: &str = "decision";
+/// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
+const SEEDS_KEPT: usize = 16;
+
+/// The points of one run: a situation and a fault, or [`DECISION`] and a defect.
+pub type Points = BTreeSet<(&'static str, &'static str)>;
+
+pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
+    let hits = situations::of(&outcome.trace).into_iter();
+    let hits = hits.map(|(fault, situation)| (situation, variant.faults[fault].action.name()));
+    hits.chain(outcome.asked.iter().map(|defect| (DECISION, defect.name()))).collect()
+}
+
+/// The runs that reached one point.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+struct Reached {
+    runs: u64,
+    /// The most eventful of them: the number of decisions that each reached, and its seed.
+    best: BTreeSet<(usize, u64)>,
+}
+
+impl Reached {
+    fn add(&mut self, runs: u64, best: impl IntoIterator<Item = (usize, u64)>, kept: usize) {
+        self.runs += runs;
+        self.best.extend(best);
+        while self.best.len() > kept {
+            self.best.pop_first();
+        }
+    }
+}
+
+/// The points that some runs reached. The order in which runs are added makes no difference.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Coverage(BTreeMap<String, BTreeMap<String, Reached>>);
+
+impl Coverage {
+    /// Keeps one seed for each point, because every block of a shard is written to its file.
+    pub fn add_run(&mut self, seed: u64, points: &Points) {
+        let decisions = points.iter().filter(|(situation, _)| *situation == DECISION).count();
+        // A variation cannot be varied again.
+        let best = (generate::variation(seed, 0) == seed).then_some((decisions, seed));
+        points.iter().for_each(|(situation, name)| self.entry(situation, name).add(1, best, 1));
+    }
+
+    pub fn add(&mut self, other: &Coverage) {
+        for (situation, name, Reached { runs, best }) in other.iter() {
+            self.entry(situation, name).add(*runs, best.iter().copied(), SEEDS_KEPT);
+        }
+    }
+
+    fn entry(&mut self, situation: &str, name: &str) -> &mut Reached {
+        self.0.entry(situation.to_owned()).or_default().entry(name.to_owned()).or_default()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&str, &str, &Reached)> + Clone {
+        self.0.iter().flat_map(|(of, all)| all.iter().map(move |(name, reached)| (&**of, &**name, reached)))
+    }
+
+    /// By situation, the faults that have hit the same role only in other phases; and the decisions that no run reached.
+    fn never_reached(&self) -> BTreeMap<String, Vec<String>> {
+        let missing = |(situation, reached): (&String, &BTreeMap<String, Reached>)| {
+            let of_role = self.iter().filter(|(other, ..)| other.split(':').next() == situation.split(':').next());
+            let possible: BTreeSet<&str> = match situation.as_str() {
+                DECISION => Defect::ALL.iter().map(|defect| defect.name()).collect(),
+                _ => of_role.map(|(_, fault, _)| fault).collect(),
+            };
+            let missing = possible.into_iter().filter(|name| !reached.contains_key(*name));
+            (situation.clone(), missing.map(str::to_owned).collect::<Vec<_>>())
+        };
+        self.0.iter().map(missing).filter(|(_, missing)| !missing.is_empty()).collect()
+    }
+}
+
+/// What a report says about the coverage of one campaign.
+#[derive(Clone, Debug, Serialize)]
+pub struct Discovery {
+    pub points: usize,
+    /// Points that only one run reached.
+    pub reached_once: u64,
+    pub never_reached: BTreeMap<String, Vec<String>>,
+    /// Runs and the points that they reached, after 1, 2, 4, … blocks and at the end.
+    pub curve: Vec<(u64, usize)>,
+}
+
+impl Discovery {
+    /// `blocks`: the runs of each block and what they reached, in the order of their seeds.
+    pub fn of<'a>(blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
+        let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, Coverage::default(), Vec::new());
+        for (number, (more, coverage)) in (1_usize..).zip(blocks) {
+            runs += more;
+            all.add(coverage);
+            if number.is_power_of_two() || number == last {
+                curve.push((runs, all.iter().count()));
+            }
+        }
+        let reached_once = all.iter().filter(|(.., reached)| reached.runs == 1).count() as u64;
+        Discovery { points: all.iter().count(), reached_once, never_reached: all.never_reached(), curve }
+    }
+}
+
+/// What all campaigns of one profile have reached: the file of `--coverage`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Store {
+    pub profile: Profile,
+    /// [`generate::fingerprint`]
+    generator: String,
+    pub coverage: Coverage,
+}
+
+impl Store {
+    pub fn new(profile: Profile) -> Store {
+        Store { profile, generator: generate::fingerprint(profile).to_owned(), coverage: Coverage::default() }
+    }
+
+    /// Reads a store. If the generator has changed, its seeds mean other scenarios, so only the counts stay.
+    pub fn parse(text: &str) -> serde_json::Result<Store> {
+        let Store { profile, generator, mut coverage } = serde_json::from_str(text)?;
+        if generator != generate::fingerprint(profile) {
+            coverage.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|reached| reached.best.clear());
+        }
+        Ok(Store { coverage, ..Store::new(profile) })
+    }
+
+    /// The seed to run in place of `seed`. One in four stays, so that the store continues to learn. The others become
+    /// variations: two for a decision and one for a fault, each drawn in inverse proportion to its runs.
+    pub fn steer(&self, seed: u64) -> u64 {
+        let draw = |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
+        let wants_decision = match seed % 4 {
+            0 => return seed,
+            turn => turn != 2,
+        };
+        let points = self.coverage.iter().filter(|(situation, ..)| (*situation == DECISION) == wants_decision);
+        let mut points = points.map(|(.., reached)| reached).filter(|reached| !reached.best.is_empty());
+        let weight = |reached: &Reached| (1 << 48) / reached.runs.max(1);
+        let mut vary = || {
+            let (drawn, mut sum) = (draw(0, points.clone().map(weight).sum())?, 0);
+            let point = points.find(|reached| {
+                sum += weight(reached);
+                drawn < sum
+            })?;
+            let (_, base) = point.best.iter().nth(draw(1, point.best.len() as u64)? as usize)?;
+            Some(generate::variation(*base, 1 + draw(2, u16::MAX.into())? as u16))
+        };
+        vary().unwrap_or(seed)
+    }
+
+    /// Whether a run reached a fault, a phase or a decision that no earlier campaign has seen, as after new code.
+    pub fn is_new(&self, points: &Points) -> bool {
+        let known = &self.coverage.0;
+        let is_known = |(situation, name): &(&str, &str)| {
+            known.contains_key(*situation) && known.values().any(|names| names.contains_key(*name))
+        };
+        !known.is_empty() && !points.iter().all(is_known)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMON: [(&str, &str); 2] = [("leader: just elected", "crash"), (DECISION, "truncate-to-hw")];
+
+    /// A hundred runs, of which only seed 7 reaches a second situation, and only seed 9 a second decision.
+    fn store() -> Store {
+        let mut store = Store::new(Profile::Storage);
+        for seed in 1..=100 {
+            let rare = [(7, ("leader: alone in the ISR", "pause")), (9, (DECISION, "ofle-v0"))];
+            let rare = rare.into_iter().filter(|(of, _)| *of == seed).map(|(_, point)| point);
+            store.coverage.add_run(seed, &rare.chain(COMMON).collect());
+        }
+        store
+    }
+
+    #[test]
+    fn most_seeds_become_variations_of_those_that_reached_rare_points() {
+        let store = store();
+        let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed)).collect();
+        let of = |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
+        assert_eq!(steered.range(1_000..1_400).count(), 100);
+        assert!(of(7) > 90 && of(9) > 190, "{} and {}", of(7), of(9));
+    }
+
+    #[test]
+    fn seeds_of_another_generator_do_not_steer() {
+        let read = |store: &Store| Store::parse(&serde_json::to_string(store).unwrap()).unwrap();
+        assert_eq!(read(&store()), store());
+        let old = read(&Store { generator: "another".to_owned(), ..store() });
+        assert!((0..8).all(|seed| old.steer(seed) == seed));
+    }
+
+    #[test]
+    fn a_fault_that_no_campaign_has_seen_is_new_and_a_new_pair_is_not() {
+        assert!(store().is_new(&[("leader: just elected", "flap")].into()));
+        assert!(!store().is_new(&[("leader: just elected", "pause")].into()));
+        assert!(!Store::new(Profile::Storage).is_new(&COMMON.into()), "the first campaign prefers nothing");
+    }
+
+    #[test]
+    fn a_report_names_what_was_never_reached() {
+        let discovery = Discovery::of([(100, &store().coverage)].into_iter());
+        assert_eq!((discovery.points, discovery.reached_once, discovery.curve), (4, 2, vec![(100, 4)]));
+        assert_eq!(discovery.never_reached["leader: alone in the ISR"], ["crash"]);
+        assert_eq!(discovery.never_reached[DECISION].len(), Defect::ALL.len() - 2);
+    }
+}
