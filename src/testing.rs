@@ -16,9 +16,8 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use crate::fuzz::shrink::{Budget, shrink_with, unexpected_in};
+use crate::fuzz::shrink::{fewest_faults, unexpected_in};
 use crate::fuzz::{single, written};
 use crate::judge::{Failure, Signature};
 use crate::lab::outcome::{Contents, RunOutcome};
@@ -188,7 +187,6 @@ impl Test {
 
     /// What a failing test says: why, with as few faults as it takes, and how to see it again.
     fn account(&self, seed: u64, variant: usize) -> String {
-        const BUDGET: Budget = Budget { runs: 400, time: Duration::from_secs(20) };
         let scenario = Scenario { seed, ..self.scenario.clone() };
         let whole = run_with(&self.programs, &scenario, variant, seed);
         let Some(failure) = self.failure(&scenario, variant, &whole) else {
@@ -201,20 +199,28 @@ impl Test {
         let Some(single) = single(&scenario, variant) else { return text };
         let run = |scenario: &Scenario, seed| run_with(&self.programs, scenario, 0, seed);
         let judge = |scenario: &Scenario, outcome: &RunOutcome| self.failure(scenario, 0, outcome);
-        let shrunk = shrink_with(&run, &single, failure, &judge, BUDGET);
-        let small = written(&shrunk.scenario).unwrap_or(shrunk.scenario);
+        // With fewer replicas, for example, the user's check would fail for another reason.
+        let (small, failure) = fewest_faults(&run, single, failure, &judge);
+        let small = written(&small).unwrap_or(small);
         let report = RunReport::of(&small, 0, &run(&small, small.seed));
         let file = target_dir().join(format!("{}-{seed}.toml", small.name));
-        let comment = format!("Shrunk from {}, seed {seed}: {}", scenario.file, shrunk.failure.signature);
+        let comment = format!("Shrunk from {}, seed {seed}: {}", scenario.file, failure.signature);
         let is_written = std::fs::create_dir_all(target_dir())
             .and_then(|()| std::fs::write(&file, render(&small, &[comment])))
             .is_ok();
         let place = if is_written { format!(", in {}", file.display()) } else { String::new() };
-        text += &format!("\nWith {} of {} faults{place}:\n", shrunk.faults_after, shrunk.faults_before);
+        text += &format!(
+            "\nWith {} of {} faults{place}:\n",
+            small.variants[0].faults.len(),
+            scenario.variants[variant].faults.len()
+        );
         for fault in &small.variants[0].faults {
             text += &format!("  {} {}\n", fault.text.0, fault.text.1);
         }
-        text + "\n" + &human(&[report], Look { color: false, width: 100 }, Detail::Brief)
+        // `faultline run` cannot repeat this run, because it does not have the program.
+        let report = human(&[report], Look { color: false, width: 100 }, Detail::Brief);
+        let lines = report.split_inclusive('\n').take_while(|line| !line.starts_with("Reproduce:"));
+        text + "\n" + &lines.filter(|line| !line.contains("faultline run ")).collect::<String>()
     }
 }
 

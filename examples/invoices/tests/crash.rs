@@ -33,7 +33,8 @@ fn a_crash_skips_an_order() {
     let test = |file: &str| faultline::test(file).program("invoices", invoices::run).verify(every_order_has_an_invoice);
     let message: Box<String> =
         catch_unwind(|| test("crash.toml").run()).expect_err("the bug is found").downcast().unwrap();
-    let (_, rest) = message.split_once("With 1 of 3 faults, in ").expect("one crash is enough");
+    let (_, rest) = message.split_once(" of 3 faults, in ").expect("the schedule is shrunk");
+    assert_eq!(rest.matches("crash client(invoices)").count(), 1, "one of the two crashes is enough");
     let shrunk = test(rest.split_once(":\n").unwrap().0);
     assert!(shrunk.check().expect_err("the shrunk scenario fails too").contains("has no invoice"));
     assert_eq!(shrunk.outcome().digest, shrunk.outcome().digest);

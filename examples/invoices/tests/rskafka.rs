@@ -27,11 +27,12 @@ async fn shop(brokers: Vec<String>, patience: Duration) {
     }
 }
 
-fn leader_fails(how: &str, patience: Duration) -> Test {
+fn leader_fails(how: &str, patience: Duration, duplicates: &str) -> Test {
     Builder::new("20s")
         .topic("orders", 1)
         .application("shop", "orders")
         .fault("50ms..150ms", how, "leader(orders-0)", "15s")
+        .toml(&format!("[expect]\n'*' = {{ duplicate = '{duplicates}' }}"))
         .test(how)
         .program("shop", move |brokers| shop(brokers, patience))
 }
@@ -43,24 +44,19 @@ fn every_order_arrives(topics: &BTreeMap<String, Vec<Record>>) -> Result<(), Str
 
 /// rskafka retries without idempotence. Give each record an id, and let consumers ignore an id that they know.
 #[test]
-#[should_panic(expected = "an order is there twice")]
+#[should_panic(expected = "duplicate")]
 fn a_crash_of_the_leader_duplicates_a_record() {
-    leader_fails("crash", FOREVER)
-        .verify(|topics| match topics.get("orders") {
-            Some(orders) if orders.len() > ORDERS => Err("an order is there twice".to_owned()),
-            _ => Ok(()),
-        })
-        .run();
+    leader_fails("crash", FOREVER, "== 0").run();
 }
 
 /// rskafka has no request timeout, and a machine without power does not close its connections.
 #[test]
 #[should_panic(expected = "the shop hangs")]
 fn a_power_loss_of_the_leader_blocks_the_producer_forever() {
-    leader_fails("power-loss", FOREVER).verify(every_order_arrives).run();
+    leader_fails("power-loss", FOREVER, ">= 0").verify(every_order_arrives).run();
 }
 
 #[test]
 fn a_timeout_around_each_call_ends_the_wait() {
-    leader_fails("power-loss", Duration::from_secs(5)).verify(every_order_arrives).run();
+    leader_fails("power-loss", Duration::from_secs(5), ">= 0").verify(every_order_arrives).run();
 }

@@ -134,6 +134,14 @@ pub fn shrink_with(
     search.finish(faults_before, needed)
 }
 
+/// Removes the faults that a failure does not need, and keeps the cluster as it is. The result does not depend on the clock.
+pub fn fewest_faults(run: Runner<'_>, scenario: Scenario, failure: Failure, oracle: Oracle<'_>) -> (Scenario, Failure) {
+    let mut search = Search::new(run, scenario, failure, oracle, Budget { runs: 400, time: Duration::MAX });
+    search.run_again();
+    schedule::drop_faults(&mut search);
+    (search.best, search.failure)
+}
+
 /// The best scenario so far and what it costs to find a better one.
 struct Search<'a> {
     best: Scenario,
