@@ -182,7 +182,7 @@ async fn run(
     let mut control = Control::listen(&args.data_dir);
     let page = Page::new(&cluster, control.sender.clone());
     if args.page.is_some() || !args.temporary {
-        eprintln!("watch and break it: {}", page.clone().serve(args.page.unwrap_or(0))?);
+        eprintln!("note: watch and break the cluster at {}", page.clone().serve(args.page.unwrap_or(0))?);
     }
     started(&cluster);
     match select(pin!(stop), pin!(supervise(&mut cluster, &mut control, &page, schedule))).await {
