@@ -271,7 +271,9 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
     }
     "transactions": {
         "abandoned-transaction",
+        "cost-of-transactions",
         "exactly-once",
+        "exactly-once-min-isr-1",
         "exactly-once-with-crashes",
         "fenced-predecessor",
         "forgotten-after-commit",

@@ -385,6 +385,24 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
 }
 
 #[test]
+fn only_merge_adds_a_campaign_to_its_coverage_file() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
+    let fuzz = |more: &str| code(&run(&format!("fuzz --seeds 2 --coverage known.json --profile {more}")));
+    let store = || fs::read_to_string(dir.path().join("known.json")).ok();
+    assert_eq!(fuzz("storage"), 2, "nothing would create the file");
+    assert_eq!((fuzz("storage --shard 1/1 --out first"), store()), (0, None));
+    assert!(text(&run("merge first").stdout).contains("points were reached"));
+    let first = store();
+    assert_eq!((fuzz("storage --shard 1/1 --out second"), &store()), (0, &first));
+    assert_eq!(code(&run("merge second")), 0);
+    let second = store();
+    assert!(first.is_some() && second != first);
+    assert_eq!((code(&run("merge first")), store()), (0, second), "merging again changes nothing");
+    assert_eq!(fuzz("groups"), 2, "the seeds of another profile mean other scenarios");
+}
+
+#[test]
 fn scenarios_that_machines_shared_make_the_same_report() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();

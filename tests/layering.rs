@@ -99,7 +99,21 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("shard", &["report"]),
     (
         "fuzz",
-        &["config", "coordinator", "defect", "judge", "lab", "name", "observe", "protocol", "report", "scenario", "shard", "trace", "world"],
+        &[
+            "config",
+            "coordinator",
+            "defect",
+            "judge",
+            "lab",
+            "name",
+            "observe",
+            "protocol",
+            "report",
+            "scenario",
+            "shard",
+            "trace",
+            "world",
+        ],
     ),
 ];
 

@@ -24,7 +24,7 @@ use crate::defect::Defect;
 use crate::protocol::produce::{
     PartitionData, PartitionResponse, ProduceRequest, ProduceResponse, TopicData, TopicResponse,
 };
-use crate::protocol::rpc::{Completion, LinkState, Reply, RpcClient, RpcConfig, RpcError};
+use crate::protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError};
 use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, millis_of};
 use crate::world::{Endpoint, Event, HostPort, Time, World};
 
@@ -85,6 +85,8 @@ pub struct Producer {
     waiting: VecDeque<Waiting>,
     /// Produce requests without their response, oldest first.
     in_flight: VecDeque<(u64, Few<InFlightBatch>)>,
+    /// Where the last request for each broker went.
+    used_peers: BTreeMap<BrokerId, PeerId>,
     next_request: u64,
     next_record: u64,
     /// Records without a report.
@@ -152,6 +154,7 @@ impl Producer {
             config,
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
+            used_peers: BTreeMap::new(),
             next_request: 0,
             next_record: 0,
             pending: 0,
@@ -565,6 +568,12 @@ impl Producer {
                 return false;
             }
         }
+        // Kafka's client has one connection to a broker. If the broker's address changes, no request may overtake those on the old one.
+        let used = self.used_peers.entry(leader).or_insert(peer);
+        if *used != peer && self.rpc.in_flight(*used) > 0 {
+            return false;
+        }
+        *used = peer;
         if self.rpc.in_flight(peer) >= self.config.max_in_flight_requests_per_connection {
             return false;
         }

@@ -152,6 +152,7 @@ impl Facts<'_> {
             TraceKind::Transaction { id: of, call } if of.as_str() == id => match call {
                 TransactionCall::Begin => (0, "began a transaction".to_owned()),
                 TransactionCall::Commit => (0, "asked to commit it".to_owned()),
+                TransactionCall::CommitSent => return None,
                 TransactionCall::Abort => (0, "asked to abort it".to_owned()),
             },
             TraceKind::Observed(Observation::Transaction(of, event)) if of == id => match event {

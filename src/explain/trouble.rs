@@ -536,6 +536,7 @@ fn rule(name: &str) -> &'static str {
         "expired-in-rebalance" => {
             "what the members of a group that rebalances will subscribe to is not known: no offset of it expires (KAFKA-13636)"
         }
+        "stuck-transaction" => "a coordinator sends the markers of a decided transaction until every partition has one",
         "producer-forgotten" => {
             "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)"
         }

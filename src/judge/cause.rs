@@ -108,6 +108,11 @@ pub enum Cause {
     ReadUncommitted,
     /// All transactions of a producer have one epoch, so the request to end one of them can end the next (KAFKA-17754).
     EndedByLateRequest,
+    /// For the same reason, a late batch of an aborted transaction can become part of the next one (KIP-890).
+    JoinedNextTransaction,
+    /// A producer asks for no new epoch if a batch fails during `commitTransaction`, so a gap in its sequences stays
+    /// (`TransactionManager.maybeTransitionToErrorState`).
+    SequenceNotReset,
     /// A leader appended a late batch without asking whether its transaction is still open (KAFKA-14402).
     NotVerified,
 }
@@ -142,7 +147,9 @@ impl Cause {
             Cause::ReadUncommitted => "isolation.level=read_uncommitted",
             Cause::OffsetsExpired => "offsets.retention.minutes",
             Cause::OffsetsOutsideTransaction => "offsets committed outside of the transaction",
-            Cause::EndedByLateRequest => "transaction.version=0",
+            Cause::EndedByLateRequest | Cause::JoinedNextTransaction | Cause::SequenceNotReset => {
+                "transaction.version=0"
+            }
             Cause::NotVerified => "transaction.partition.verification.enable=false",
             Cause::LockedOut
             | Cause::ReturningLeader
@@ -233,6 +240,12 @@ impl Cause {
             }
             Cause::EndedByLateRequest => {
                 "a late request to end the producer's last transaction ended this one, which had the same epoch"
+            }
+            Cause::JoinedNextTransaction => {
+                "a late batch of an aborted transaction became part of the next one, which had the same epoch"
+            }
+            Cause::SequenceNotReset => {
+                "the producer keeps its epoch after a failed commit, so every later batch is out of sequence"
             }
             Cause::NotVerified => "a late batch opened a transaction that no coordinator knows, so nobody ends it",
             Cause::NotIsolated => "Kafka does not isolate writes, so sends of several producers interleave",

@@ -372,6 +372,12 @@ impl<'a> Judge<'a> {
                 .or_else(|| self.excuse_clock_behind(violation))
                 .or_else(|| self.excuse_forgetful_transactions());
         }
+        if violation.name == "stuck-transaction" {
+            let own = self.partition(&violation.partition);
+            let mut needed = self.partitions_of(coordinator::TRANSACTION_TOPIC).chain(own);
+            let excuse = needed.find_map(|partition| self.excuse_missing(partition).or_else(|| partition.gap()));
+            return excuse.or_else(|| self.excuse_forgetful_transactions());
+        }
         // A recreated topic may have fewer partitions, or may not be there yet.
         let is_of_successor = TopicPartition::parse(&violation.partition).is_some_and(|of| of.nth > 1);
         let is_there = |partition: &&Partition| !is_of_successor || partition.created_at.is_some();
@@ -391,7 +397,8 @@ impl<'a> Judge<'a> {
             "stuck-consumer" => {
                 return self
                     .excuse_unreadable(&violation.partition, partition)
-                    .or_else(|| self.excuse_stuck_coordinator());
+                    .or_else(|| self.excuse_stuck_coordinator())
+                    .or_else(|| violation.group.as_ref().and(self.transactions.excuse_endless_aborts(violation.at)));
             }
             // A leader that has lost what it knew of a producer cannot be right about its sequences.
             "producer-sequence" | "sequence-order" | "sequence-refused" if partition.may_have_forgotten_producers() => {

@@ -8,7 +8,7 @@ use crate::lab::outcome::RunOutcome;
 use crate::scenario::{MetricKind, Variant, metric};
 
 /// Violations that clients notice, or the supervisor at the end of a run.
-const SEEN_BY_CLIENTS: [&str; 11] = [
+const SEEN_BY_CLIENTS: [&str; 12] = [
     "gave-up-early",
     "key-moved",
     "liveness",
@@ -18,6 +18,7 @@ const SEEN_BY_CLIENTS: [&str; 11] = [
     "skipped-record",
     "stuck-consumer",
     "stuck-group",
+    "stuck-transaction",
     "unowned-too-long",
     "unreadable",
 ];

@@ -868,7 +868,8 @@ impl Partition {
         let lacks = missing.into_iter().chain(is_short).min();
         let from = lacks.unwrap_or_else(|| leader.log_end());
         let (gone, gone_to) = leader.gone_to(from);
-        let is_last = leader.impaired && self.isr == [machine];
+        // It may be fenced again before it hears of its election, which empties the ISR.
+        let is_last = leader.impaired && self.isr.iter().all(|member| member == machine);
         // After an orderly stop nothing is read again, and never what lies below the recovery point: a replica may join
         // the ISR with a log that it cannot read.
         let is_unread = match gone {

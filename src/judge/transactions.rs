@@ -9,17 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Cause;
 use crate::coordinator::BUMPS_EPOCH;
 use crate::name::Name;
-use crate::observe::{EndedBy, LogEvent, Observation, TransactionEvent};
+use crate::observe::{EndedBy, LogEvent, Observation, ResponseEvent, TransactionEvent};
 use crate::protocol::TopicPartition;
 use crate::scenario::Variant;
 use crate::trace::{TraceEvent, TraceKind, TransactionCall};
+use crate::world::Time;
 
 /// The transaction that an application has begun last.
 #[derive(Default)]
 struct Begun {
     producer: Option<Name>,
     records: Vec<(Name, u64)>,
-    is_end_requested: bool,
+    /// Whether the producer has asked to commit it or to abort it.
+    wants_commit: Option<bool>,
     /// The coordinator decided how it ends before the application did.
     is_misjudged: bool,
 }
@@ -30,6 +32,12 @@ pub(super) struct Transactions {
     misjudged: BTreeSet<(Name, u64)>,
     /// Partitions with a batch whose transaction was over, or did not have them.
     late: BTreeSet<Name>,
+    /// Records that a leader appended after their transaction had been aborted, so that they became part of the next one.
+    strays: BTreeSet<(Name, u64)>,
+    /// `transaction.partition.verification.enable`
+    verifies: bool,
+    /// When a leader last rejected a batch as out of sequence.
+    out_of_sequence_at: Option<Time>,
 }
 
 impl Transactions {
@@ -39,8 +47,10 @@ impl Transactions {
         let mut transactions = Transactions::default();
         if config.transactions.transaction_version < BUMPS_EPOCH && variant.has_transactions() {
             transactions.find_misjudged(trace);
-            if !config.log.transaction_verification {
-                transactions.find_late(trace);
+            transactions.verifies = config.log.transaction_verification;
+            transactions.find_late(trace);
+            if transactions.verifies {
+                transactions.late.clear();
             }
         }
         transactions
@@ -54,8 +64,8 @@ impl Transactions {
                     let next = Begun { producer: Some(event.machine), ..Begun::default() };
                     self.note(begun.insert(*id, next));
                 }
-                TraceKind::Transaction { id, call: TransactionCall::Commit | TransactionCall::Abort } => {
-                    begun.entry(*id).or_default().is_end_requested = true;
+                TraceKind::Transaction { id, call: call @ (TransactionCall::CommitSent | TransactionCall::Abort) } => {
+                    begun.entry(*id).or_default().wants_commit = Some(*call == TransactionCall::CommitSent);
                 }
                 TraceKind::Sent { partition, value } => {
                     let own = begun.values_mut().find(|begun| begun.producer == Some(event.machine));
@@ -63,10 +73,10 @@ impl Transactions {
                 }
                 TraceKind::Observed(Observation::Transaction(
                     id,
-                    TransactionEvent::Decided { by: EndedBy::Producer, .. },
+                    TransactionEvent::Decided { by: EndedBy::Producer, is_commit },
                 )) => {
                     let begun = begun.entry(Name::of(id)).or_default();
-                    begun.is_misjudged |= !begun.is_end_requested;
+                    begun.is_misjudged |= begun.wants_commit != Some(*is_commit);
                 }
                 _ => {}
             }
@@ -82,8 +92,16 @@ impl Transactions {
         // The partitions of each producer's open transaction.
         let mut open: BTreeMap<i64, BTreeSet<TopicPartition>> = BTreeMap::new();
         let mut producers: BTreeMap<&str, i64> = BTreeMap::new();
+        let (mut sent, mut aborted) = (BTreeMap::new(), BTreeMap::new());
         for event in trace {
             match &event.what {
+                TraceKind::Observed(Observation::Response(_, ResponseEvent::OutOfSequence { .. })) => {
+                    self.out_of_sequence_at = Some(event.at)
+                }
+                TraceKind::BatchSent { crc, values, .. } => drop(sent.insert(*crc, (event.machine, event.at, values))),
+                TraceKind::Transaction { call: TransactionCall::Abort, .. } => {
+                    aborted.insert(event.machine, event.at);
+                }
                 TraceKind::Observed(Observation::Transaction(id, event)) => match event {
                     TransactionEvent::Initialized { producer_id, .. } => {
                         producers.insert(id, *producer_id);
@@ -103,9 +121,18 @@ impl Transactions {
                 },
                 TraceKind::Observed(Observation::Log(
                     partition,
-                    LogEvent::Appended { as_leader: true, sequences: Some(sequences), .. },
-                )) if open.get(&sequences.producer_id).is_some_and(|open| !open.contains(partition)) => {
-                    self.late.insert(partition.name);
+                    LogEvent::Appended { as_leader: true, sequences: Some(sequences), batches, .. },
+                )) => {
+                    let is_outside = open.get(&sequences.producer_id).is_some_and(|open| !open.contains(partition));
+                    self.late.extend(is_outside.then_some(partition.name));
+                    // Verification only shows that some transaction is open.
+                    if !(is_outside && self.verifies)
+                        && let Some((producer, sent_at, values)) =
+                            batches.first().and_then(|batch| sent.get(&batch.crc))
+                        && aborted.get(producer).is_some_and(|aborted_at| sent_at < aborted_at)
+                    {
+                        self.strays.extend(values.iter().map(|value| (partition.name, *value)));
+                    }
                 }
                 _ => {}
             }
@@ -114,7 +141,14 @@ impl Transactions {
 
     /// Why a record may have been committed although its producer aborted the transaction, or the other way round.
     pub fn excuse_outcome(&self, partition: &str, value: u64) -> Option<Cause> {
-        self.misjudged.contains(&(Name::of(partition), value)).then_some(Cause::EndedByLateRequest)
+        let record = (Name::of(partition), value);
+        let stray = self.strays.contains(&record).then_some(Cause::JoinedNextTransaction);
+        self.misjudged.contains(&record).then_some(Cause::EndedByLateRequest).or(stray)
+    }
+
+    /// Why a member may still abort every transaction at this time. It tries again within seconds.
+    pub fn excuse_endless_aborts(&self, at: Time) -> Option<Cause> {
+        self.out_of_sequence_at.filter(|last| at.since(*last).as_secs() < 30).map(|_| Cause::SequenceNotReset)
     }
 
     /// Why a transaction may stay open in a partition, so that consumers with `read_committed` wait there.
@@ -128,11 +162,14 @@ mod tests {
     use super::*;
     use crate::observe::{BatchInfo, Sequences};
     use crate::protocol::{LeaderEpoch, Offset};
-    use crate::world::Time;
 
     fn trace(events: Vec<(&str, TraceKind)>) -> Vec<TraceEvent> {
-        let event = |(machine, what): (&str, TraceKind)| TraceEvent { at: Time::ZERO, machine: machine.into(), what };
-        events.into_iter().map(event).collect()
+        let event = |(ms, (machine, what)): (u64, (&str, TraceKind))| TraceEvent {
+            at: Time::from_millis(ms),
+            machine: machine.into(),
+            what,
+        };
+        (0..).zip(events).map(event).collect()
     }
 
     fn calls(call: TransactionCall) -> (&'static str, TraceKind) {
@@ -164,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_decision_that_the_application_has_not_asked_for_excuses_the_records_of_its_transaction() {
-        let (begin, commit) = (calls(TransactionCall::Begin), calls(TransactionCall::Commit));
+        let (begin, commit) = (calls(TransactionCall::Begin), calls(TransactionCall::CommitSent));
         let by_producer = || decides(EndedBy::Producer);
         let first = [begin.clone(), sends(1), commit, by_producer()];
         let mut transactions = Transactions::default();
@@ -174,6 +211,24 @@ mod tests {
         let mut transactions = Transactions::default();
         transactions.find_misjudged(&trace(vec![begin, sends(1), decides(EndedBy::Timeout)]));
         assert_eq!(transactions.excuse_outcome("orders-0", 1), None, "its coordinator may end it in time");
+    }
+
+    #[test]
+    fn a_late_batch_may_join_the_next_transaction_but_must_not_pass_verification_without_one() {
+        let partitions = vec![TopicPartition::new("orders", 0)];
+        let initialized = tells(TransactionEvent::Initialized { producer_id: 7, producer_epoch: 0 });
+        let added = tells(TransactionEvent::Added { producer_id: 7, producer_epoch: 0, partitions, begins: true });
+        let (partition, values, broker) = (Name::of("orders-0"), vec![5].into(), crate::protocol::BrokerId(1));
+        let sent =
+            ("producer-1", TraceKind::BatchSent { partition, crc: 1, values, attempt: 1, broker, restated: false });
+        let begun = [initialized, added.clone(), sent];
+        let excuse = |between: &[(&'static str, TraceKind)]| {
+            let mut transactions = Transactions { verifies: true, ..Transactions::default() };
+            transactions.find_late(&trace([&begun[..], between, &[appends(7)]].concat()));
+            transactions.excuse_outcome("orders-0", 5)
+        };
+        let next = [calls(TransactionCall::Abort), decides(EndedBy::Producer), added];
+        assert_eq!([excuse(&[]), excuse(&next[..2]), excuse(&next)], [None, None, Some(Cause::JoinedNextTransaction)]);
     }
 
     #[test]

@@ -3,13 +3,14 @@
 //! its name, and the id of its topic (KIP-516).
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use kafka_protocol::messages::TopicName;
 use uuid::Uuid;
 
 use crate::name::Name;
-use crate::observe::{ControllerEvent, GroupEvent, LogEvent, Observation};
-use crate::protocol::TopicPartition;
+use crate::observe::{ControllerEvent, GroupEvent, LogEvent, Observation, ResponseEvent};
+use crate::protocol::{Offset, TopicPartition};
 
 #[derive(Default)]
 pub struct Topics {
@@ -17,6 +18,8 @@ pub struct Topics {
     deleted: BTreeMap<TopicName, Vec<Uuid>>,
     /// Of which topic the replica is that a broker has, if not of the first.
     hosted: BTreeMap<(Name, TopicPartition), TopicPartition>,
+    /// What brokers have sent to consumers since a topic was deleted.
+    served: Vec<(TopicPartition, Range<Offset>)>,
 }
 
 impl Topics {
@@ -30,6 +33,14 @@ impl Topics {
         let Some(deleted) = self.deleted.get(&partition.topic) else { return partition };
         let nth = deleted.iter().position(|deleted| *deleted == id).unwrap_or(deleted.len());
         partition.of_nth(nth as u32 + 1)
+    }
+
+    /// The partition that a consumer's record comes from. A consumer without the id has fetched by name, perhaps from a broker
+    /// that has not heard of the deletion yet.
+    pub fn of_record(&self, partition: TopicPartition, id: Uuid, offset: Offset) -> TopicPartition {
+        let mut served = self.served.iter().rev().take_while(|_| id.is_nil());
+        let source = served.find(|(of, offsets)| of.plain() == partition && offsets.contains(&offset));
+        source.map_or_else(|| self.with_id(partition, id), |(of, _)| *of)
     }
 
     /// The partition of the topic that exists now, or will exist next.
@@ -60,6 +71,10 @@ impl Topics {
                 }
                 *partition = self.hosted(machine, *partition);
             }
+            Observation::Response(partition, ResponseEvent::Served { from, to }) => {
+                *partition = self.hosted(machine, *partition);
+                self.served.push((*partition, *from..*to));
+            }
             Observation::Replica(partition, _) | Observation::Response(partition, _) => {
                 *partition = self.hosted(machine, *partition);
             }
@@ -88,7 +103,6 @@ impl Topics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::Offset;
 
     fn orders(index: i32) -> TopicPartition {
         TopicPartition::new("orders", index)
@@ -115,6 +129,10 @@ mod tests {
         assert_eq!(named(&mut topics, "broker-1", hosts(second)), orders(0).of_nth(2));
         assert_eq!(named(&mut topics, "broker-1", flushed()), orders(0).of_nth(2));
         assert_eq!(named(&mut topics, "broker-2", flushed()), orders(0), "it has not heard of it");
+        let served = ResponseEvent::Served { from: Offset(5), to: Offset(6) };
+        named(&mut topics, "broker-2", Observation::Response(orders(0), served));
+        assert_eq!(topics.of_record(orders(0), Uuid::nil(), Offset(5)), orders(0), "it was fetched by name");
+        assert_eq!(topics.of_record(orders(0), second, Offset(5)), orders(0).of_nth(2));
         assert_eq!(topics.with_id(orders(1), first), orders(1));
         assert_eq!(topics.with_id(orders(1), second), orders(1).of_nth(2));
         assert_eq!(topics.latest(TopicPartition::new("bills", 0)), TopicPartition::new("bills", 0));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::outcome::{ABANDONED, ABORTED};
 use super::recorder::{ProcessId, Recorder, Write};
-use super::workload::{Arrivals, ProduceSpec};
+use super::workload::{Arrivals, ProduceSpec, trace_of};
 use crate::client::{
     ClientError, ConsumerGroupMetadata, Outcome, Producer, ProducerRecord, RecordId, TransactionState,
 };
@@ -42,6 +42,7 @@ pub(super) struct Writer {
     sent: usize,
     first: RecordId,
     is_open: bool,
+    is_commit_sent: bool,
     /// To be committed with the records, and whether the producer was asked to.
     offsets: Option<(Offsets, bool)>,
     /// How the application wants it to end, once it does.
@@ -69,6 +70,7 @@ impl Writer {
             sent: 0,
             first: RecordId(0),
             is_open: false,
+            is_commit_sent: false,
             offsets: None,
             wanted: None,
             error: None,
@@ -103,6 +105,7 @@ impl Writer {
     pub fn begin(&mut self, now: Time, writes: Vec<Write>) {
         assert!(self.is_ready(), "one transaction at a time");
         self.producer.begin_transaction();
+        self.is_commit_sent = false;
         self.trace(now, TransactionCall::Begin);
         self.recorder.state().transaction_invoked(now, self.process, &writes);
         (self.writes, self.sent, self.is_open) = (writes, 0, true);
@@ -144,7 +147,7 @@ impl Writer {
             }
         }
         self.producer.take_assigned();
-        self.producer.take_attempts();
+        self.trace_requests(now);
         if !self.is_open {
             return None;
         }
@@ -187,6 +190,22 @@ impl Writer {
         };
         self.trace(now, call);
         self.producer.end_transaction(now, is_commit, net);
+        self.trace_requests(now);
+    }
+
+    /// Writes what the producer has sent into the trace, so that the judge knows the batch of each record.
+    fn trace_requests(&mut self, now: Time) {
+        let value_of = |id: RecordId| Some(self.writes.get(id.0.checked_sub(self.first.0)? as usize)?.sent.value);
+        for attempt in self.producer.take_attempts() {
+            let mut state = self.recorder.state();
+            // A member writes values in any order, so their sequences say nothing.
+            let what = trace_of(attempt, false, value_of, &mut state);
+            state.push(now, self.name, what);
+        }
+        let was_sent = std::mem::replace(&mut self.is_commit_sent, self.producer.may_have_committed());
+        if self.is_commit_sent && !was_sent {
+            self.trace(now, TransactionCall::CommitSent);
+        }
     }
 
     fn trace(&self, now: Time, call: TransactionCall) {

@@ -298,7 +298,8 @@ impl ProduceProcess {
             if state.topics.has_successors() {
                 follow_topic(now, machine, &mut attempt, &mut self.outstanding, &mut state);
             }
-            let what = trace_of(attempt, self.spec.config.enable_idempotence, &self.outstanding, &mut state);
+            let value_of = |id| self.outstanding.get(id).map(|(sent, ..)| sent.value);
+            let what = trace_of(attempt, self.spec.config.enable_idempotence, value_of, &mut state);
             state.push(now, machine, what);
         }
         let mut is_awaited = false;
@@ -389,11 +390,15 @@ fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &m
 
 /// An attempt with the values in it instead of the client's record numbers. A record that was given up while its
 /// batch waited for a response is in no list any more.
-fn trace_of(attempt: Attempt, is_idempotent: bool, outstanding: &Outstanding, state: &mut State) -> TraceKind {
+pub(super) fn trace_of(
+    attempt: Attempt,
+    is_idempotent: bool,
+    value_of: impl Fn(RecordId) -> Option<u64>,
+    state: &mut State,
+) -> TraceKind {
     match attempt {
         Attempt::Sent { partition, crc, ids, number, broker, restated, topic_id: _, maybe_appended: _ } => {
-            let values: SmallVec<[u64; 2]> =
-                ids.iter().filter_map(|id| outstanding.get(*id)).map(|(sent, ..)| sent.value).collect();
+            let values: SmallVec<[u64; 2]> = ids.iter().copied().filter_map(value_of).collect();
             if let Some(first) = values.first().filter(|_| is_idempotent) {
                 state.ghost.batch_sent(&partition, crc, *first);
             }
@@ -618,7 +623,7 @@ impl ConsumeProcess {
 pub(super) fn into_value(record: ConsumerRecord, topics: &Topics) -> (TopicPartition, Offset, Json) {
     let in_header = || record.headers.iter().find(|header| header.key == *NUMBER_HEADER)?.value.as_ref();
     let value = parse_payload(record.value.as_ref().or_else(in_header));
-    (topics.with_id(record.partition, record.topic_id), record.offset, value)
+    (topics.of_record(record.partition, record.topic_id, record.offset), record.offset, value)
 }
 
 impl Process for ConsumeProcess {

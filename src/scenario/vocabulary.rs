@@ -243,6 +243,7 @@ pub const METRICS: &[Metric] = &[
     metric_of("unawaited-sync", MetricKind::Violation),
     metric_of("refused-join", MetricKind::Violation),
     metric_of("expired-in-rebalance", MetricKind::Violation),
+    metric_of("stuck-transaction", MetricKind::Violation),
     metric_of("producer-forgotten", MetricKind::Violation),
     metric_of("producer-sequence", MetricKind::Violation),
     metric_of("sequence-order", MetricKind::Violation),

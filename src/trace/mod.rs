@@ -151,6 +151,8 @@ pub enum TraceKind {
 pub enum TransactionCall {
     Begin,
     Commit,
+    /// All records are acknowledged, and the request to commit is on its way.
+    CommitSent,
     Abort,
 }
 

@@ -169,6 +169,7 @@ impl fmt::Display for What<'_> {
                 let verb = match call {
                     TransactionCall::Begin => "began",
                     TransactionCall::Commit => "asked to commit",
+                    TransactionCall::CommitSent => "sent the request to commit",
                     TransactionCall::Abort => "asked to abort",
                 };
                 write!(f, "{verb} a transaction of {id}")

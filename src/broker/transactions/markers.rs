@@ -156,7 +156,7 @@ impl Broker {
                 self.put_off_markers(now, sent);
                 continue;
             };
-            let forgets_rejected = self.options.config.defects.has(Defect::RejectedMarkerForgotten);
+            let defects = self.options.config.defects;
             let (mut marked, mut again) = (Vec::new(), Vec::new());
             for pending in sent {
                 match error_of(&response, &pending) {
@@ -168,7 +168,7 @@ impl Broker {
                         let id = pending.transactional_id.as_str();
                         tracing::info!(id, %error, "a transaction is not ended any more");
                     }
-                    Some(ErrorCode::NotLeaderOrFollower) if forgets_rejected => {}
+                    Some(ErrorCode::NotLeaderOrFollower) if defects.has(Defect::RejectedMarkerForgotten) => {}
                     Some(_) => again.push(pending),
                 }
             }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::Pace;
+use super::cluster::slowest_link;
 use crate::config::MetadataRecovery;
-use crate::scenario::{Action, Fault, ProcessAction, Target, When, Workload};
+use crate::scenario::{Action, Cluster, Fault, ProcessAction, Target, When, Workload};
 
 /// Of 100 scenarios.
 const WEIGHT: u32 = 8;
@@ -46,8 +47,10 @@ pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addres
 }
 
 impl Addresses {
-    pub fn change(self, workloads: &mut [Workload]) -> Fault {
-        let (trigger, setup) = (self.rebootstrap_trigger, self.connection_setup_timeout);
+    pub fn change(self, cluster: &Cluster, workloads: &mut [Workload]) -> Fault {
+        // With less time than a few round trips, a client would never get a connection or metadata.
+        let slowest = slowest_link(cluster);
+        let (trigger, setup) = (self.rebootstrap_trigger + slowest * 16, self.connection_setup_timeout + slowest * 6);
         for workload in workloads {
             match workload {
                 Workload::Produce { config, .. } => {

@@ -76,13 +76,19 @@ fn allow_for_the_way(config: &mut BrokerConfig, slowest: Duration) {
     config.controller_socket_timeout = config.controller_socket_timeout.max(request * 2);
 }
 
-pub(super) fn slowest(latency: Latency) -> Duration {
+fn slowest(latency: Latency) -> Duration {
     match latency {
         Latency::Fixed(latency) => latency,
         Latency::Uniform { max, .. } => max,
         Latency::Exponential { mean, .. } => mean * 5,
         Latency::Bimodal { slow, .. } => slow.1,
     }
+}
+
+/// How long a message takes on the slowest link of a cluster.
+pub(super) fn slowest_link(cluster: &Cluster) -> Duration {
+    let latencies = cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
+    latencies.map(slowest).max().unwrap_or_default()
 }
 
 /// One broker that is further away than the others, in some scenarios: from all of them, from one, or from the

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::Pace;
-use super::cluster::slowest;
+use super::cluster::slowest_link;
 use crate::scenario::{Action, Cluster, Fault, NetworkAction, ProcessAction, Target, When};
 use crate::world::sim::Survivors;
 
@@ -57,8 +57,7 @@ impl Controllers {
         cluster.controllers = COUNT;
         if pace == Pace::Swift {
             // A vote and a fetch each take a way there and back, and a fetch waits for up to half a second in between.
-            let ways = cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
-            let slowest = ways.map(slowest).max().unwrap_or_default();
+            let slowest = slowest_link(cluster);
             let (election, fetch) = (pace.time(300) + slowest * 4, Duration::from_millis(700) + slowest * 8);
             let quorum = &mut cluster.config.quorum;
             (quorum.election_timeout, quorum.fetch_timeout) = (election, fetch);

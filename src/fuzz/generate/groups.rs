@@ -11,7 +11,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::cluster::{Choice, slowest, sometimes};
+use super::cluster::{Choice, slowest_link, sometimes};
 use super::{Pace, Profile, Shape, workloads};
 use crate::config::{BrokerConfig, ConsumerConfig, GroupProtocol};
 use crate::scenario::{Cluster, CommitStyle, Ending, EndingKind, Leeway, Membership, Pause, Seek, SeekTo, Workload};
@@ -133,8 +133,7 @@ pub(super) fn allow_commits(config: &mut BrokerConfig, shape: &Shape) {
 /// receiver makes it wait: for followers, for other members. A group that nobody has joined yet is deleted with the next
 /// check of offsets, and a member that was only given its id (KIP-394) begins anew.
 pub(super) fn allow_for_the_way(cluster: &mut Cluster, workloads: &mut [Workload]) {
-    let ways = cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
-    let slowest = ways.map(slowest).max().unwrap_or_default();
+    let slowest = slowest_link(cluster);
     let replication = slowest * 8 + cluster.config.replica_fetch_wait_max;
     let groups = &mut cluster.config.groups;
     groups.offsets_commit_timeout = groups.offsets_commit_timeout.max(replication);

@@ -167,7 +167,11 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
         (Just(own), shape)
     });
     let drawn = drawn.prop_flat_map(|(own, shape)| {
-        let drafts = faults::drafts(&shape, &clients(&own.variants[0].workloads));
+        let mut drafts = faults::drafts(&shape, &clients(&own.variants[0].workloads));
+        if let Some(id) = own.variants[0].transactional_ids().pop_first() {
+            let more = transactions::faults(shape.pace, id).prop_map(faults::Draft::Episode);
+            drafts = (drafts, more).prop_map(|(drafts, more)| [drafts, vec![more]].concat()).boxed();
+        }
         // All stay. proptest shrinks `true` to `false`, and so removes one after the other.
         let stays = vec(prop::bool::weighted(1.0), FAULTS_MAX);
         (Just(own), Just(shape), drafts, stays)
@@ -309,7 +313,7 @@ impl Draft {
         let of_controllers = controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
         let faults = faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
         let of_topics = recreation.map(|recreation| recreation.happen(&mut cluster, &shape.topics, &workloads));
-        let of_addresses = addresses.map(|addresses| addresses.change(&mut workloads));
+        let of_addresses = addresses.map(|addresses| addresses.change(&cluster, &mut workloads));
         let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());
         let faults = faults.chain(of_addresses).collect();
         let variant =

@@ -36,6 +36,8 @@ pub(super) struct Transactions {
     /// Members of groups write in transactions too.
     is_transforming: bool,
     reads_committed: bool,
+    /// Producers abandon a batch after two seconds, so it can arrive when its transaction is over.
+    is_impatient: bool,
     log_partitions: i32,
     /// `transaction.partition.verification.enable`; under `transaction.version` 2 epochs protect in any case.
     verifies: bool,
@@ -53,14 +55,16 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
     let timeout = select(&[1_000, 5_000, 60_000][..]).prop_map(Duration::from_millis);
     let last_ms = pace.seconds() * 800;
     let exits_after = prop_oneof![5 => Just(None), 1 => (500..last_ms).prop_map(Some)];
-    let flags = (prop::bool::weighted(0.15), prop::bool::weighted(0.7), prop::bool::weighted(0.8));
+    let flags =
+        (prop::bool::weighted(0.15), prop::bool::weighted(0.7), prop::bool::weighted(0.8), prop::bool::weighted(0.3));
     let version = prop_oneof![2 => Just(2), 1 => Just(0)];
     let expiration = prop_oneof![7 => Just(None), 1 => select(&[1_000, 5_000, 20_000][..]).prop_map(Some)];
     let forgets = (prop::bool::weighted(0.8), expiration);
-    let drawn = (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, vec(fault(pace), 0..=3));
+    let drawn =
+        (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, faults(pace, FIRST_ID.to_owned()));
     let drawn =
         drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets, faults)| {
-            let (is_shared, is_transforming, reads_committed) = flags;
+            let (is_shared, is_transforming, reads_committed, is_impatient) = flags;
             let exits_after = exits_after.map(Duration::from_millis);
             Transactions {
                 records,
@@ -71,6 +75,7 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
                 version,
                 is_transforming,
                 reads_committed,
+                is_impatient,
                 log_partitions,
                 faults,
                 verifies: forgets.0,
@@ -83,8 +88,8 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
     }
 }
 
-/// A fault of the requests that transactions consist of, or of the first producer's coordinator.
-fn fault(pace: Pace) -> BoxedStrategy<Fault> {
+/// Faults of the requests that transactions consist of, and of the coordinator of the transactional id `id`.
+pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     let key = select(
         &[
             ApiKey::EndTxn,
@@ -113,10 +118,10 @@ fn fault(pace: Pace) -> BoxedStrategy<Fault> {
         2 => select(vec![ProcessAction::Crash, ProcessAction::Pause]).prop_map(Action::Process),
     ];
     let fault = move |(action, at, lasts)| {
-        let target = matches!(action, Action::Process(_)).then(|| Target::Coordinator(FIRST_ID.to_owned()));
+        let target = matches!(action, Action::Process(_)).then(|| Target::Coordinator(id.clone()));
         Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, Some(pace.time(lasts)))
     };
-    (action, 0..24_000_u64, 300..15_000_u64).prop_map(fault).boxed()
+    vec((action, 0..24_000_u64, 300..15_000_u64).prop_map(fault), 0..=3).boxed()
 }
 
 impl Transactions {
@@ -163,6 +168,9 @@ impl Transactions {
         config.transactional_id =
             if self.is_shared || number == 0 { FIRST_ID.to_owned() } else { format!("job-{number}") };
         config.transaction_timeout = self.timeout;
+        if self.is_impatient && config.request_timeout <= Duration::from_secs(2) {
+            config.delivery_timeout = Duration::from_secs(2) + config.linger;
+        }
         (config.acks, config.enable_idempotence, config.retries) = (Acks::All, true, defaults.retries);
         let in_flight = config.max_in_flight_requests_per_connection;
         config.max_in_flight_requests_per_connection = in_flight.min(defaults.max_in_flight_requests_per_connection);

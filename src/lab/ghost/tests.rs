@@ -372,6 +372,25 @@ fn a_leader_remembers_a_producer_after_the_end_of_its_transaction() {
 }
 
 #[test]
+fn a_decided_transaction_gets_its_markers_soon_unless_a_fault_is_in_force() {
+    use crate::trace::{TraceEvent, TraceKind};
+    let tells = |event| TraceKind::Observed(Observation::Transaction("job-1".to_owned(), event));
+    let violations = |later: &[(u64, TraceKind)]| {
+        let added =
+            TransactionEvent::Added { producer_id: 7, producer_epoch: 0, partitions: vec![orders()], begins: true };
+        let decided = TransactionEvent::Decided { is_commit: true, by: EndedBy::Producer };
+        let events = [(0, tells(added)), (100, tells(decided))].into_iter().chain(later.iter().cloned());
+        let event = |(s, what): (u64, _)| TraceEvent { at: Time::from_millis(s * 1_000), machine: "lab".into(), what };
+        let mut ghost = Ghost::default();
+        ghost.check_markers(Time::from_millis(500_000), &events.map(event).collect::<Vec<_>>());
+        ghost.violations.len()
+    };
+    let marked = |s| (s, tells(TransactionEvent::Marked { partitions: vec![orders()] }));
+    assert_eq!([violations(&[marked(129)]), violations(&[marked(131)]), violations(&[])], [0, 1, 1]);
+    assert_eq!(violations(&[(101, TraceKind::FaultStarted { index: 0, targets: Vec::new() }), marked(200)]), 0);
+}
+
+#[test]
 fn a_tombstone_stays_for_its_retention_from_the_first_compaction_on() {
     let compacts = |mut told: Told, broker: i32, at_ms: u64, tombstones: &[i64]| {
         let fact = Observation::Log(

@@ -37,8 +37,11 @@ impl Machines for Nemesis {
     }
 
     fn start_after_shutdown(&mut self, machine: &str) {
-        self.shutting_down.retain(|other| other != machine);
-        self.restarts.push(machine.to_owned());
+        let is_stopping = self.shutting_down.extract_if(.., |other| other == machine).count() > 0;
+        // Otherwise another fault has started it again.
+        if is_stopping || !self.cluster.testbed.is_running(machine) {
+            self.restarts.push(machine.to_owned());
+        }
         self.boot_after_shutdown();
     }
 

@@ -390,10 +390,13 @@ impl Nemesis {
         state.push(now, machine, TraceKind::Stopped { power_lost });
     }
 
-    fn boot(&self, machine: &str) {
+    fn boot(&mut self, machine: &str) {
         if self.cluster.testbed.is_running(machine) {
             return;
         }
+        // The process that was asked to stop is gone, so nobody may wait for the end of this one.
+        self.shutting_down.retain(|other| other != machine);
+        self.restarts.retain(|other| other != machine);
         self.cluster.recorder.state().push(self.cluster.testbed.now(), machine, TraceKind::Started);
         self.cluster.testbed.start(machine);
     }
