@@ -66,7 +66,13 @@ impl Rate {
 
     /// Whether more than `bound` bytes a second have passed since the oldest window began (`SimpleRate`). The first window counts
     /// as a whole one.
+    #[inline]
     pub fn exceeds(&self, now: Time, bound: u64) -> bool {
+        !self.windows.is_empty() && self.recent_exceed(now, bound)
+    }
+
+    #[cold]
+    fn recent_exceed(&self, now: Time, bound: u64) -> bool {
         let recent = self.windows.iter().skip_while(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32);
         let Some((first, _)) = recent.clone().next().filter(|_| bound < u64::MAX) else { return false };
         let elapsed = now.since(*first).max(WINDOW);

@@ -51,10 +51,11 @@ impl Waiting {
         self.dead_since.values_mut().for_each(|since| *since = at);
     }
 
+    #[inline]
     pub(super) fn is_due(&self, at: Time) -> bool {
         let is_over = |since: &Time| at.since(*since) > self.session_timeout * 2 + SLACK;
         self.unchecked_since.is_some_and(|since| since < at)
-            || (self.controller_faults == 0 && self.dead_since.values().any(is_over))
+            || (!self.dead_since.is_empty() && self.controller_faults == 0 && self.dead_since.values().any(is_over))
     }
 }
 
