@@ -199,6 +199,12 @@ impl Judge<'_> {
         if *distance > 1 && !skipped.is_empty() && committed.is_empty() {
             return Some(Cause::Aborted);
         }
+        // A late request has aborted what the producer believes to be committed.
+        let misjudged: Option<Vec<Cause>> =
+            committed.iter().map(|value| self.transactions.excuse_outcome(key, value.as_u64()?)).collect();
+        if let Some(cause) = misjudged.and_then(|mut causes| causes.pop()).filter(|_| *distance > 1) {
+            return Some(cause);
+        }
         let removed = || self.excuse_removed(key, offsets[1], &committed).filter(|_| *distance > 1);
         if *distance < 1 && self.clients.may_go_back(*process) {
             return Some(Cause::Sought);

@@ -241,12 +241,21 @@ impl RunReport {
         }
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         let groups = self.groups.unwrap_or_default();
+        let is_bug = |rule| self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
+        let mut losses =
+            self.findings.iter().filter(|finding| ["lost-write", "unseen"].contains(&finding.rule)).peekable();
+        let is_unread = losses.peek().is_some() && losses.all(|finding| finding.ruling == Ruling::Unknown);
+        let lost = match (self.has_lost_by_bug(), is_unread) {
+            (true, _) => "lost by a bug",
+            (false, true) => "unreadable",
+            (false, false) => "lost, expected",
+        };
         let harm = [
-            (self.destroyed(), if self.has_lost_by_bug() { "lost by a bug" } else { "lost, expected" }),
+            (self.destroyed(), lost),
             (self.counts.sent_and_missing, "missing, expected"),
             (self.counts.failed, "not sent"),
-            (groups.skipped, "skipped, expected"),
-            (duplicated, "duplicated, expected"),
+            (groups.skipped, if is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
+            (duplicated, if is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
             (self.out_of_order, "out of order"),
         ];
         match harm.iter().find(|(count, _)| *count > 0) {
