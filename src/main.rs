@@ -65,14 +65,19 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
     }
     "controller": {
         "active-controller-crash",
+        "combined-nodes",
         "isolated-active-controller",
         "late-registration",
         "late-registration-fenced",
         "no-controller-majority",
+        "replace-controllers",
         "response-before-fsync",
         "restless-quorum",
         "return-through-snapshot",
         "rolling-restart",
+        "rolling-upgrade",
+        "upgrade-not-finalized",
+        "voter-with-empty-disk",
     }
     "disks": {
         "bit-rot-blocks-follower",
@@ -212,9 +217,11 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "cancelled-move",
         "dead-destination",
         "eligible-but-moved",
+        "empty-broker-same-id",
         "every-broker-replaced",
         "forgotten-throttle",
         "leader-moves-away",
+        "move-between-disks",
         "way-back-never-ends",
     }
     "rebalances": {

@@ -253,7 +253,7 @@ pub enum ControllerEvent {
     Fenced { broker: BrokerId, broker_epoch: BrokerEpoch, fenced: bool },
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QuorumEvent {
     /// It leads. `log_end` and `last_epoch`: where its log ended when it was elected, and the epoch of the last record.
@@ -266,6 +266,8 @@ pub enum QuorumEvent {
     Committed { offset: Offset, leader_epoch: LeaderEpoch, as_leader: bool },
     /// It has a snapshot that stands for the log before `offset`, whose last record is of `last_epoch`. `crc`: of what it says.
     Snapshot { offset: Offset, last_epoch: LeaderEpoch, crc: u32 },
+    /// It leads, and its log names these voters (`kraft.version` 1).
+    Voters { machines: Vec<String> },
 }
 
 #[cfg(test)]
@@ -527,6 +529,7 @@ impl fmt::Display for QuorumEvent {
             QuorumEvent::Deposed { leader_epoch } => {
                 write!(f, "is no longer the active controller of epoch {leader_epoch}")
             }
+            QuorumEvent::Voters { machines } => write!(f, "has the voters {}", machines.join(", ")),
             QuorumEvent::Stored { log_end, last_epoch: _ } => write!(f, "has the metadata log up to {log_end} on disk"),
             QuorumEvent::Committed { offset, .. } => write!(f, "committed the metadata record at {offset}"),
             QuorumEvent::Snapshot { offset, .. } => write!(f, "has a snapshot of the metadata before {offset}"),

@@ -16,14 +16,21 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("observe", &["name", "protocol", "world"]),
     ("log", &["defect", "observe", "protocol", "world"]),
     ("config", &["defect", "log"]),
-    ("metadata", &["protocol", "world"]),
+    ("metadata", &["config", "protocol", "world"]),
+    ("server", &["config", "metadata", "protocol", "world"]),
     ("replica", &["config", "defect", "log", "metadata", "name", "observe", "protocol", "world"]),
     // Which controller leads; it knows nothing of what they keep.
     ("quorum", &["config", "defect", "protocol", "world"]),
-    ("controller", &["config", "defect", "log", "metadata", "name", "observe", "protocol", "quorum", "world"]),
+    (
+        "controller",
+        &["config", "defect", "log", "metadata", "name", "observe", "protocol", "quorum", "server", "world"],
+    ),
     // Groups decide over record batches and their own records; the broker carries requests, answers and appends.
     ("coordinator", &["config", "defect", "log", "protocol", "world"]),
-    ("broker", &["config", "coordinator", "defect", "log", "metadata", "observe", "protocol", "replica", "world"]),
+    (
+        "broker",
+        &["config", "coordinator", "defect", "log", "metadata", "observe", "protocol", "replica", "server", "world"],
+    ),
     // Of the log a client knows the layout of a record batch (`log::batch`), as it is on the wire and on disk.
     ("client", &["config", "defect", "log", "protocol", "world"]),
     ("history", &["name"]),

@@ -248,6 +248,72 @@ fn three_controllers_survive_the_loss_of_the_active_one_and_of_the_whole_server(
     assert!(quorum(&server).1 > next_epoch);
 }
 
+/// `faultline cluster`: the JSON that it prints, or its error.
+fn cluster(server: &Server, words: &str) -> Result<Value, String> {
+    let mut command = Command::new(FAULTLINE);
+    command.args(["cluster", "--format", "json", "--bootstrap-server", &server.brokers.join(",")]);
+    let Output { status, stdout, stderr } = command.args(words.split(' ')).output().unwrap();
+    if status.success() {
+        Ok(serde_json::from_slice(&stdout).unwrap())
+    } else {
+        Err(String::from_utf8(stderr).unwrap())
+    }
+}
+
+#[test]
+fn a_single_controller_is_upgraded_and_then_replaced_by_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), 1);
+    assert!(cluster(&server, "remove-controller 3000").unwrap_err().contains("kraft.version is 0"));
+    cluster(&server, "upgrade kraft.version=1").unwrap();
+    assert!(cluster(&server, "downgrade metadata.version=3.9").unwrap_err().contains("might delete metadata"));
+    server.kill();
+
+    let port = std::net::TcpListener::bind("127.0.0.2:0").unwrap().local_addr().unwrap().port();
+    let mut command = serve(dir.path(), 1);
+    command.args(["--controllers", "2", "--controller-listen", &format!("127.0.0.2:{}", port - 1)]);
+    let server = Server::run(command, 1);
+    cluster(&server, &format!("add-controller 3002 127.0.0.2:{port}")).unwrap();
+    cluster(&server, "remove-controller 3000").unwrap();
+    assert_eq!(order(dir.path(), ["controller", "crash", "3000"]).0, 0);
+    let first = &cluster(&server, "quorum").unwrap()[0];
+    assert_eq!((&first["node"], &first["status"]), (&json!(3002), &json!("leader")));
+    assert!(
+        cluster(&server, "features")
+            .unwrap()
+            .as_array()
+            .unwrap()
+            .contains(&json!({"feature": "kraft.version", "level": "1", "min": "0", "max": "1"}))
+    );
+}
+
+#[test]
+fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = serve(dir.path(), 3);
+    command.args(["--controllers", "3", "--combined"]);
+    let server = Server::run(command, 3);
+    (0..3).for_each(|broker| drop(server.metadata(broker)));
+    assert!([0, 36].contains(&server.create_topic("orders", 1)));
+    cluster(&server, "reassign orders-0 --replicas 1").unwrap();
+    assert_eq!(broker(dir.path(), "crash", 3).0, 0);
+    cluster(&server, "reassign orders-0 --replicas 3").unwrap();
+    assert_eq!(cluster(&server, "reassignments").unwrap()[0]["adding"], json!([3]));
+    let replicas = cluster(&server, "quorum").unwrap();
+    assert!(replicas[2]["log_end"].as_i64() < replicas[0]["log_end"].as_i64(), "{replicas}");
+    server.kill();
+
+    // The directories say that the nodes are combined.
+    let server = Server::start(dir.path(), 3);
+    assert!((1..=3).contains(&quorum(&server).0));
+    let holders = || {
+        let logs = cluster(&server, "log-dirs").unwrap();
+        let logs = logs.as_array().unwrap().iter().filter(|log| log["partition"] == "orders-0");
+        logs.map(|log| log["broker"].clone()).collect::<Value>()
+    };
+    assert_eq!(settled(holders, |holders| i16::from(*holders != json!([3]))), json!([3]));
+}
+
 /// Nobody can take over the partitions of a broker while there is no controller. Its stop waits for one, and others are
 /// served meanwhile.
 #[test]

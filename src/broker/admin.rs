@@ -14,19 +14,18 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, CreateTopicsRequest, DescribeClusterRequest,
-    DescribeTopicPartitionsRequest, MetadataRequest, RemoveRaftVoterRequest, RemoveRaftVoterResponse, TopicName,
+    CreateTopicsRequest, DescribeClusterRequest, DescribeTopicPartitionsRequest, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
-use super::connections::ReplyTo;
+use super::Broker;
 use super::security::{CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS};
-use super::{Broker, CLUSTER_ID};
 use crate::config::BrokerConfig;
 use crate::coordinator;
 use crate::metadata::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
 use crate::protocol::{BrokerId, ErrorCode};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// `max.request.partition.size.limit`
@@ -96,7 +95,7 @@ impl Broker {
         let response = MetadataResponse::default()
             .with_cluster_authorized_operations(if tells_cluster { CLUSTER_OPERATIONS } else { NOT_ASKED })
             .with_brokers(self.alive_brokers().map(metadata_broker).collect())
-            .with_cluster_id(Some(StrBytes::from_static_str(CLUSTER_ID)))
+            .with_cluster_id(Some(StrBytes::from_string(self.options.cluster_id.clone())))
             .with_controller_id(self.some_alive_broker().0.into())
             .with_topics(topics);
         self.connections.respond::<MetadataRequest>(to, &response, net);
@@ -175,7 +174,7 @@ impl Broker {
         let operations = if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { NOT_ASKED };
         let response = DescribeClusterResponse::default()
             .with_endpoint_type(BROKERS)
-            .with_cluster_id(StrBytes::from_static_str(CLUSTER_ID))
+            .with_cluster_id(StrBytes::from_string(self.options.cluster_id.clone()))
             .with_brokers(brokers.map(broker).collect())
             .with_cluster_authorized_operations(operations)
             .with_controller_id(self.some_alive_broker().0.into());
@@ -255,35 +254,6 @@ impl Broker {
             return BrokerId::NONE;
         }
         alive[self.background.forwarding.rng.random_range(0..alive.len())]
-    }
-}
-
-/// Why the voters cannot be changed: they are configured (`kraft.version` 0, KIP-853).
-const STATIC_VOTERS: &str = "Cluster doesn't support changing the voters because the kraft.version is 0";
-
-/// Another cluster's request is refused first (`KafkaRaftClient.handleAddVoterRequest`).
-fn why_not(cluster: Option<&StrBytes>) -> (i16, Option<StrBytes>) {
-    match cluster {
-        Some(other) if other.as_str() != CLUSTER_ID => {
-            let message = format!("The request has cluster id {other}, this cluster is {CLUSTER_ID}");
-            (ErrorCode::InconsistentClusterId.code(), Some(StrBytes::from_string(message)))
-        }
-        _ => (ErrorCode::UnsupportedVersion.code(), Some(StrBytes::from_static_str(STATIC_VOTERS))),
-    }
-}
-
-impl Broker {
-    /// AddRaftVoter and RemoveRaftVoter. Kafka forwards both to the controller, which responds the same.
-    pub(super) fn handle_add_voter(&mut self, to: ReplyTo, cluster: Option<&StrBytes>, net: &mut Endpoint) {
-        let (error, message) = why_not(cluster);
-        let response = AddRaftVoterResponse::default().with_error_code(error).with_error_message(message);
-        self.connections.respond::<AddRaftVoterRequest>(to, &response, net);
-    }
-
-    pub(super) fn handle_remove_voter(&mut self, to: ReplyTo, request: &RemoveRaftVoterRequest, net: &mut Endpoint) {
-        let (error, message) = why_not(request.cluster_id.as_ref());
-        let response = RemoveRaftVoterResponse::default().with_error_code(error).with_error_message(message);
-        self.connections.respond::<RemoveRaftVoterRequest>(to, &response, net);
     }
 }
 

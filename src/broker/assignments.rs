@@ -9,6 +9,7 @@ use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, P
 use uuid::Uuid;
 
 use super::{Broker, BrokerOptions, Key, rpc_config};
+use crate::config::MetadataVersion;
 use crate::protocol::rpc::{Completion, PeerId, RpcClient};
 use crate::replica::Environment;
 use crate::world::{Endpoint, Time, World};
@@ -97,6 +98,9 @@ impl Broker {
 
     /// Tells the controller where a replica is, if that is not what it thinks (`maybeUpdateTopicAssignment`).
     pub(super) fn maybe_assign(&mut self, key: Key) {
+        if self.env.image.metadata_version() < MetadataVersion::DIRECTORIES {
+            return;
+        }
         let Some(hosted) = self.partitions.get(&key) else { return };
         let known = self.env.image.topics.get(&key.0).and_then(|topic| topic.partitions.get(&key.1));
         let assigned = known.map(|state| state.directory_of(self.env.id));

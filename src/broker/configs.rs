@@ -9,11 +9,11 @@ use kafka_protocol::messages::{DescribeConfigsRequest, ListConfigResourcesReques
 use kafka_protocol::protocol::StrBytes;
 
 use super::Broker;
-use super::connections::ReplyTo;
 use crate::config::reference::{self, Described, Settings, Source};
 use crate::metadata::{BROKER_RESOURCE, TOPIC_RESOURCE};
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::{error_message, message_of};
+use crate::server::ReplyTo;
 use crate::world::Endpoint;
 
 /// `ConfigResource.Type`, with [`TOPIC_RESOURCE`] and [`BROKER_RESOURCE`].

@@ -6,12 +6,12 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 
-use super::connections::ReplyTo;
 use super::delayed::Delayed;
 use super::log_dirs::not_here;
 use super::{Broker, Key, Partitions, Touched};
 use crate::protocol::{ErrorCode, Offset, duration_of};
 use crate::replica::{Environment, ReplicaError};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// `DeleteRecordsResponse.INVALID_LOW_WATERMARK`

@@ -4,7 +4,6 @@
 use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
 use kafka_protocol::protocol::StrBytes;
 
-use super::connections::ReplyTo;
 use super::delayed::{Delayed, note_waiting};
 use super::quotas::Limited;
 use super::sessions::InSession;
@@ -17,6 +16,7 @@ use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, duration_of
 use crate::replica::{
     Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
 };
+use crate::server::ReplyTo;
 use crate::world::{Chain, Endpoint, IoWait, Time};
 
 /// A fetch that waits for data.

@@ -8,9 +8,10 @@ use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
 use super::{Broker, BrokerOptions, DirFailure, Key, Partitions, Touched, rpc_config};
+use crate::config::MetadataVersion;
 use crate::protocol::fetch::{FollowerRequest, PartitionRequest, PartitionResponse};
 use crate::protocol::rpc::{Completion, PeerId, Reply, RpcClient};
-use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, millis_of};
+use crate::protocol::{BrokerEpoch, BrokerId, ErrorCode, Few, LeaderEpoch, Offset, millis_of};
 use crate::replica::{AskedFetch, Environment, FetchOutcome, FetchPhase, LeaderData, LeaderOffsets};
 use crate::world::{Endpoint, HostPort, IoWait, Time, World};
 
@@ -400,7 +401,11 @@ fn fetch_request(
     };
     FollowerRequest {
         replica: env.id,
-        replica_epoch: env.broker_epoch,
+        replica_epoch: if env.image.metadata_version() >= MetadataVersion::REPLICA_EPOCHS {
+            env.broker_epoch
+        } else {
+            BrokerEpoch::NONE
+        },
         max_wait_ms: millis_of(options.config.replica_fetch_wait_max),
         bytes_min: options.config.replica_fetch_min_bytes,
         bytes_max: options.config.replica_fetch_response_max_bytes,

@@ -9,22 +9,23 @@ use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicR
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterClientQuotasResponse, AlterConfigsRequest,
-    AlterConfigsResponse, AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
-    DeleteTopicsResponse, DescribeQuorumRequest, DescribeQuorumResponse, ElectLeadersRequest, ElectLeadersResponse,
-    EnvelopeRequest, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, TopicName, UnregisterBrokerRequest,
-    UnregisterBrokerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse, alter_client_quotas_response,
-    alter_configs_response, incremental_alter_configs_response,
+    AddRaftVoterRequest, AddRaftVoterResponse, AllocateProducerIdsRequest, AlterClientQuotasRequest,
+    AlterClientQuotasResponse, AlterConfigsRequest, AlterConfigsResponse, AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest,
+    CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
+    ElectLeadersRequest, ElectLeadersResponse, EnvelopeRequest, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    RemoveRaftVoterRequest, RemoveRaftVoterResponse, TopicName, UnregisterBrokerRequest, UnregisterBrokerResponse,
+    UpdateFeaturesRequest, UpdateFeaturesResponse, alter_client_quotas_response, alter_configs_response,
+    incremental_alter_configs_response,
 };
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 
-use super::connections::{Connections, ReplyTo};
 use super::{Broker, BrokerOptions, rpc_config};
 use crate::protocol::ErrorCode;
 use crate::protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcError};
 use crate::protocol::wire::{self, RequestFrame};
+use crate::server::{Connections, ReplyTo};
 use crate::world::{Endpoint, Rng, Time, World};
 
 /// How long a forwarded request is tried (the forwarding channel's `retryTimeoutMs`).
@@ -278,6 +279,18 @@ impl Forward for UpdateFeaturesRequest {
 impl Forward for UnregisterBrokerRequest {
     fn timed_out(&self, _: i16) -> UnregisterBrokerResponse {
         UnregisterBrokerResponse::default().with_error_code(TIMED_OUT)
+    }
+}
+
+impl Forward for AddRaftVoterRequest {
+    fn timed_out(&self, _: i16) -> AddRaftVoterResponse {
+        AddRaftVoterResponse::default().with_error_code(TIMED_OUT)
+    }
+}
+
+impl Forward for RemoveRaftVoterRequest {
+    fn timed_out(&self, _: i16) -> RemoveRaftVoterResponse {
+        RemoveRaftVoterResponse::default().with_error_code(TIMED_OUT)
     }
 }
 

@@ -218,7 +218,7 @@ impl Lifecycle {
             .with_port(options.listen.port);
         BrokerRegistrationRequest::default()
             .with_broker_id(options.id.0.into())
-            .with_cluster_id(StrBytes::from_static_str(super::CLUSTER_ID))
+            .with_cluster_id(StrBytes::from_string(options.cluster_id.clone()))
             .with_incarnation_id(self.incarnation)
             .with_listeners(vec![listener])
             .with_log_dirs(self.directories.clone())

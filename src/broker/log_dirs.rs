@@ -21,12 +21,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::connections::ReplyTo;
 use super::lifecycle::random_uuid;
 use super::{Broker, BrokerOptions, Hosted, Key, Partitions};
 use crate::log::{LoadedLog, Log, LogDirectory};
 use crate::observe::{BrokerEvent, Observation};
 use crate::protocol::{BrokerEpoch, ErrorCode, TopicPartition, newer};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time, World};
 
 /// Which of the broker's log directories, in the order of `log.dirs`.

@@ -275,7 +275,7 @@ impl Broker {
             return true;
         }
         let Ok(snapshot) = Snapshot::decode(&download.content.freeze()) else { return false };
-        let image = MetadataImage::of_snapshot(&snapshot.records, download.end, download.epoch);
+        let image = MetadataImage::of_snapshot(&snapshot, download.end, download.epoch);
         let mut changes = ImageChanges::between(&self.env.image, &image);
         let metadata = &mut self.background.metadata;
         changes.removed_topics.append(&mut metadata.unpublished.removed_topics);

@@ -14,7 +14,6 @@ mod assignments;
 mod background;
 mod cleaner;
 mod configs;
-mod connections;
 mod coordinator_log;
 mod delayed;
 mod delete_records;
@@ -51,7 +50,6 @@ use uuid::Uuid;
 
 use self::assignments::Assignments;
 use self::background::{Background, Tasks};
-use self::connections::{Connections, Received};
 use self::delayed::Purgatory;
 use self::fetchers::Fetchers;
 use self::forwarding::Forwarding;
@@ -75,11 +73,16 @@ use crate::observe::{BrokerEvent, LogEvent, Observation, Observer};
 use crate::protocol::rpc::RpcConfig;
 use crate::protocol::{BrokerEpoch, BrokerId, TopicPartition};
 use crate::replica::{Effects, Environment, Partition};
+use crate::server::{Connections, Received};
 use crate::world::{Endpoint, Event, HostPort, Process, Time, World};
+
+/// `num.io.threads`
+const IO_THREADS: usize = 8;
 
 /// What a broker is started with.
 #[derive(Clone, Debug)]
 pub struct BrokerOptions {
+    pub cluster_id: String,
     pub id: BrokerId,
     /// Where it listens; advertised to clients and brokers as it is.
     pub listen: HostPort,
@@ -214,7 +217,7 @@ impl Broker {
             }),
             uncleanable: BTreeSet::new(),
             groups: Groups::new(&world, &options),
-            connections: Connections::new(world.disk()),
+            connections: Connections::new(world.disk(), IO_THREADS),
             sessions: FetchSessions::new(world.rng("fetch-session")),
             quotas: ClientQuotas::default(),
             replication_rates: ReplicationRates::default(),

@@ -12,11 +12,11 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest, TopicName};
 
 use super::Broker;
-use super::connections::ReplyTo;
 use crate::config::Isolation;
 use crate::observe::{Observation, ResponseEvent};
 use crate::protocol::{ErrorCode, LeaderEpoch, TopicPartition};
 use crate::replica::{OffsetAndTimestamp, Partition, ReplicaError};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// Timestamps of ListOffsets that mean something else, and the first version that knows them.

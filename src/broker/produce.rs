@@ -7,7 +7,6 @@ use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::produce_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
 
-use super::connections::ReplyTo;
 use super::delayed::{Delayed, note_waiting};
 use super::log_dirs::not_here;
 use super::quotas::Limited;
@@ -23,6 +22,7 @@ use crate::protocol::produce::{
 };
 use crate::protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
 use crate::replica::{Acknowledgement, Environment, ReplicaError};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, IoWait, Time};
 
 /// From this version on Produce has the ids of topics instead of their names (KIP-516).

@@ -9,9 +9,9 @@ use kafka_protocol::messages::{
 };
 
 use super::Broker;
-use super::connections::ReplyTo;
 use crate::log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
 use crate::protocol::ErrorCode;
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// `ProducerIdManager.RetryBackoffMs`: after the controller refused a block.

@@ -9,11 +9,11 @@ use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotas
 use kafka_protocol::protocol::StrBytes;
 
 use super::Broker;
-use super::connections::ReplyTo;
 use super::security::ANONYMOUS;
 use crate::metadata::QuotaEntity;
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::error_message;
+use crate::server::ReplyTo;
 use crate::world::Time;
 
 /// What is limited, by the key of its quota: bytes in a second.

@@ -1,32 +1,25 @@
 //! Dispatch: which API in which versions, and who handles it (`KafkaApis.handle`, `ApiVersionManager`).
 
 use bytes::Bytes;
-use kafka_protocol::messages::api_versions_response::{
-    ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
-};
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest,
-    ApiKey, ApiVersionsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest,
+    AddRaftVoterRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
+    AlterReplicaLogDirsRequest, ApiKey, CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest,
     DeleteTopicsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
     DescribeLogDirsRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest, ElectLeadersRequest,
     FindCoordinatorRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, ListConfigResourcesRequest,
     ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, OffsetForLeaderEpochRequest,
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
-use kafka_protocol::protocol::{Request, StrBytes};
+use kafka_protocol::protocol::Request;
 
-use super::connections::ReplyTo;
-use super::{Broker, CLUSTER_ID, quotas};
-use crate::metadata::FEATURES;
-use crate::protocol::ErrorCode;
+use super::{Broker, quotas};
 use crate::protocol::fetch::FetchRequest;
-use crate::protocol::newer::{self, ApiVersionsBody};
 use crate::protocol::produce::ProduceRequest;
 use crate::protocol::wire::RequestFrame;
+use crate::server::{self, Node, ReplyTo};
 use crate::world::{ConnId, Endpoint, Time};
 
-/// APIs that we serve: key, lowest and highest version. Kafka says that it serves Produce from 0 on, for older clients of
-/// librdkafka, which go by that (KAFKA-18659); so do we.
+/// APIs that we serve: key, lowest and highest version.
 const SERVED: [(ApiKey, i16, i16); 61] = [
     (ApiKey::Produce, 3, 13),
     (ApiKey::Fetch, 4, 18),
@@ -102,18 +95,9 @@ impl Broker {
         if self.has_quotas() {
             self.connections.set_client(conn, (request.client_id().unwrap_or_default(), request.frame.len()));
         }
-        match SERVED.iter().find(|(key, ..)| *key as i16 == request.api_key) {
-            Some(&(key, min, max)) if (min..=max).contains(&request.api_version) => {
-                self.dispatch(now, key, to, &request, net);
-            }
-            // A client that is newer than we are learns what we know (KIP-511).
-            Some((ApiKey::ApiVersions, ..)) => {
-                let response = ApiVersionsResponse::default()
-                    .with_error_code(ErrorCode::UnsupportedVersion.code())
-                    .with_api_keys(vec![api_version(ApiKey::ApiVersions)]);
-                self.connections.respond_in_version::<ApiVersionsRequest>(to, &response, 0, net);
-            }
-            Some(_) | None => self.connections.close(conn, net),
+        match server::api_of(&SERVED, &request) {
+            Some(key) => self.dispatch(now, key, to, &request, net),
+            None => self.connections.close(conn, net),
         }
     }
 
@@ -182,15 +166,8 @@ impl Broker {
             ApiKey::UpdateFeatures => self.forward::<UpdateFeaturesRequest>(now, to, request, net),
             ApiKey::UnregisterBroker => self.forward::<UnregisterBrokerRequest>(now, to, request, net),
             ApiKey::DescribeQuorum => self.forward::<DescribeQuorumRequest>(now, to, request, net),
-            ApiKey::AddRaftVoter => match newer::cluster_of_voter(&request.frame, request.body_at) {
-                Ok(cluster) => self.handle_add_voter(to, cluster.as_ref(), net),
-                Err(_) => self.connections.close(to.conn, net),
-            },
-            ApiKey::RemoveRaftVoter => {
-                if let Some(body) = self.decode::<RemoveRaftVoterRequest>(to, request, net) {
-                    self.handle_remove_voter(to, &body, net);
-                }
-            }
+            ApiKey::AddRaftVoter => self.forward::<AddRaftVoterRequest>(now, to, request, net),
+            ApiKey::RemoveRaftVoter => self.forward::<RemoveRaftVoterRequest>(now, to, request, net),
             ApiKey::AlterClientQuotas => self.forward::<AlterClientQuotasRequest>(now, to, request, net),
             ApiKey::DescribeClientQuotas => {
                 if let Some(body) = self.decode::<DescribeClientQuotasRequest>(to, request, net) {
@@ -214,8 +191,16 @@ impl Broker {
                 }
             }
             ApiKey::ApiVersions => {
-                match ApiVersionsBody::decode(&request.frame, request.body_at, request.api_version) {
-                    Ok(body) => self.handle_api_versions(to, &body, net),
+                let (options, image) = (&self.options, &self.env.image);
+                let node = Node {
+                    served: &SERVED,
+                    cluster_id: &options.cluster_id,
+                    id: options.id,
+                    image,
+                    config: &options.config,
+                };
+                match node.api_versions(request) {
+                    Ok(response) => self.connections.respond_with(to, response.into(), net),
                     Err(_) => self.connections.close(to.conn, net),
                 }
             }
@@ -242,68 +227,4 @@ impl Broker {
         }
         body.ok()
     }
-}
-
-impl Broker {
-    fn handle_api_versions(&mut self, to: ReplyTo, request: &ApiVersionsBody, net: &mut Endpoint) {
-        let error = if request
-            .software
-            .as_ref()
-            .is_some_and(|(name, version)| !is_software(name) || !is_software(version))
-        {
-            Some(ErrorCode::InvalidRequest)
-        } else if request.meant.as_ref().is_some_and(|meant| (meant.0.as_str(), meant.1) != (CLUSTER_ID, self.env.id.0))
-        {
-            // The address belongs to another cluster or node by now (KIP-1242).
-            Some(ErrorCode::RebootstrapRequired)
-        } else {
-            None
-        };
-        let response = match error {
-            Some(error) => ApiVersionsResponse::default().with_error_code(error.code()),
-            None => self.api_versions(to.api_version),
-        };
-        self.connections.respond::<ApiVersionsRequest>(to, &response, net);
-    }
-
-    fn api_versions(&self, version: i16) -> ApiVersionsResponse {
-        let features = &self.env.image.features;
-        // Older clients cannot read a feature that may be off (KAFKA-17011).
-        let supported = FEATURES.iter().filter(|(_, min, _)| version >= 4 || *min > 0);
-        let supported = supported.map(|(name, min, max)| {
-            let feature = SupportedFeatureKey::default().with_name(StrBytes::from_static_str(name));
-            feature.with_min_version(*min).with_max_version(*max)
-        });
-        let level = |name: &str| match name {
-            "group.version" => 1,
-            "transaction.version" => self.options.config.transactions.transaction_version,
-            name => features.get(name).copied().unwrap_or(0),
-        };
-        let finalized = FEATURES.iter().map(|(name, ..)| (*name, level(name))).filter(|(_, level)| *level > 0);
-        let finalized = finalized.map(|(name, level)| {
-            let feature = FinalizedFeatureKey::default().with_name(StrBytes::from_static_str(name));
-            feature.with_min_version_level(level).with_max_version_level(level)
-        });
-        ApiVersionsResponse::default()
-            .with_api_keys(SERVED.iter().map(|(key, ..)| api_version(*key)).collect())
-            .with_supported_features(supported.collect())
-            .with_finalized_features_epoch(self.env.image.next_offset - 1)
-            .with_finalized_features(finalized.collect())
-    }
-}
-
-fn api_version(key: ApiKey) -> ApiVersion {
-    let served = SERVED.iter().find(|(served, ..)| *served == key);
-    let (_, min, max) = *served.expect("ApiVersions lists only served APIs");
-    let min = if key == ApiKey::Produce { 0 } else { min };
-    ApiVersion::default().with_api_key(key as i16).with_min_version(min).with_max_version(max)
-}
-
-/// `ApiVersionsRequest.isValid`: letters and digits, with `.` and `-` between.
-fn is_software(name: &StrBytes) -> bool {
-    let is_word = |c: &u8| c.is_ascii_alphanumeric();
-    let bytes = name.as_bytes();
-    bytes.first().is_some_and(is_word)
-        && bytes.last().is_some_and(is_word)
-        && bytes.iter().all(|c| is_word(c) || matches!(c, b'.' | b'-'))
 }

@@ -16,9 +16,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::Broker;
-use super::connections::ReplyTo;
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::RequestFrame;
+use crate::server::ReplyTo;
 use crate::world::Endpoint;
 
 /// All operations that there are on a kind of resource, one bit for each `AclOperation` (`AclEntry.supportedOperations`).

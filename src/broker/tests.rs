@@ -100,6 +100,7 @@ where
     add_controller(&simulation, &controller, &config, &observer);
     for id in 1..=BROKERS {
         let options = BrokerOptions {
+            cluster_id: super::CLUSTER_ID.to_owned(),
             id: BrokerId(id),
             listen: host(id),
             controllers: vec![(BrokerId(3000), controller.clone())],
@@ -154,14 +155,7 @@ where
 }
 
 fn add_controller(simulation: &Simulation, listen: &HostPort, config: &BrokerConfig, observer: &Observer) {
-    let config = ControllerConfig {
-        node_id: BrokerId(3000),
-        listen: listen.clone(),
-        voters: vec![(BrokerId(3000), listen.clone())],
-        broker: config.clone(),
-        log_dir: "metadata".to_owned(),
-        are_brokers_dead: false,
-    };
+    let config = ControllerConfig::new(BrokerId(3000), &[(BrokerId(3000), listen.clone())], config.clone(), "metadata");
     let observer = observer.clone();
     simulation.add_machine(&listen.host, true, move |world, mut net| {
         let (config, observer) = (config.clone(), observer.clone());

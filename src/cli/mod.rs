@@ -2,6 +2,7 @@
 //!
 //! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 
+mod admin;
 mod assess;
 mod bench;
 mod check;
@@ -93,6 +94,7 @@ enum Command {
     Controller(serve::NodeArgs),
     #[command(hide = true)]
     Node(serve::AloneArgs),
+    Cluster(admin::ClusterArgs),
     Topics(topics::TopicsArgs),
     Transactions(transactions::TransactionsArgs),
     Schema(SchemaArgs),
@@ -366,6 +368,7 @@ pub fn main(shipped: Shipped) -> ExitCode {
         Command::Broker(args) => serve::broker(&args),
         Command::Controller(args) => serve::controller(&args),
         Command::Node(args) => serve::node(&args),
+        Command::Cluster(args) => admin::cluster(&args),
         Command::Topics(args) => topics::topics(&args),
         Command::Transactions(args) => transactions::transactions(&args),
         Command::Schema(SchemaArgs {}) => schema::run(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::vec;
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
@@ -13,18 +14,21 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
-    DescribeConfigsRequest, DescribeConfigsResponse, ElectLeadersRequest, IncrementalAlterConfigsRequest,
-    MetadataRequest, MetadataResponse, TopicName,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse, TopicName, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
 use super::backoff::ExponentialBackoff;
 use super::delete_records::{RecordsToDelete, Step};
-use super::error::ClientError;
+use super::error::{ClientError, ErrorName};
 use super::metadata::{METADATA_VERSION, NodeChoice, choose_node};
+use super::voters::VoterToChange;
 use crate::protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcConfig, RpcError};
 use crate::protocol::{BrokerId, ErrorCode, Offset, TopicAndIndex, TopicPartition};
 use crate::world::{Endpoint, Event, HostPort, Rng, Time, World};
@@ -72,6 +76,10 @@ pub struct AdminResult {
 
 #[derive(Clone, Debug)]
 pub enum AdminOutcome {
+    /// A call that succeeds or fails as a whole has succeeded.
+    Done,
+    /// Such a call has failed. The message may be empty.
+    Rejected(ErrorCode, String),
     /// Per topic: none if created, else why not.
     TopicsCreated(Vec<(TopicName, Option<ErrorCode>)>),
     /// Per topic: none if deleted, else why not.
@@ -92,6 +100,47 @@ pub enum AdminOutcome {
     Described(MetadataResponse),
 }
 
+impl AdminOutcome {
+    /// The first refusal among the responses, if there is one.
+    pub fn check(&self) -> Result<(), String> {
+        let refused = match self {
+            AdminOutcome::Rejected(error, message) if message.is_empty() => Some(ErrorName(*error).to_string()),
+            AdminOutcome::Rejected(error, message) => Some(format!("{}: {message}", ErrorName(*error))),
+            AdminOutcome::TopicsCreated(topics) => {
+                // A request that is sent again finds what its first attempt has created.
+                first_refused(topics, Some(ErrorCode::TopicAlreadyExists))
+            }
+            // The same: it has as many partitions already.
+            AdminOutcome::PartitionsCreated(topics) => first_refused(topics, Some(ErrorCode::InvalidPartitions)),
+            AdminOutcome::ConfigsAltered(resources) => first_refused(resources, None),
+            AdminOutcome::LeadersElected(partitions) => {
+                // Where the preferred replica leads there is nothing to do: for some it is no refusal, for all of them it is.
+                let errors = || partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)));
+                let mut refused = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
+                let none_needed = || errors().next().filter(|_| errors().count() == partitions.len());
+                let refused = refused.next().or_else(none_needed);
+                refused.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
+            }
+            AdminOutcome::Reassigned(partitions) => {
+                partitions.iter().find_map(|(partition, error)| error.map(|e| format!("{partition}: {}", ErrorName(e))))
+            }
+            AdminOutcome::RecordsDeleted(partitions) => partitions
+                .iter()
+                .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
+            AdminOutcome::TopicsDeleted(topics) => first_refused(topics, Some(ErrorCode::UnknownTopicOrPartition)),
+            AdminOutcome::Done | AdminOutcome::Described(_) | AdminOutcome::ConfigsDescribed(_) => None,
+        };
+        refused.map_or(Ok(()), Err)
+    }
+}
+
+/// The first topic with another error than `done`, which says that there is nothing left to do.
+fn first_refused(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
+    topics.iter().find_map(|(topic, error)| {
+        error.filter(|e| Some(*e) != done).map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
+    })
+}
+
 enum Call {
     CreateTopics(CreateTopicsRequest),
     DeleteTopics(DeleteTopicsRequest),
@@ -102,6 +151,10 @@ enum Call {
     ElectLeaders(ElectLeadersRequest),
     DeleteRecords(RecordsToDelete),
     Describe(MetadataRequest),
+    ChangeVoter(VoterToChange),
+    UpdateFeatures(UpdateFeaturesRequest),
+    Unregister(UnregisterBrokerRequest),
+    MoveReplicas(HostPort, AlterReplicaLogDirsRequest),
 }
 
 struct Pending {
@@ -288,6 +341,58 @@ impl Admin {
         self.call(now, Call::Describe(request), net)
     }
 
+    /// Makes the controller at `endpoint` a voter, as soon as it is an observer. Without an endpoint it removes the voter.
+    pub fn change_voter(
+        &mut self,
+        now: Time,
+        id: BrokerId,
+        endpoint: Option<HostPort>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        self.call(now, Call::ChangeVoter(VoterToChange { id, endpoint, directory: None }), net)
+    }
+
+    /// Changes the levels of features (KIP-584). A downgrade is rejected if it could lose metadata.
+    pub fn update_features(
+        &mut self,
+        now: Time,
+        levels: &[(String, i16)],
+        is_downgrade: bool,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        /// `FeatureUpdate.UpgradeType`
+        const UPGRADE: i8 = 1;
+        const SAFE_DOWNGRADE: i8 = 2;
+        let update = |(name, level): &(String, i16)| {
+            FeatureUpdateKey::default()
+                .with_feature(StrBytes::from_string(name.clone()))
+                .with_max_version_level(*level)
+                .with_upgrade_type(if is_downgrade { SAFE_DOWNGRADE } else { UPGRADE })
+        };
+        let request = UpdateFeaturesRequest::default().with_feature_updates(levels.iter().map(update).collect());
+        self.call(now, Call::UpdateFeatures(request), net)
+    }
+
+    pub fn unregister_broker(&mut self, now: Time, id: BrokerId, net: &mut Endpoint) -> AdminRequestId {
+        self.call(now, Call::Unregister(UnregisterBrokerRequest::default().with_broker_id(id.0.into())), net)
+    }
+
+    /// Moves a broker's replicas to another of its log directories (KIP-113).
+    pub fn move_replicas(
+        &mut self,
+        now: Time,
+        (broker, log_dir): (HostPort, String),
+        partitions: &[TopicPartition],
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let topic =
+            |of: TopicPartitions| AlterReplicaLogDirTopic::default().with_name(of.topic).with_partitions(of.partitions);
+        let dir = AlterReplicaLogDir::default()
+            .with_path(StrBytes::from_string(log_dir))
+            .with_topics(by_topic(partitions).into_iter().map(topic).collect());
+        self.call(now, Call::MoveReplicas(broker, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])), net)
+    }
+
     /// The calls that ended since the last one.
     pub fn take_results(&mut self) -> vec::Drain<'_, AdminResult> {
         self.results.drain(..)
@@ -363,7 +468,11 @@ impl Admin {
             | Call::AlterConfigs(_)
             | Call::Reassign(_)
             | Call::ElectLeaders(_)
+            | Call::ChangeVoter(_)
+            | Call::UpdateFeatures(_)
+            | Call::Unregister(_)
             | Call::Describe(_) => None,
+            Call::MoveReplicas(broker, _) => Some(self.rpc.peer(broker)),
         };
         let nodes = leader.as_ref().map_or(&self.bootstrap[..], std::slice::from_ref);
         let peer = match choose_node(now, nodes, start, &self.rpc) {
@@ -394,6 +503,10 @@ impl Admin {
                 Some(body) => rpc.send(now, peer, DELETE_RECORDS_VERSION, &body, REQUEST_TIMEOUT, id, net),
                 None => rpc.send(now, peer, METADATA_VERSION, &records.lookup(), REQUEST_TIMEOUT, id, net),
             },
+            Call::ChangeVoter(voter) => voter.send(now, rpc, peer, id, net),
+            Call::UpdateFeatures(body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
+            Call::Unregister(body) => rpc.send(now, peer, 0, body, REQUEST_TIMEOUT, id, net),
+            Call::MoveReplicas(_, body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
             Call::Describe(body) => rpc.send(now, peer, METADATA_VERSION, body, REQUEST_TIMEOUT, id, net),
         }
         None
@@ -404,25 +517,32 @@ impl Admin {
             let Some(index) = self.pending.iter().position(|p| p.id == completion.tag) else { continue };
             let pending = &mut self.pending[index];
             pending.is_in_flight = false;
-            let judged = match &mut pending.call {
-                Call::DeleteRecords(records) => match records.take_response(completion.result) {
-                    Step::Next => continue,
-                    Step::Again => None,
-                    Step::End(outcome) => Some(outcome),
-                },
-                call => judge(call, completion.result),
+            let step = match (&mut pending.call, completion.result) {
+                (Call::DeleteRecords(records), result) => records.take_response(result),
+                (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(Step::Again),
+                (call, result) => judge(call, result).map_or(Step::Again, Step::End),
             };
-            match judged {
-                Some(outcome) => {
+            match step {
+                Step::Next => {}
+                Step::End(outcome) => {
                     let id = self.pending.remove(index).id;
                     self.results.push(AdminResult { id, outcome });
                 }
-                None => {
+                Step::Again => {
                     pending.retry_at = now + self.retry_backoff.after(pending.attempts, &mut self.rng);
                     pending.attempts += 1;
                 }
             }
         }
+    }
+}
+
+/// The outcome of a call with a single error code; none if the call is to be tried again.
+pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<Result<AdminOutcome, ClientError>> {
+    match ErrorCode::try_from_code(error) {
+        None => Some(Ok(AdminOutcome::Done)),
+        Some(error) if error.is_retriable() => None,
+        Some(error) => Some(Ok(AdminOutcome::Rejected(error, message.unwrap_or_default().to_string()))),
     }
 }
 
@@ -489,7 +609,25 @@ fn judge(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOut
             let response = reply.decode::<MetadataRequest>().ok()?;
             Some(Ok(AdminOutcome::Described(response)))
         }
-        Call::DeleteRecords(_) => unreachable!("its answers are taken step by step"),
+        Call::UpdateFeatures(_) => {
+            let response = reply.decode::<UpdateFeaturesRequest>().ok()?;
+            done(response.error_code, response.error_message)
+        }
+        Call::Unregister(_) => {
+            let response = reply.decode::<UnregisterBrokerRequest>().ok()?;
+            done(response.error_code, response.error_message)
+        }
+        Call::MoveReplicas(..) => {
+            let response = reply.decode::<AlterReplicaLogDirsRequest>().ok()?;
+            let partitions = response.results.iter().flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|p| (TopicPartition::new(&topic.topic_name, p.partition_index), code(p.error_code)))
+            });
+            Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
+        }
+        Call::DeleteRecords(_) | Call::ChangeVoter(_) => unreachable!("its answers are taken step by step"),
     }
 }
 

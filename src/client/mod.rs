@@ -21,6 +21,7 @@ mod records;
 mod subscription;
 mod transaction_manager;
 mod transactions;
+mod voters;
 
 pub use admin::{Admin, AdminOutcome, AdminRequestId, AdminResult, NewTopic};
 pub use consumer::{Consumer, ConsumerRecord, LookupId, OffsetLookup};
@@ -33,6 +34,7 @@ pub use producer::Producer;
 pub(crate) use records::{Aborted, FetchedRecords};
 pub use subscription::{ConsumerError, PositionReset, ResetReason};
 pub use transactions::{ConsumerGroupMetadata, TransactionState};
+pub use voters::describe_quorum_request;
 
 #[cfg(test)]
 mod tests;

@@ -11,8 +11,8 @@ use std::time::Duration;
 use super::reference::Subject;
 use super::{
     Acks, AssignmentStrategy, Assignor, BrokerConfig, ConsumerConfig, GroupProtocol, Isolation, MetadataRecovery,
-    MigrationPolicy, OffsetReset, Partitioner, ProducerConfig, RemoteAssignor, ReplicaSelector, ServerAssignor,
-    ServerAssignors, ThrottledReplicas, TopicConfig, known, reference,
+    MetadataVersion, MigrationPolicy, OffsetReset, Partitioner, ProducerConfig, RemoteAssignor, ReplicaSelector,
+    ServerAssignor, ServerAssignors, ThrottledReplicas, TopicConfig, known, reference,
 };
 use crate::log::compression::Compression;
 use crate::log::{CleanupPolicy, Ratio, StoredCompression, TimestampType};
@@ -292,6 +292,15 @@ impl Field for ThrottledReplicas {
     }
 }
 
+impl Field for MetadataVersion {
+    fn from_setting(setting: Setting) -> Option<Self> {
+        if let Setting::Word(name) = setting { MetadataVersion::parse(name) } else { None }
+    }
+    fn to_setting(&self) -> Option<Setting> {
+        self.name().map(Setting::Word)
+    }
+}
+
 /// An override: unset until a key sets it.
 impl<T: Field> Field for Option<T> {
     fn from_setting(setting: Setting) -> Option<Self> {
@@ -472,6 +481,8 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("min.insync.replicas", "1", int(1), min_insync_replicas),
     key!("unclean.leader.election.enable", "false", Kind::Bool, unclean_leader_election_enable),
     key!("eligible.leader.replicas.version", "1", Kind::Int { min: 0, max: 1 }, eligible_leader_replicas_version),
+    key!("metadata.version", "4.0-IV1", Kind::Choice(&MetadataVersion::NAMES), metadata_version),
+    key!("kraft.version", "0", Kind::Int { min: 0, max: 1 }, kraft_version),
     key!("replica.lag.time.max.ms", "30000", millis(1), replica_lag_time_max),
     key!("replica.fetch.wait.max.ms", "500", millis(0), replica_fetch_wait_max),
     key!("replica.fetch.min.bytes", "1", int(0), replica_fetch_min_bytes),

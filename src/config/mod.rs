@@ -8,6 +8,7 @@ use crate::log::LogConfig;
 use crate::log::compression::Compression;
 
 mod catalogue;
+pub mod features;
 mod known;
 pub mod reference;
 mod release;
@@ -16,6 +17,7 @@ mod topic;
 pub use catalogue::{
     ConfigError, Kind, ModelledKey, Scope, canonical_name, check, modelled, nearest, scopes_of, unknown_key,
 };
+pub use features::MetadataVersion;
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};
 
 /// Broker and cluster-wide topic defaults (Kafka's `KafkaConfig`), and the controller's.
@@ -27,6 +29,10 @@ pub struct BrokerConfig {
     pub unclean_leader_election_enable: bool,
     /// `eligible.leader.replicas.version` (1): a feature of the cluster, chosen when it is formatted (KIP-966).
     pub eligible_leader_replicas_version: i16,
+    /// `metadata.version` (4.0-IV1), which a new cluster is formatted with.
+    pub metadata_version: MetadataVersion,
+    /// `kraft.version` (0), which a new cluster is formatted with. With 1, voters can be added and removed (KIP-853).
+    pub kraft_version: i16,
     /// `replica.lag.time.max.ms` (30000)
     pub replica_lag_time_max: Duration,
     /// `replica.fetch.wait.max.ms` (500)
@@ -119,6 +125,8 @@ impl Default for BrokerConfig {
             min_insync_replicas: 1,
             unclean_leader_election_enable: false,
             eligible_leader_replicas_version: 1,
+            metadata_version: MetadataVersion::ELR,
+            kraft_version: 0,
             replica_lag_time_max: ms(30_000),
             replica_fetch_wait_max: ms(500),
             replica_fetch_min_bytes: 1,

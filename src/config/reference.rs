@@ -260,7 +260,9 @@ mod tests {
     fn every_modelled_key_is_in_the_table() {
         // Feature levels, which Kafka sets with its storage tool, a key that Kafka 4.4 has no more, and keys that it has at run
         // time only.
-        const OTHERS: [&str; 6] = [
+        const OTHERS: [&str; 8] = [
+            "metadata.version",
+            "kraft.version",
             "eligible.leader.replicas.version",
             "transaction.version",
             "leader.imbalance.per.broker.percentage",

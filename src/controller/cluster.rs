@@ -6,9 +6,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::METADATA_VERSION;
 use super::replication;
 use super::state::{ControllerState, Decision};
+use crate::config::features::{METADATA_VERSION, MetadataVersion};
 use crate::defect::Defect;
 use crate::metadata::{BrokerRegistration, MetadataRecord, directory};
 use crate::protocol::{BrokerEpoch, BrokerId, ErrorCode, Offset};
@@ -54,6 +54,7 @@ pub fn register_broker(
         let was_orderly = former.epoch.0 == request.previous_broker_epoch;
         replication::handle_broker_shutdown(state, broker, was_orderly, &mut records);
     }
+    let has_directories = state.image.metadata_version() >= MetadataVersion::DIRECTORIES;
     records.push(MetadataRecord::RegisterBroker {
         broker,
         incarnation: request.incarnation_id,
@@ -62,7 +63,7 @@ pub fn register_broker(
         rack: request.rack.as_ref().map(|rack| rack.to_string()),
         fenced,
         in_controlled_shutdown,
-        log_dirs: request.log_dirs.clone(),
+        log_dirs: if has_directories { request.log_dirs.clone() } else { Vec::new() },
     });
     Ok(Decision { records, response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0) })
 }
@@ -98,10 +99,10 @@ fn check_registration(state: &ControllerState, request: &BrokerRegistrationReque
             return Err(ErrorCode::InvalidRegistration);
         }
     }
-    let metadata_version = request.features.iter().find(|f| f.name.as_str() == METADATA_VERSION.0);
-    if metadata_version
-        .is_some_and(|f| !(f.min_supported_version..=f.max_supported_version).contains(&METADATA_VERSION.1))
-    {
+    let metadata_version = request.features.iter().find(|f| f.name.as_str() == METADATA_VERSION);
+    if metadata_version.is_some_and(|f| {
+        !(f.min_supported_version..=f.max_supported_version).contains(&state.image.metadata_version().0)
+    }) {
         return Err(ErrorCode::UnsupportedVersion);
     }
     let listener = request.listeners.first().ok_or(ErrorCode::InvalidRegistration)?;

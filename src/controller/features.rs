@@ -9,7 +9,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, error};
-use crate::metadata::{ELR_VERSION, FEATURES, MetadataRecord};
+use crate::config::BrokerConfig;
+use crate::config::features::{ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, level_name};
+use crate::metadata::{BROKER_RESOURCE, MetadataRecord};
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::error_message;
 
@@ -20,7 +22,43 @@ const DOWNGRADES: std::ops::RangeInclusive<i8> = 2..=3;
 /// The response has a result for each feature up to this version.
 const RESULTS_UP_TO: i16 = 1;
 
-/// UpdateFeatures: all of the updates, or none.
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// The features of a new cluster, as far as they are in its metadata.
+pub fn initial_levels(config: &BrokerConfig) -> Vec<MetadataRecord> {
+    let levels = [(METADATA_VERSION, config.metadata_version.0), (ELR_VERSION, config.initial_elr_version())];
+    levels.into_iter().filter(|(_, level)| *level > 0).map(|(name, level)| feature_level(name, level)).collect()
+}
+
+pub fn feature_level(name: &str, level: i16) -> MetadataRecord {
+    MetadataRecord::FeatureLevel { name: name.to_owned(), level }
+}
+
+/// With eligible leader replicas, all brokers have the same `min.insync.replicas`. The value in this controller's file
+/// becomes the cluster's, unless that has one (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
+pub fn with_elr_safety(state: &ControllerState, mut records: Vec<MetadataRecord>) -> Vec<MetadataRecord> {
+    if !records.contains(&feature_level(ELR_VERSION, 1)) {
+        return records;
+    }
+    let set = |broker: &str, value| MetadataRecord::Config {
+        resource_type: BROKER_RESOURCE,
+        resource_name: broker.to_owned(),
+        name: MIN_INSYNC_REPLICAS.to_owned(),
+        value,
+    };
+    if state.image.cluster_default(MIN_INSYNC_REPLICAS).is_none() {
+        records.push(set("", Some(state.config.min_insync_replicas.to_string())));
+    }
+    for (broker, configs) in &state.image.broker_configs {
+        if !broker.is_empty() && configs.contains_key(MIN_INSYNC_REPLICAS) {
+            records.push(set(broker, None));
+        }
+    }
+    records
+}
+
+/// UpdateFeatures: all of the updates, or none. The caller takes a record for `kraft.version` out, because the quorum
+/// writes its own.
 pub fn update_features(
     state: &ControllerState,
     request: &UpdateFeaturesRequest,
@@ -28,18 +66,18 @@ pub fn update_features(
 ) -> Decision<UpdateFeaturesResponse> {
     let mut names = BTreeSet::new();
     let mut records = Vec::new();
+    let proposed = request.feature_updates.iter().find(|update| update.feature.as_str() == METADATA_VERSION);
+    let metadata_version =
+        proposed.map_or(state.image.metadata_version(), |update| MetadataVersion(update.max_version_level));
     for update in &request.feature_updates {
         let updated = if names.insert(&update.feature) {
-            update_feature(state, update, api_version)
+            update_feature(state, update, metadata_version, api_version)
         } else {
             error(ErrorCode::InvalidRequest, format!("The feature {} appears more than once.", update.feature))
         };
         match updated {
             Ok(record) => records.extend(record),
-            Err((code, message)) => {
-                let response = UpdateFeaturesResponse::default().with_error_code(code.code());
-                return Decision::read_only(response.with_error_message(Some(error_message(message))));
-            }
+            Err(error) => return Decision::read_only(rejected(error)),
         }
     }
     if request.validate_only {
@@ -52,12 +90,19 @@ pub fn update_features(
     };
     let results = request.feature_updates.iter().filter(|_| api_version <= RESULTS_UP_TO).map(result);
     let response = UpdateFeaturesResponse::default().with_error_message(None).with_results(results.collect());
-    Decision { records, response }
+    // The other levels may depend on it.
+    records.sort_by_key(|record| *record != feature_level(METADATA_VERSION, metadata_version.0));
+    Decision { records: with_elr_safety(state, records), response }
+}
+
+pub fn rejected((code, message): ApiError) -> UpdateFeaturesResponse {
+    UpdateFeaturesResponse::default().with_error_code(code.code()).with_error_message(Some(error_message(message)))
 }
 
 fn update_feature(
     state: &ControllerState,
     update: &FeatureUpdateKey,
+    metadata_version: MetadataVersion,
     api_version: i16,
 ) -> Result<Option<MetadataRecord>, ApiError> {
     let (name, wanted) = (update.feature.as_str(), update.max_version_level);
@@ -72,17 +117,17 @@ fn update_feature(
     if wanted < 0 {
         return invalid("A feature version cannot be less than 0.");
     }
+    // `kafka-features upgrade --release-version` names them too. Their level is kept for Kafka, and has no effect.
+    if ["share.version", "streams.version"].contains(&name) {
+        return Ok(Some(feature_level(name, wanted)));
+    }
     let Some((_, min, max)) = FEATURES.iter().find(|(known, ..)| *known == name) else {
         return invalid("Local controller does not support this feature.");
     };
     if !(*min..=*max).contains(&wanted) {
         return invalid(&format!("Local controller only supports versions {min}-{max}"));
     }
-    let current = match name {
-        "group.version" => *max,
-        "transaction.version" => state.config.transactions.transaction_version,
-        name => state.image.features.get(name).copied().unwrap_or(0),
-    };
+    let current = state.image.level_of(name, &state.config);
     if wanted < current && !may_go_down {
         return invalid(
             "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe \
@@ -95,9 +140,17 @@ fn update_feature(
     if wanted == current {
         return Ok(None);
     }
-    // The others are settings of the servers here, which do not change while they run.
-    if name != ELR_VERSION {
-        return invalid("This server keeps the level that it was started with.");
+    match name {
+        METADATA_VERSION if MetadataVersion(current).has_records_unknown_to(metadata_version) => {
+            invalid("Refusing to perform the requested downgrade because it might delete metadata information.")
+        }
+        ELR_VERSION if metadata_version < MetadataVersion::ELR => invalid(&format!(
+            "It depends on metadata.version {}.",
+            level_name(METADATA_VERSION, MetadataVersion::ELR.0)
+        )),
+        KRAFT_VERSION if wanted < current => invalid("Can't downgrade the version of this feature."),
+        METADATA_VERSION | ELR_VERSION | KRAFT_VERSION => Ok(Some(feature_level(name, wanted))),
+        // The others are settings of the servers here, which do not change while they run.
+        _ => invalid("This server keeps the level that it was started with."),
     }
-    Ok(Some(MetadataRecord::FeatureLevel { name: name.to_owned(), level: wanted }))
 }

@@ -8,14 +8,15 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::METADATA_TOPIC;
 use crate::config::MetadataLogConfig;
 use crate::defect::{Defect, Defects};
-use crate::log::{AppendError, Log, LogConfig, LogDirectory, ReadError};
-use crate::metadata::{MetadataRecord, Snapshot, decode_records, encode_records};
+use crate::log::{AppendError, Log, LogConfig, METADATA_LOG, ReadError, open_metadata_log, uuid_text};
+use crate::metadata::{
+    ImageChanges, MetadataImage, MetadataRecord, Snapshot, decode_records, encode_records, split_batch,
+};
 use crate::observe::LogStartReason;
-use crate::protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
-use crate::quorum::{ElectionState, LogEnd};
+use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, ReplicaKey};
+use crate::quorum::{ElectionState, LogEnd, VoterSet};
 use crate::world::{Chain, Disk, Time};
 
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES` and `MAX_FETCH_SIZE_BYTES`
@@ -29,8 +30,7 @@ pub struct MetadataLog {
     config: MetadataLogConfig,
     quorum_state: QuorumStateFile,
     election: Option<ElectionState>,
-    directory: LogDirectory,
-    partition: TopicPartition,
+    pub directory_id: Uuid,
     log: Log,
     /// By where the log ended that they stand for.
     snapshots: BTreeMap<LogEnd, SnapshotFile>,
@@ -80,7 +80,6 @@ impl MetadataLog {
         config: &MetadataLogConfig,
         defects: Defects,
     ) -> io::Result<MetadataLog> {
-        let partition = TopicPartition::new(METADATA_TOPIC, 0);
         let log_config = LogConfig {
             max_message_bytes: MAX_BATCH_BYTES as u64,
             segment_bytes: config.segment_bytes,
@@ -91,13 +90,8 @@ impl MetadataLog {
             file_delete_delay_ms: 0,
             ..LogConfig::default()
         };
-        let (mut directory, loaded) =
-            LogDirectory::open(disk.clone(), path, |_| log_config.clone(), new_id, Defects::NONE)?;
-        let log = match loaded.into_iter().find(|l| l.partition == partition) {
-            Some(loaded) => loaded.log,
-            None => directory.create_log(&partition, super::METADATA_TOPIC_ID, log_config.clone())?,
-        };
-        let dir = format!("{path}/{partition}");
+        let (log, directory_id) = open_metadata_log(disk, path, super::METADATA_TOPIC_ID, log_config, new_id)?;
+        let dir = format!("{path}/{METADATA_LOG}");
         let quorum_state = QuorumStateFile { disk: disk.clone(), dir: dir.clone() };
         let election = quorum_state.read()?.map(|state| state.election());
         let snapshots = recover_snapshots(disk, &dir, log.log_start())?;
@@ -107,8 +101,7 @@ impl MetadataLog {
             config: config.clone(),
             quorum_state,
             election,
-            directory,
-            partition,
+            directory_id,
             log,
             snapshots,
             new_bytes: 0,
@@ -132,7 +125,7 @@ impl MetadataLog {
     }
 
     /// Stores the quorum's state durably, if it has changed.
-    pub fn store_election(&mut self, election: ElectionState, voters: &[BrokerId]) -> io::Result<()> {
+    pub fn store_election(&mut self, election: ElectionState, voters: &VoterSet) -> io::Result<()> {
         if self.election != Some(election) {
             self.quorum_state.write(&QuorumState::new(election, voters))?;
             self.election = Some(election);
@@ -193,8 +186,7 @@ impl MetadataLog {
             Some((_, end)) => end,
             None => self.end_offset(),
         };
-        self.log.truncate_to(to)?;
-        self.directory.checkpoint_truncation([(&self.partition, &self.log)].into_iter())
+        self.log.truncate_to(to).map(drop)
     }
 
     /// Makes everything appended durable.
@@ -291,13 +283,28 @@ impl MetadataLog {
         if self.snapshots.contains_key(&end) {
             return Ok(());
         }
-        let waited_for = self.disk.take_wait();
+        self.disk.clone().in_background(|| {
+            self.write_partial(end, snapshot, wall_clock_ms)?;
+            self.keep_snapshot(end)?;
+            self.delete_oldest(now, wall_clock_ms)
+        })
+    }
+
+    fn write_partial(&self, end: LogEnd, snapshot: &Snapshot, wall_clock_ms: i64) -> io::Result<()> {
         let mut file = self.disk.create(&self.partial_path(end))?;
         file.append(&snapshot.encode(end.epoch, wall_clock_ms))?;
-        file.sync()?;
-        self.keep_snapshot(end)?;
-        self.delete_oldest(now, wall_clock_ms)?;
-        self.disk.restore_wait(waited_for);
+        file.sync()
+    }
+
+    /// The voters and features that the directory was formatted with.
+    pub fn bootstrap(&self) -> io::Result<Option<Snapshot>> {
+        self.disk.exists(&self.snapshot_path(BOOTSTRAP)).then(|| self.load_snapshot(BOOTSTRAP)).transpose()
+    }
+
+    pub fn write_bootstrap(&mut self, snapshot: &Snapshot) -> io::Result<()> {
+        self.write_partial(BOOTSTRAP, snapshot, snapshot.last_timestamp_ms)?;
+        self.keep_snapshot(BOOTSTRAP)?;
+        self.snapshots.remove(&BOOTSTRAP);
         Ok(())
     }
 
@@ -379,7 +386,6 @@ impl MetadataLog {
         let ours = LogEnd { epoch: self.log.latest_epoch().max(LeaderEpoch(0)), offset: self.end_offset() };
         let Some(latest) = self.latest_snapshot().filter(|latest| *latest > ours) else { return Ok(()) };
         self.log.truncate_fully_and_start_at(latest.offset)?;
-        self.directory.checkpoint_truncation([(&self.partition, &self.log)].into_iter())?;
         self.forget_snapshots_before(latest)
     }
 
@@ -393,7 +399,7 @@ impl MetadataLog {
 
     /// Orderly stop.
     pub fn close(&mut self) -> io::Result<()> {
-        self.directory.close([(&self.partition, &mut self.log)].into_iter(), BrokerEpoch::NONE)
+        self.log.close()
     }
 }
 
@@ -428,17 +434,51 @@ fn recover_snapshots(disk: &Disk, dir: &str, log_start: Offset) -> io::Result<BT
             disk.remove_file(&path)?;
             continue;
         }
-        let Some((offset, epoch)) = name.strip_suffix(SNAPSHOT_SUFFIX).and_then(|name| name.split_once('-')) else {
-            continue;
-        };
-        let (Ok(offset), Ok(epoch)) = (offset.parse(), epoch.parse()) else { continue };
-        match (LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset) }) {
+        let Some(end) = snapshot_end(&name) else { continue };
+        match end {
             BOOTSTRAP => {}
             end if end.offset < log_start => disk.remove_file(&path)?,
             end => drop(snapshots.insert(end, SnapshotFile::read(disk, &path)?)),
         }
     }
     Ok(snapshots)
+}
+
+fn snapshot_end(file: &str) -> Option<LogEnd> {
+    let (offset, epoch) = file.strip_suffix(SNAPSHOT_SUFFIX)?.split_once('-')?;
+    Some(LogEnd { epoch: LeaderEpoch(epoch.parse().ok()?), offset: Offset(offset.parse().ok()?) })
+}
+
+/// What the metadata log in `path` says, committed or not, and the ids of the voters if it knows them. It changes no file.
+pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<BrokerId>)> {
+    let dir = format!("{path}/{METADATA_LOG}");
+    let read = |name: &str| disk.open(&format!("{dir}/{name}")).and_then(|file| file.read_at(0, file.len() as usize));
+    let mut names = disk.read_dir(&dir)?;
+    names.sort();
+    let mut image = MetadataImage::default();
+    if let Some((end, name)) = names.iter().filter_map(|name| Some((snapshot_end(name)?, name))).max() {
+        let snapshot = Snapshot::decode(&read(name)?).map_err(|reason| invalid_data(format!("{name}: {reason}")))?;
+        image = MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch);
+    }
+    for name in names.iter().filter(|name| name.ends_with(".log")) {
+        let mut rest = read(name)?;
+        // A crash may have torn the last batch. The controller recovers from that, and reports any other damage.
+        while let Ok(Some(batch)) = split_batch(&mut rest)
+            && let Ok(records) = decode_records(&batch)
+        {
+            for (offset, epoch, record) in records {
+                if offset.0 == image.next_offset {
+                    image.apply(offset, epoch, &record, &mut ImageChanges::default());
+                }
+            }
+        }
+    }
+    let configured = QuorumStateFile { disk: disk.clone(), dir }.read()?.and_then(|state| state.current_voters);
+    let voters = match &image.voters {
+        Some(voters) => voters.iter().map(|voter| voter.id).collect(),
+        None => configured.iter().flatten().map(|voter| BrokerId(voter.voter_id)).collect(),
+    };
+    Ok((image, voters))
 }
 
 fn append_error(error: AppendError) -> io::Error {
@@ -468,15 +508,17 @@ fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> i
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct QuorumState {
-    #[serde(default)]
-    cluster_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_id: Option<String>,
     leader_id: i32,
     leader_epoch: i32,
     voted_id: i32,
-    #[serde(default)]
-    applied_offset: i64,
-    #[serde(default)]
-    current_voters: Vec<Voter>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    voted_directory_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    applied_offset: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    current_voters: Option<Vec<Voter>>,
     #[serde(rename = "data_version")]
     data_version: i16,
 }
@@ -488,25 +530,30 @@ struct Voter {
 }
 
 impl QuorumState {
-    fn new(election: ElectionState, voters: &[BrokerId]) -> QuorumState {
+    fn new(election: ElectionState, voters: &VoterSet) -> QuorumState {
         let id_of = |voter: Option<BrokerId>| voter.unwrap_or(BrokerId::NONE).0;
+        let is_static = !voters.is_dynamic();
+        let directory = election.voted.map_or(Uuid::nil(), |voted| voted.directory);
         QuorumState {
-            cluster_id: String::new(),
+            cluster_id: is_static.then(String::new),
             leader_id: id_of(election.leader),
             leader_epoch: election.epoch.0,
-            voted_id: id_of(election.voted),
-            applied_offset: 0,
-            current_voters: voters.iter().map(|voter| Voter { voter_id: voter.0 }).collect(),
-            data_version: 0,
+            voted_id: id_of(election.voted.map(|voted| voted.id)),
+            voted_directory_id: (!is_static).then(|| uuid_text::encode(directory)),
+            applied_offset: is_static.then_some(0),
+            current_voters: is_static
+                .then(|| voters.voters.iter().map(|voter| Voter { voter_id: voter.id.0 }).collect()),
+            data_version: (!is_static).into(),
         }
     }
 
     fn election(&self) -> ElectionState {
+        let directory = self.voted_directory_id.as_deref().and_then(uuid_text::decode).unwrap_or_default();
         let voter = |id| Some(BrokerId(id)).filter(|id| *id != BrokerId::NONE);
         ElectionState {
             epoch: LeaderEpoch(self.leader_epoch),
             leader: voter(self.leader_id),
-            voted: voter(self.voted_id),
+            voted: voter(self.voted_id).map(|id| ReplicaKey { id, directory }),
         }
     }
 }

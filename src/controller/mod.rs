@@ -27,6 +27,7 @@ mod reassignments;
 mod replication;
 mod state;
 mod topics;
+mod voters;
 
 #[cfg(test)]
 mod script_tests;
@@ -38,35 +39,34 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterPartitionResponse, ApiKey, ApiVersionsRequest,
-    ApiVersionsResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,
-    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse,
-    EnvelopeRequest, EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
+    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse, EnvelopeRequest,
+    EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
 };
 use kafka_protocol::protocol::Request;
 use rand::RngExt;
 use uuid::Uuid;
 
 use crate::config::BrokerConfig;
+use crate::config::features::{GROUP_VERSION, TRANSACTION_VERSION};
 use crate::log::batch::crc32c;
-use crate::metadata::{
-    BROKER_RESOURCE, ELR_VERSION, ImageChanges, METADATA_VERSION, MetadataImage, MetadataRecord, Snapshot,
-};
+use crate::metadata::{CLUSTER_ID, ImageChanges, MetadataImage, MetadataRecord, Snapshot};
 use crate::name::Name;
 use crate::observe::{BrokerEvent, Observation, Observer, QuorumEvent};
 use crate::protocol::wire::{RequestFrame, WireError, encode_response};
-use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use crate::quorum::{LogEnd, Outgoing, Quorum};
+use crate::protocol::{BrokerId, LeaderEpoch, Offset, ReplicaKey, Voter};
+use crate::quorum::{Identity, LogEnd, Outgoing, Quorum};
+use crate::server::{self, Connections, Node, ReplyTo};
 use crate::world::{Chain, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World};
 use heartbeats::BrokerControlState;
+pub use metadata_log::inspect;
 use metadata_log::{LoggedRecord, MetadataLog};
 pub use observed::Before;
-use raft::{MetadataFetch, Voters};
+use raft::{MetadataFetch, Peers};
 use state::{ControllerState, Decision};
 
 /// `Topic.CLUSTER_METADATA_TOPIC_NAME`
@@ -75,14 +75,17 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 pub const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 /// Served APIs: (key, lowest, highest version).
-const SERVED: [(ApiKey, i16, i16); 24] = [
+const SERVED: [(ApiKey, i16, i16); 27] = [
     (ApiKey::Envelope, 0, 0),
     (ApiKey::Fetch, 12, 18),
     (ApiKey::FetchSnapshot, 0, 1),
     (ApiKey::Vote, 0, 2),
     (ApiKey::BeginQuorumEpoch, 0, 1),
     (ApiKey::EndQuorumEpoch, 0, 1),
-    (ApiKey::ApiVersions, 0, 3),
+    (ApiKey::AddRaftVoter, 0, 1),
+    (ApiKey::RemoveRaftVoter, 0, 0),
+    (ApiKey::UpdateRaftVoter, 0, 0),
+    (ApiKey::ApiVersions, 0, 5),
     (ApiKey::CreateTopics, 2, 7),
     (ApiKey::DeleteTopics, 1, 6),
     (ApiKey::CreatePartitions, 0, 3),
@@ -102,27 +105,69 @@ const SERVED: [(ApiKey, i16, i16); 24] = [
     (ApiKey::AlterClientQuotas, 0, 1),
 ];
 
-/// How many requests a client may send before it has a response. Kafka reads one at a time; we disconnect a client that sends
-/// more than this.
-const QUEUED_REQUESTS_MAX: usize = 100;
-
 /// A check that had more to do than fits into one batch goes on after this (`QuorumController`).
 const CHECK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
 /// How one controller is set up.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
+    pub cluster_id: String,
     pub node_id: BrokerId,
     /// Where it listens. The host is the machine's name in observations.
     pub listen: HostPort,
-    /// All controllers, this one included (`controller.quorum.voters`).
-    pub voters: Vec<(BrokerId, HostPort)>,
+    /// It listens elsewhere after the next start, so the metadata log keeps the address that it has.
+    pub is_address_temporary: bool,
+    /// All controllers, this one included. With `kraft.version` 0 they are the voters (`controller.quorum.voters`).
+    pub controllers: Vec<(BrokerId, HostPort)>,
     /// Cluster-wide settings: of these the controller uses sessions, elections and topic defaults.
     pub broker: BrokerConfig,
     /// Directory of the metadata log (`metadata.log.dir`).
     pub log_dir: String,
     /// All brokers that the log names have ended, so nobody waits for the end of their sessions.
     pub are_brokers_dead: bool,
+}
+
+impl ControllerConfig {
+    /// For one of `controllers`, in a cluster of our own.
+    pub fn new(node_id: BrokerId, controllers: &[(BrokerId, HostPort)], broker: BrokerConfig, log_dir: &str) -> Self {
+        let (_, listen) = controllers.iter().find(|(id, _)| *id == node_id).expect("it is one of the controllers");
+        ControllerConfig {
+            cluster_id: CLUSTER_ID.to_owned(),
+            node_id,
+            listen: listen.clone(),
+            is_address_temporary: false,
+            controllers: controllers.to_vec(),
+            broker,
+            log_dir: log_dir.to_owned(),
+            are_brokers_dead: false,
+        }
+    }
+
+    fn open_log(&self, world: &World, directory: Option<Uuid>) -> io::Result<MetadataLog> {
+        let new_id = || directory.unwrap_or_else(|| random_uuid(&mut world.rng("directory-id")));
+        let place = (&world.disk(), self.log_dir.as_str());
+        MetadataLog::open(place, world.now(), new_id, &self.broker.metadata_log, self.broker.defects)
+    }
+
+    /// Prepares the directory of a new cluster, as `kafka-storage format` does. `voters`: those of `kraft.version` 1.
+    pub fn format(&self, world: &World, voters: Option<Vec<Voter>>) -> io::Result<()> {
+        let own = voters.iter().flatten().find(|voter| voter.id == self.node_id).map(|voter| voter.directory);
+        let mut records = features::initial_levels(&self.broker);
+        for feature in [GROUP_VERSION, TRANSACTION_VERSION] {
+            records.push(features::feature_level(feature, MetadataImage::default().level_of(feature, &self.broker)));
+        }
+        self.open_log(world, own)?.write_bootstrap(&Snapshot {
+            last_timestamp_ms: world.wall_clock_ms(),
+            voters,
+            records,
+        })
+    }
+}
+
+/// These controllers with new directory ids (`kafka-storage format --initial-controllers`).
+pub fn initial_voters(controllers: &[(BrokerId, HostPort)], mut rng: Rng) -> Vec<Voter> {
+    let voter = |(id, endpoint)| Voter { id, directory: random_uuid(&mut rng), endpoint };
+    controllers.iter().cloned().map(voter).collect()
 }
 
 /// The node ids and machine names of so many controllers: `controller`, or `controller-1` and so on.
@@ -134,21 +179,11 @@ pub fn nodes(count: u32) -> Vec<(BrokerId, String)> {
     }
 }
 
-/// Requests of one connection are served one by one, in order.
-#[derive(Default)]
-struct Connection {
-    /// Frames not served yet.
-    queued: VecDeque<Bytes>,
-    /// The last request served, until it has its response.
-    asked: Option<Asked>,
-}
-
 /// What a response needs to know of its request.
 #[derive(Clone, Copy)]
 struct Asked {
     key: ApiKey,
-    api_version: i16,
-    correlation_id: i32,
+    to: ReplyTo,
 }
 
 /// A response that is given once everything up to `offset` is committed (`DeferredEventQueue`).
@@ -156,19 +191,6 @@ struct Deferred {
     offset: Offset,
     conn: ConnId,
     response: Chain,
-}
-
-/// A message that leaves when the disk is through with what was asked of it before, as every other one after it: Kafka's
-/// raft client appends, flushes and answers fetches in one thread.
-struct Held {
-    message: Message,
-    wait: IoWait,
-}
-
-enum Message {
-    Response(ConnId, Chain),
-    /// To another controller.
-    Request(Outgoing),
 }
 
 /// A Fetch at the end of the log that waits for records (`fetchPurgatory`).
@@ -212,7 +234,11 @@ pub struct Controller {
     observer: Observer,
     log: MetadataLog,
     quorum: Quorum,
-    voters: Voters,
+    peers: Peers,
+    /// The voters, unless the log names others.
+    initial_voters: Vec<Voter>,
+    /// The request that waits for a change of the voters.
+    changing: Option<voters::Changing>,
     state: ControllerState,
     /// It leads the quorum, and has replayed all that was committed before.
     is_active: bool,
@@ -222,16 +248,14 @@ pub struct Controller {
     /// Changes by records before this one were observed by an earlier run.
     observes_from: Offset,
     deferred: VecDeque<Deferred>,
-    /// In the order in which they leave.
-    held: VecDeque<Held>,
+    /// Requests to other controllers that wait for the disk, in the order in which they leave.
+    held: VecDeque<(Outgoing, IoWait)>,
     fetches: Vec<ParkedFetch>,
-    /// Who has fetched from this leader, voters and brokers.
-    fetchers: BTreeMap<BrokerId, raft::Fetcher>,
-    connections: BTreeMap<ConnId, Connection>,
-    /// Connections with something to serve.
-    ready: VecDeque<ConnId>,
-    /// Connections whose next request waits for a commit.
-    waiting: Vec<ConnId>,
+    connections: Connections,
+    /// The request of each connection that is being served.
+    asked: BTreeMap<ConnId, Asked>,
+    /// Requests that wait for a commit.
+    waiting: Vec<(ConnId, Bytes)>,
     /// When leaders are balanced and unclean leaders elected next; `None`: nothing to do, or switched off.
     balance_at: Option<Time>,
     elect_unclean_at: Option<Time>,
@@ -245,17 +269,30 @@ impl Controller {
     /// Every broker known to a new active controller gets a fresh session: it takes a whole session timeout until a dead
     /// broker is fenced.
     pub fn open(world: World, config: ControllerConfig, observer: Observer) -> io::Result<Controller> {
-        let mut directory_ids = world.rng("directory-id");
-        let new_id = || random_uuid(&mut directory_ids);
-        let (now, place) = (world.now(), (&world.disk(), config.log_dir.as_str()));
-        let log = MetadataLog::open(place, now, new_id, &config.broker.metadata_log, config.broker.defects)?;
-        let ids: Vec<BrokerId> = config.voters.iter().map(|(id, _)| *id).collect();
+        let (now, log) = (world.now(), config.open_log(&world, None)?);
         let (settings, rng) = (config.broker.quorum.clone(), world.rng("quorum"));
         let mut state = ControllerState::new(config.broker.clone());
         if config.are_brokers_dead {
             state.dead_before = log.end_offset();
         }
-        let quorum = Quorum::open(now, config.node_id, ids, log.election(), log.end(), settings, rng);
+        let snapshot =
+            log.latest_snapshot().map(|end| log.load_snapshot(end).map(|snapshot| (end, snapshot))).transpose()?;
+        if let Some((end, snapshot)) = &snapshot {
+            state.load(MetadataImage::of_snapshot(snapshot, end.offset, end.epoch));
+        }
+        let uncommitted = log.read_from(Offset(state.image.next_offset))?.into();
+        let initial_voters =
+            log.bootstrap()?.and_then(|formatted| formatted.voters).unwrap_or_else(|| voters::configured(&config));
+        let identity = Identity {
+            key: ReplicaKey { id: config.node_id, directory: log.directory_id },
+            endpoint: (!config.is_address_temporary).then(|| config.listen.clone()),
+            bootstrap: config.controllers.iter().map(|(id, _)| *id).collect(),
+        };
+        let voters = voters::latest(&uncommitted, &state.image, &initial_voters);
+        let quorum = Quorum::open(now, identity, voters, log.election(), log.end(), settings, rng);
+        // A single thread waits for the disk, and requests are read meanwhile.
+        let mut connections = Connections::new(world.disk(), usize::MAX);
+        connections.enable();
         let mut controller = Controller {
             topic_ids: world.rng("topic-id"),
             disk: world.disk(),
@@ -264,19 +301,20 @@ impl Controller {
             state,
             is_active: false,
             // Several controllers may each know of a change first. A single one has observed all of it.
-            observes_from: if quorum.is_only_voter() { log.end_offset() } else { Offset::ZERO },
-            voters: Voters::new(&world, &config),
+            observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
+            peers: Peers::new(&world, &config),
+            initial_voters,
+            changing: None,
             world,
             config,
             log,
             quorum,
-            uncommitted: VecDeque::new(),
+            uncommitted,
             deferred: VecDeque::new(),
             held: VecDeque::new(),
             fetches: Vec::new(),
-            fetchers: BTreeMap::new(),
-            connections: BTreeMap::new(),
-            ready: VecDeque::new(),
+            connections,
+            asked: BTreeMap::new(),
             waiting: Vec::new(),
             balance_at: None,
             elect_unclean_at: None,
@@ -284,10 +322,9 @@ impl Controller {
             is_finished: false,
         };
         controller.store_election()?;
-        if let Some(snapshot) = controller.log.latest_snapshot() {
-            controller.load_snapshot(now, snapshot)?;
+        if let Some((end, snapshot)) = snapshot {
+            controller.observe_snapshot(now, end, snapshot);
         }
-        controller.uncommitted = controller.log.read_from(Offset(controller.state.image.next_offset))?.into();
         controller.observe_log(now);
         if controller.quorum.is_leader() {
             controller.begin_epoch(now)?;
@@ -357,7 +394,7 @@ impl Controller {
         let image = &self.state.image;
         let end = LogEnd { epoch: LeaderEpoch(image.last_epoch), offset: Offset(image.next_offset) };
         let wall_clock_ms = self.world.wall_clock_ms();
-        let voters = self.state.voters.clone();
+        let voters = image.voters.clone();
         let snapshot = Snapshot { last_timestamp_ms: wall_clock_ms, voters, records: image.records() };
         self.log.write_snapshot(now, end, &snapshot, wall_clock_ms)?;
         self.observe_snapshot(now, end, snapshot);
@@ -367,14 +404,13 @@ impl Controller {
     /// Begins with what a snapshot says instead of the records that it stands for.
     fn load_snapshot(&mut self, now: Time, end: LogEnd) -> io::Result<()> {
         let snapshot = self.log.load_snapshot(end)?;
-        let image = MetadataImage::of_snapshot(&snapshot.records, end.offset, end.epoch);
-        self.state.load(image, snapshot.voters.clone());
+        self.state.load(MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch));
         self.observe_snapshot(now, end, snapshot);
         Ok(())
     }
 
     fn observe_snapshot(&self, now: Time, end: LogEnd, snapshot: Snapshot) {
-        if self.quorum.is_only_voter() {
+        if self.is_alone() {
             return;
         }
         // Other controllers write the same at another time.
@@ -409,8 +445,8 @@ impl Controller {
                     Ok(()) => self.respond_to_committed(net),
                     Err(e) => self.halt(&e),
                 }
-            } else if let Some(conn) = self.ready.pop_front() {
-                self.serve_next(now, conn, net);
+            } else if let Some((conn, frame)) = self.connections.next_runnable() {
+                self.serve_next(now, conn, frame, net);
             } else {
                 self.schedule_checks(now);
                 return;
@@ -431,7 +467,7 @@ impl Controller {
             self.respond(deferred.conn, deferred.response, net);
         }
         if self.uncommitted.is_empty() {
-            self.ready.extend(self.waiting.drain(..));
+            self.resume_waiting();
         }
         let (end, high_watermark) = (self.log.end_offset(), self.high_watermark());
         self.complete_fetches(net, |fetch| fetch.wanted.has_news(end, high_watermark));
@@ -454,66 +490,55 @@ impl Controller {
     /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an envelope
     /// gets its response in an envelope.
     fn respond(&mut self, conn: ConnId, response: impl Into<Chain>, net: &mut Endpoint) {
+        let Some(Asked { key, to }) = self.asked.remove(&conn) else { return };
         let mut response = response.into();
-        let asked = self.connections.get(&conn).and_then(|connection| connection.asked);
-        if let Some(Asked { key: ApiKey::Envelope, correlation_id, .. }) = asked {
+        if key == ApiKey::Envelope {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
-            response = envelope(&data, correlation_id).into();
+            response = envelope(&data, to.correlation_id).into();
         }
-        self.send_after_disk(Message::Response(conn, response), net);
+        self.connections.owe(self.backlog());
+        self.connections.respond_with(to, response, net);
     }
 
-    /// Tells who asks that another controller is active, or none: it has to look for it, and to ask again.
+    /// Responds that this controller is not active. The sender has to find the active one, and to ask again.
     fn refuse(&mut self, conn: ConnId, net: &mut Endpoint) {
-        let Some(asked) = self.connections.get(&conn).and_then(|connection| connection.asked) else { return };
-        match raft::not_controller(asked) {
-            Some(response) => self.send_after_disk(Message::Response(conn, response.into()), net),
-            None => self.close(conn, net),
+        let Some(asked) = self.asked.remove(&conn) else { return };
+        let Some(response) = raft::not_controller(asked) else { return self.close(conn, net) };
+        self.connections.owe(self.backlog());
+        self.connections.respond_with(asked.to, response.into(), net);
+    }
+
+    /// What earlier messages wait for. No message overtakes them, because Kafka's raft client appends, flushes and
+    /// responds in one thread.
+    fn backlog(&self) -> Option<IoWait> {
+        IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait))
+    }
+
+    fn send_after_disk(&mut self, request: Outgoing, net: &mut Endpoint) {
+        match IoWait::both(self.backlog(), self.disk.take_wait()) {
+            None => self.send(request, net),
+            Some(wait) => self.held.push_back((request, wait)),
         }
     }
 
-    fn send_after_disk(&mut self, message: Message, net: &mut Endpoint) {
-        let before = self.held.back().map(|held| held.wait);
-        match IoWait::both(before, self.disk.take_wait()) {
-            None => self.send_message(message, net),
-            Some(wait) => self.held.push_back(Held { message, wait }),
-        }
-    }
-
-    fn send_message(&mut self, message: Message, net: &mut Endpoint) {
-        match message {
-            Message::Response(conn, response) => self.send(conn, response, net),
-            Message::Request(request) => self.voters.send(self.world.now(), request, net),
-        }
-    }
-
-    /// Sends the messages that the disk has let go.
+    /// Sends the messages that no longer wait for the disk.
     fn release(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
-        while let Some(Held { message, wait: _ }) = self.held.pop_front_if(|held| self.disk.is_over(now, held.wait)) {
-            self.send_message(message, net);
+        self.connections.release(now, net);
+        while let Some((request, _)) = self.held.pop_front_if(|(_, wait)| self.disk.is_over(now, *wait)) {
+            self.send(request, net);
         }
     }
 
-    fn send(&mut self, conn: ConnId, response: Chain, net: &mut Endpoint) {
-        if let Some(connection) = self.connections.get_mut(&conn) {
-            connection.asked = None;
-            net.send(conn, response);
-            net.unmute(conn);
-            if !connection.queued.is_empty() {
-                self.ready.push_back(conn);
-            }
-        }
+    fn resume_waiting(&mut self) {
+        self.waiting.drain(..).for_each(|(conn, frame)| self.connections.put_back(conn, frame));
     }
 
     fn receive(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
-        let Some(connection) = self.connections.get_mut(&conn) else { return };
-        if connection.queued.len() >= QUEUED_REQUESTS_MAX {
-            return self.close(conn, net);
-        }
-        connection.queued.push_back(frame);
-        if connection.asked.is_none() && connection.queued.len() == 1 {
-            self.ready.push_back(conn);
+        self.connections.put_off(conn, frame, net);
+        // It had sent too many requests.
+        if !self.connections.owns(conn) {
+            self.forget(conn);
         }
     }
 
@@ -523,24 +548,19 @@ impl Controller {
     }
 
     fn forget(&mut self, conn: ConnId) {
-        self.connections.remove(&conn);
+        self.connections.forget(conn);
+        self.asked.remove(&conn);
         self.fetches.retain(|f| f.conn != conn);
         self.deferred.retain(|d| d.conn != conn);
-        self.held.retain(|held| !matches!(held.message, Message::Response(to, _) if to == conn));
     }
 
-    fn serve_next(&mut self, now: Time, conn: ConnId, net: &mut Endpoint) {
-        let Some(connection) = self.connections.get_mut(&conn) else { return };
-        let Some(frame) = connection.queued.pop_front() else { return };
-        assert!(connection.asked.is_none(), "a connection has one request served at a time");
+    fn serve_next(&mut self, now: Time, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
         match self.serve(now, conn, frame.clone()) {
             Ok(Served::Response(response)) => self.respond(conn, response, net),
             Ok(Served::Later) => {}
             Ok(Served::Waits) => {
-                let connection = self.connections.get_mut(&conn).expect("it was served");
-                connection.queued.push_front(frame);
-                connection.asked = None;
-                self.waiting.push(conn);
+                self.asked.remove(&conn);
+                self.waiting.push((conn, frame));
             }
             Ok(Served::NotController) => self.refuse(conn, net),
             Err(ServeError::Wire(e)) => {
@@ -554,15 +574,16 @@ impl Controller {
     fn serve(&mut self, now: Time, conn: ConnId, frame: Bytes) -> Result<Served, ServeError> {
         let request = RequestFrame::decode(frame)?;
         let unserved = || WireError { what: "request", reason: format!("API key {}", request.api_key) };
-        let key = ApiKey::try_from(request.api_key).map_err(|()| unserved())?;
-        let version = request.api_version;
-        let is_served = SERVED.iter().any(|(served, min, max)| *served == key && (*min..=*max).contains(&version));
-        let connection = self.connections.get_mut(&conn).expect("its request is served");
-        let is_in_envelope = connection.asked.is_some();
-        connection.asked.get_or_insert(Asked { key, api_version: version, correlation_id: request.correlation_id });
+        let key = server::api_of(&SERVED, &request).ok_or_else(unserved)?;
+        let to = ReplyTo { conn, api_version: request.api_version, correlation_id: request.correlation_id };
+        let is_in_envelope = self.asked.contains_key(&conn);
+        self.asked.entry(conn).or_insert(Asked { key, to });
         match key {
-            ApiKey::ApiVersions => Ok(Served::Response(api_versions(&request, is_served)?.into())),
-            _ if !is_served => Err(ServeError::Wire(unserved())),
+            ApiKey::ApiVersions => {
+                let ControllerConfig { cluster_id, node_id, broker: config, .. } = &self.config;
+                let node = Node { served: &SERVED, cluster_id, id: *node_id, image: &self.state.image, config };
+                Ok(Served::Response(node.api_versions(&request)?.into()))
+            }
             // What a client has asked a broker (KIP-590).
             ApiKey::Envelope if !is_in_envelope => {
                 let envelope: EnvelopeRequest = request.body()?;
@@ -571,7 +592,10 @@ impl Controller {
             ApiKey::Fetch => self.fetch(now, conn, &request),
             ApiKey::FetchSnapshot => self.fetch_snapshot(now, &request),
             ApiKey::Vote | ApiKey::BeginQuorumEpoch | ApiKey::EndQuorumEpoch => self.serve_voter(now, key, &request),
+            ApiKey::UpdateRaftVoter => self.update_voter(now, &request),
             _ if !self.is_active => Ok(Served::NotController),
+            ApiKey::AddRaftVoter => self.add_voter(now, conn, &request),
+            ApiKey::RemoveRaftVoter => self.remove_voter(now, conn, &request),
             _ if !self.can_decide() => Ok(Served::Waits),
             ApiKey::BrokerRegistration => self.broker_registration(now, conn, &request),
             ApiKey::BrokerHeartbeat => self.broker_heartbeat(now, conn, &request),
@@ -602,10 +626,7 @@ impl Controller {
                 let response = self.describe_quorum(now, &request.body()?, request.api_version);
                 self.submit::<DescribeQuorumRequest>(conn, &request, Decision::read_only(response))
             }
-            ApiKey::UpdateFeatures => {
-                let decision = features::update_features(&self.state, &request.body()?, request.api_version);
-                self.submit::<UpdateFeaturesRequest>(conn, &request, decision)
-            }
+            ApiKey::UpdateFeatures => self.update_features(now, conn, &request),
             ApiKey::UnregisterBroker => {
                 let decision = cluster::unregister_broker(&self.state, &request.body()?);
                 self.submit::<UnregisterBrokerRequest>(conn, &request, decision)
@@ -761,25 +782,6 @@ impl Controller {
     }
 }
 
-/// What the metadata of a new cluster begins with (`ActivationRecordsGenerator`). With eligible leader replicas
-/// `min.insync.replicas` of this controller's file becomes everybody's: it is never read from a file again
-/// (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
-fn format(config: &BrokerConfig) -> Vec<MetadataRecord> {
-    let mut records =
-        vec![MetadataRecord::FeatureLevel { name: METADATA_VERSION.0.to_owned(), level: METADATA_VERSION.1 }];
-    if config.eligible_leader_replicas_version > 0 {
-        let level = config.eligible_leader_replicas_version;
-        records.push(MetadataRecord::FeatureLevel { name: ELR_VERSION.to_owned(), level });
-        records.push(MetadataRecord::Config {
-            resource_type: BROKER_RESOURCE,
-            resource_name: String::new(),
-            name: "min.insync.replicas".to_owned(),
-            value: Some(config.min_insync_replicas.to_string()),
-        });
-    }
-    records
-}
-
 fn check_again(now: Time, records: &[MetadataRecord]) -> Option<Time> {
     (records.len() >= replication::MAX_ELECTIONS_PER_CHECK).then(|| now + CHECK_AGAIN_AFTER)
 }
@@ -787,20 +789,6 @@ fn check_again(now: Time, records: &[MetadataRecord]) -> Option<Time> {
 /// An envelope with a response, or with why there is none.
 fn envelope(response: &EnvelopeResponse, correlation_id: i32) -> Bytes {
     encode_response::<EnvelopeRequest>(response, 0, correlation_id).expect("it has room for any response")
-}
-
-/// An unknown version is answered in version 0, with an error and what is served (KIP-511).
-fn api_versions(request: &RequestFrame, is_served: bool) -> Result<Bytes, WireError> {
-    let api_keys = SERVED.iter().map(|(key, min, max)| {
-        ApiVersion::default().with_api_key(*key as i16).with_min_version(*min).with_max_version(*max)
-    });
-    let response = ApiVersionsResponse::default().with_api_keys(api_keys.collect());
-    if is_served {
-        encode_response::<ApiVersionsRequest>(&response, request.api_version, request.correlation_id)
-    } else {
-        let response = response.with_error_code(ErrorCode::UnsupportedVersion.code());
-        encode_response::<ApiVersionsRequest>(&response, 0, request.correlation_id)
-    }
 }
 
 fn random_uuid(rng: &mut Rng) -> Uuid {
@@ -816,9 +804,7 @@ impl Process for Controller {
         let now = self.world.now();
         if !self.on_voter_event(now, &mut event, net) {
             match event {
-                Event::Accepted(conn) => {
-                    self.connections.insert(conn, Connection::default());
-                }
+                Event::Accepted(conn) => self.connections.open(conn, net),
                 Event::Frame(conn, frame) => self.receive(conn, frame.into_bytes(), net),
                 Event::Closed(conn) => self.forget(conn),
                 Event::Connected(_) => {}
@@ -855,8 +841,8 @@ impl Process for Controller {
         let checks = [self.state.heartbeats.next_check(), self.balance_at, self.elect_unclean_at];
         let checks = checks.into_iter().flatten().filter(|_| self.can_decide());
         // Those behind the first one wait for at least as long.
-        let first = self.held.front().and_then(|held| self.disk.over_at(held.wait));
-        let others = [self.quorum.deadline(), self.voters.deadline(), first];
+        let first = self.held.front().and_then(|(_, wait)| self.disk.over_at(*wait));
+        let others = [self.quorum.deadline(), self.peers.deadline(), self.connections.deadline(), first];
         fetches.chain(checks).chain(others.into_iter().flatten()).min()
     }
 

@@ -4,7 +4,9 @@
 use uuid::Uuid;
 
 use super::reassignments::Reassignment;
-use crate::metadata::{MetadataRecord, PartitionChange, PartitionState};
+use super::state::ControllerState;
+use crate::config::MetadataVersion;
+use crate::metadata::{MetadataRecord, PartitionChange, PartitionState, TopicImage};
 use crate::protocol::BrokerId;
 
 /// How far an election may go.
@@ -33,6 +35,7 @@ pub struct PartitionChangeBuilder<'a, F> {
     /// replicas are off (KIP-966).
     elr_below: Option<usize>,
     election: Election,
+    metadata_version: MetadataVersion,
     target_isr: Vec<BrokerId>,
     target_elr: Vec<BrokerId>,
     /// It came back from a stop that was not orderly, and may have lost committed records.
@@ -47,13 +50,14 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
     /// `is_acceptable_leader`: the broker is alive, neither fenced nor shutting down.
     pub fn new(
         partition: &'a PartitionState,
-        elr_below: Option<usize>,
+        (state, topic): (&ControllerState, &TopicImage),
         is_acceptable_leader: F,
     ) -> PartitionChangeBuilder<'a, F> {
         PartitionChangeBuilder {
             partition,
             is_acceptable_leader,
-            elr_below,
+            elr_below: state.elr_below(topic),
+            metadata_version: state.image.metadata_version(),
             election: Election::Online,
             target_isr: partition.isr.clone(),
             target_elr: partition.elr.clone(),
@@ -135,7 +139,10 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         // Replicas that go must not take part in the epoch that goes on without them
         // (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
         let loses_replicas = !partition.replicas.iter().all(|replica| self.target.replicas.contains(replica));
-        let leader = leader.or(loses_replicas.then_some(partition.leader));
+        // `triggerLeaderEpochBumpForIsrShrinkIfNeeded`
+        let shrink_needs_epoch = self.metadata_version < MetadataVersion::SHRINK_KEEPS_EPOCH
+            && !partition.isr.iter().all(|member| next_isr.contains(member));
+        let leader = leader.or((loses_replicas || shrink_needs_epoch).then_some(partition.leader));
         let last_known_elr = self.next_last_known(leader);
         let directories = self.next_directories();
         let Reassignment { replicas, adding, removing } = self.target;

@@ -9,29 +9,30 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, Replic
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, SnapshotId};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
-    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BeginQuorumEpochRequest, BeginQuorumEpochResponse,
-    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
-    DescribeQuorumRequest, DescribeQuorumResponse, EndQuorumEpochRequest, EndQuorumEpochResponse, EnvelopeResponse,
+    ApiVersionsRequest, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BeginQuorumEpochRequest,
+    BeginQuorumEpochResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+    BrokerRegistrationResponse, EndQuorumEpochRequest, EndQuorumEpochResponse, EnvelopeResponse,
     FetchRequest as LibraryFetchRequest, FetchResponse as LibraryFetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, TopicName, VoteRequest, VoteResponse, begin_quorum_epoch_request,
-    begin_quorum_epoch_response, describe_quorum_request, describe_quorum_response, end_quorum_epoch_request,
-    end_quorum_epoch_response, fetch_snapshot_request, fetch_snapshot_response, vote_request, vote_response,
+    FetchSnapshotResponse, TopicName, UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch_request,
+    begin_quorum_epoch_response, end_quorum_epoch_request, end_quorum_epoch_response, fetch_snapshot_request,
+    fetch_snapshot_response, update_raft_voter_request, vote_request, vote_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::metadata_log::{Fetched, SnapshotPiece};
+use super::metadata_log::{Fetched, LoggedRecord, SnapshotPiece};
 use super::{
     Asked, Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID, MetadataRecord, ParkedFetch, ServeError,
-    Served, envelope, format,
+    Served, envelope, features,
 };
 use crate::observe::{Observation, QuorumEvent};
 use crate::protocol::fetch::{FetchResponse, FetchedTopic, PartitionResponse};
-use crate::protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcConfig};
-use crate::protocol::wire::{RequestFrame, encode_response, message_of};
-use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset};
+use crate::protocol::rpc::{Completion, Reply, RpcClient, RpcConfig};
+use crate::protocol::wire::{RequestFrame, encode_response};
+use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, ReplicaKey, Voter};
 use crate::quorum::{LogEnd, Outgoing, Request, RequestBody, Response};
-use crate::world::{Chain, Endpoint, Event, HostPort, Time, World};
+use crate::server::ReplyTo;
+use crate::world::{Chain, Endpoint, Event, Time, World};
 
 /// `KafkaRaftClient.MAX_FETCH_WAIT_MS`
 const FETCH_WAIT_MAX_MS: i32 = 500;
@@ -42,39 +43,9 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// An offset that is not known.
 const UNKNOWN: Offset = Offset(-1);
 
-/// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`
-const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// What a leader remembers of who fetches its log, for DescribeQuorum (`LeaderState.ReplicaState`).
-pub(super) struct Fetcher {
-    log_end: Offset,
-    last_fetch: Time,
-    last_caught_up: Option<Time>,
-    /// Where the leader's log ended at the last fetch.
-    leader_end: Offset,
-}
-
-impl Fetcher {
-    fn new(now: Time) -> Fetcher {
-        Fetcher { log_end: UNKNOWN, last_fetch: now, last_caught_up: None, leader_end: Offset(i64::MAX) }
-    }
-
-    fn fetched(&mut self, now: Time, offset: Offset, leader_end: Offset) {
-        if offset >= leader_end {
-            self.last_caught_up = Some(now);
-        } else if offset >= self.leader_end {
-            self.last_caught_up = Some(self.last_fetch);
-        }
-        (self.log_end, self.last_fetch, self.leader_end) = (offset, now, leader_end);
-    }
-}
-
 /// The connections to the other controllers.
-pub(super) struct Voters {
+pub(super) struct Peers {
     rpc: RpcClient<Call>,
-    ids: Vec<BrokerId>,
-    peers: Vec<(BrokerId, PeerId)>,
-    request_timeout: Duration,
 }
 
 /// A request under way.
@@ -84,8 +55,8 @@ struct Call {
     api: ApiKey,
 }
 
-impl Voters {
-    pub fn new(world: &World, config: &ControllerConfig) -> Voters {
+impl Peers {
+    pub fn new(world: &World, config: &ControllerConfig) -> Peers {
         let rpc_config = RpcConfig {
             client_id: StrBytes::from_string(format!("raft-client-{}", config.node_id)),
             reconnect_backoff: RECONNECT_BACKOFF,
@@ -95,27 +66,54 @@ impl Voters {
             discover_versions: false,
         };
         let mut rpc = RpcClient::new(rpc_config, world.rng("raft-client"));
-        let others = config.voters.iter().filter(|(id, _)| *id != config.node_id);
-        let peers = others.map(|(id, address)| (*id, rpc.peer(address))).collect();
-        let ids = config.voters.iter().map(|(id, _)| *id).collect();
-        Voters { rpc, ids, peers, request_timeout: config.broker.quorum.request_timeout }
+        for (_, address) in config.controllers.iter().filter(|(id, _)| *id != config.node_id) {
+            rpc.peer(address);
+        }
+        Peers { rpc }
     }
 
     pub fn deadline(&self) -> Option<Time> {
         self.rpc.deadline()
     }
+}
 
-    pub fn send(&mut self, now: Time, outgoing: Outgoing, net: &mut Endpoint) {
-        let Outgoing { to, id, request: Request { from, epoch, body } } = outgoing;
-        let (_, peer) = *self.peers.iter().find(|(voter, _)| *voter == to).expect("a voter has an address");
-        let (rpc, timeout) = (&mut self.rpc, self.request_timeout);
+impl Controller {
+    pub(super) fn send(&mut self, outgoing: Outgoing, net: &mut Endpoint) {
+        let Outgoing { to, id, request: Request { from, to_directory, epoch, body } } = outgoing;
+        let ReplicaKey { id: from, directory } = from;
+        // Without an address, the request times out.
+        let Some(address) = self.address_of(to).cloned() else { return };
+        let (now, peer) = (self.world.now(), self.peers.rpc.peer(&address));
+        let (rpc, timeout) = (&mut self.peers.rpc, self.config.broker.quorum.request_timeout);
         let call = |api| Call { to, id, api };
         let topic = || TopicName(StrBytes::from_static_str(METADATA_TOPIC));
         match body {
+            RequestBody::ApiVersions => {
+                rpc.send(now, peer, 2, &ApiVersionsRequest::default(), timeout, call(ApiKey::ApiVersions), net)
+            }
+            RequestBody::UpdateVoter { endpoint } => {
+                let listener = update_raft_voter_request::Listener::default()
+                    .with_name(StrBytes::from_static_str(Voter::LISTENER))
+                    .with_host(StrBytes::from_string(endpoint.host))
+                    .with_port(endpoint.port);
+                let versions = update_raft_voter_request::KRaftVersionFeature::default()
+                    .with_min_supported_version(Voter::KRAFT_VERSIONS.0)
+                    .with_max_supported_version(Voter::KRAFT_VERSIONS.1);
+                let body = UpdateRaftVoterRequest::default()
+                    .with_cluster_id(Some(StrBytes::from_string(self.config.cluster_id.clone())))
+                    .with_current_leader_epoch(epoch.0)
+                    .with_voter_id(from.0)
+                    .with_voter_directory_id(directory)
+                    .with_listeners(vec![listener])
+                    .with_k_raft_version_feature(versions);
+                rpc.send(now, peer, 0, &body, timeout, call(ApiKey::UpdateRaftVoter), net);
+            }
             RequestBody::Vote { log, is_pre_vote } => {
                 let partition = vote_request::PartitionData::default()
                     .with_replica_epoch(epoch.0)
                     .with_replica_id(from.0.into())
+                    .with_replica_directory_id(directory)
+                    .with_voter_directory_id(to_directory)
                     .with_last_offset_epoch(log.epoch.0)
                     .with_last_offset(log.offset.0)
                     .with_pre_vote(is_pre_vote);
@@ -126,6 +124,7 @@ impl Voters {
             }
             RequestBody::BeginQuorumEpoch => {
                 let partition = begin_quorum_epoch_request::PartitionData::default()
+                    .with_voter_directory_id(to_directory)
                     .with_leader_id(from.0.into())
                     .with_leader_epoch(epoch.0);
                 let topic = begin_quorum_epoch_request::TopicData::default()
@@ -149,6 +148,7 @@ impl Voters {
             }
             RequestBody::Fetch { log, high_watermark } => {
                 let partition = FetchPartition::default()
+                    .with_replica_directory_id(directory)
                     .with_current_leader_epoch(epoch.0)
                     .with_fetch_offset(log.offset.0)
                     .with_last_fetched_epoch(log.epoch.0)
@@ -166,6 +166,7 @@ impl Voters {
                     .with_end_offset(snapshot.offset.0)
                     .with_epoch(snapshot.epoch.0);
                 let partition = fetch_snapshot_request::PartitionSnapshot::default()
+                    .with_replica_directory_id(directory)
                     .with_current_leader_epoch(epoch.0)
                     .with_snapshot_id(id)
                     .with_position(i64::try_from(position).unwrap_or(i64::MAX));
@@ -186,8 +187,7 @@ impl Voters {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MetadataFetch {
     topic_id: Uuid,
-    replica: BrokerId,
-    is_voter: bool,
+    replica: ReplicaKey,
     offset: Offset,
     /// [`LeaderEpoch::NONE`]: any.
     leader_epoch: LeaderEpoch,
@@ -199,7 +199,7 @@ pub(super) struct MetadataFetch {
 
 impl MetadataFetch {
     /// `None` unless the request is for the one partition of the metadata log (`RaftUtil.hasValidTopicPartition`).
-    fn read(request: &LibraryFetchRequest, api_version: i16, voters: &[BrokerId]) -> Option<MetadataFetch> {
+    fn read(request: &LibraryFetchRequest, api_version: i16) -> Option<MetadataFetch> {
         let [topic] = request.topics.as_slice() else { return None };
         let [partition] = topic.partitions.as_slice() else { return None };
         let is_metadata = if api_version >= 13 {
@@ -208,17 +208,21 @@ impl MetadataFetch {
             topic.topic.as_str() == METADATA_TOPIC
         };
         let replica = if api_version >= 15 { request.replica_state.replica_id } else { request.replica_id };
-        let replica = BrokerId(replica.0);
+        let replica = ReplicaKey { id: BrokerId(replica.0), directory: partition.replica_directory_id };
         (is_metadata && partition.partition == 0).then_some(MetadataFetch {
             topic_id: topic.topic_id,
             replica,
-            is_voter: voters.contains(&replica),
             offset: Offset(partition.fetch_offset),
             leader_epoch: LeaderEpoch(partition.current_leader_epoch),
             last_fetched_epoch: LeaderEpoch(partition.last_fetched_epoch),
             high_watermark: Offset(partition.high_watermark),
             max_wait_ms: request.max_wait_ms,
         })
+    }
+
+    /// Controllers do, so they can truncate what is never committed.
+    fn stores_log(&self) -> bool {
+        !self.replica.directory.is_nil()
     }
 
     fn is_invalid(&self) -> bool {
@@ -228,10 +232,10 @@ impl MetadataFetch {
             || self.leader_epoch != LeaderEpoch::NONE && self.last_fetched_epoch > self.leader_epoch
     }
 
-    /// There is something for the fetcher: records, or, for a voter, a higher high watermark (KIP-1166). Brokers keep
+    /// There is something for the fetcher: records, or, for a controller, a higher high watermark (KIP-1166). Brokers keep
     /// only what is committed, so they get nothing else.
     pub fn has_news(&self, log_end: Offset, high_watermark: Offset) -> bool {
-        if self.is_voter {
+        if self.stores_log() {
             self.offset < log_end || self.high_watermark < high_watermark
         } else {
             self.offset < high_watermark
@@ -244,7 +248,7 @@ const FETCH_RESPONSE_VERSION: i16 = 16;
 
 /// NOT_CONTROLLER in response to what brokers ask: for themselves, or for clients in an envelope.
 pub(super) fn not_controller(asked: Asked) -> Option<Bytes> {
-    let Asked { key, api_version: version, correlation_id: id } = asked;
+    let Asked { key, to: ReplyTo { api_version: version, correlation_id: id, .. } } = asked;
     let error = ErrorCode::NotController.code();
     let response = match key {
         ApiKey::Envelope => return Some(envelope(&EnvelopeResponse::default().with_error_code(error), id)),
@@ -281,7 +285,7 @@ pub(super) fn not_controller(asked: Asked) -> Option<Bytes> {
 impl Controller {
     /// The quorum's state is on disk before anybody hears of it: a vote must not be given twice.
     pub(super) fn store_election(&mut self) -> io::Result<()> {
-        self.log.store_election(self.quorum.election(), &self.voters.ids)
+        self.log.store_election(self.quorum.election(), self.quorum.voters())
     }
 
     /// Does what is due in the quorum, and takes up or gives back the lead.
@@ -293,8 +297,9 @@ impl Controller {
         } else if self.log.end().epoch < self.quorum.epoch() {
             self.begin_epoch(now)?;
         }
+        self.follow_change(now, net)?;
         for request in outgoing {
-            self.send_after_disk(super::Message::Request(request), net);
+            self.send_after_disk(request, net);
         }
         Ok(())
     }
@@ -303,78 +308,23 @@ impl Controller {
     pub(super) fn begin_epoch(&mut self, now: Time) -> io::Result<()> {
         let LogEnd { epoch: last_epoch, offset: log_end } = self.log.end();
         self.observe_quorum(now, QuorumEvent::Elected { leader_epoch: self.quorum.epoch(), log_end, last_epoch });
-        let is_new = log_end == Offset::ZERO;
-        self.append_in_epoch(if is_new { format(&self.config.broker) } else { vec![MetadataRecord::NoOp] })
-    }
-
-    /// What this leader knows of the quorum (`LeaderState.describeQuorum`). Voters are configured, not registered.
-    pub(super) fn describe_quorum(
-        &self,
-        now: Time,
-        request: &DescribeQuorumRequest,
-        api_version: i16,
-    ) -> DescribeQuorumResponse {
-        let response = DescribeQuorumResponse::default().with_error_message(Some(StrBytes::default()));
-        let is_metadata = |topic: &describe_quorum_request::TopicData| {
-            topic.topic_name.as_str() == METADATA_TOPIC && topic.partitions.iter().all(|p| p.partition_index == 0)
+        let is_level = |(.., record): &LoggedRecord| matches!(record, MetadataRecord::FeatureLevel { .. });
+        let records = if self.state.image.features.is_empty() && !self.uncommitted.iter().any(is_level) {
+            // A new cluster (`ActivationRecordsGenerator`).
+            let formatted =
+                self.log.bootstrap()?.map(|snapshot| snapshot.records).filter(|records| !records.is_empty());
+            features::with_elr_safety(
+                &self.state,
+                formatted.unwrap_or_else(|| features::initial_levels(&self.config.broker)),
+            )
+        } else {
+            vec![MetadataRecord::NoOp]
         };
-        if !matches!(request.topics.as_slice(), [topic] if is_metadata(topic)) {
-            let unknown = |partition: &describe_quorum_request::PartitionData| {
-                describe_quorum_response::PartitionData::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_error_code(ErrorCode::UnknownTopicOrPartition.code())
-                    .with_error_message(Some(StrBytes::from_string(message_of(ErrorCode::UnknownTopicOrPartition))))
-            };
-            let topics = request.topics.iter().map(|topic| {
-                describe_quorum_response::TopicData::default()
-                    .with_topic_name(topic.topic_name.clone())
-                    .with_partitions(topic.partitions.iter().map(unknown).collect())
-            });
-            return response.with_topics(topics.collect());
-        }
-        let wall_ms = self.world.wall_clock_ms();
-        let wall_clock = |at: Time| wall_ms - i64::try_from(now.since(at).as_millis()).unwrap_or(i64::MAX);
-        let state = |id: BrokerId| {
-            let state = describe_quorum_response::ReplicaState::default().with_replica_id(id.0.into());
-            let fetcher = self.fetchers.get(&id);
-            match fetcher {
-                _ if id == self.config.node_id => state
-                    .with_log_end_offset(self.log.end_offset().0)
-                    .with_last_fetch_timestamp(wall_ms)
-                    .with_last_caught_up_timestamp(wall_ms),
-                Some(fetcher) => state
-                    .with_log_end_offset(fetcher.log_end.0)
-                    .with_last_fetch_timestamp(wall_clock(fetcher.last_fetch))
-                    .with_last_caught_up_timestamp(fetcher.last_caught_up.map_or(-1, wall_clock)),
-                None => state.with_log_end_offset(-1),
-            }
-        };
-        let observers = self.fetchers.iter().filter(|(id, fetcher)| {
-            !self.voters.ids.contains(id) && now.since(fetcher.last_fetch) < OBSERVER_SESSION_TIMEOUT
-        });
-        let partition = describe_quorum_response::PartitionData::default()
-            .with_error_message(Some(StrBytes::default()))
-            .with_leader_id(self.config.node_id.0.into())
-            .with_leader_epoch(self.quorum.epoch().0)
-            .with_high_watermark(self.high_watermark().0)
-            .with_current_voters(self.voters.ids.iter().copied().map(state).collect())
-            .with_observers(observers.map(|(id, _)| state(*id)).collect());
-        let topic = describe_quorum_response::TopicData::default()
-            .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
-            .with_partitions(vec![partition]);
-        let node = |(id, address): &(BrokerId, HostPort)| {
-            let listener = describe_quorum_response::Listener::default()
-                .with_name(StrBytes::from_static_str("CONTROLLER"))
-                .with_host(StrBytes::from_string(address.host.clone()))
-                .with_port(address.port);
-            describe_quorum_response::Node::default().with_node_id(id.0.into()).with_listeners(vec![listener])
-        };
-        let nodes = self.config.voters.iter().filter(|_| api_version >= 2).map(node);
-        response.with_topics(vec![topic]).with_nodes(nodes.collect())
+        self.append_in_epoch(records)?;
+        self.lead_voters(now)
     }
 
     fn step_down(&mut self, now: Time, net: &mut Endpoint) {
-        self.fetchers.clear();
         if std::mem::take(&mut self.is_active) {
             self.observe_quorum(now, QuorumEvent::Deposed { leader_epoch: self.quorum.epoch() });
             (self.balance_at, self.elect_unclean_at) = (None, None);
@@ -383,7 +333,7 @@ impl Controller {
                 self.refuse(deferred.conn, net);
             }
         }
-        self.ready.extend(self.waiting.drain(..));
+        self.resume_waiting();
         if !self.fetches.is_empty() {
             self.complete_fetches(net, |_| true);
         }
@@ -408,7 +358,8 @@ impl Controller {
                         };
                         let body = RequestBody::Vote { log, is_pre_vote: partition.pre_vote };
                         let from = (partition.replica_id.0, partition.replica_epoch);
-                        let (error, leader, epoch, granted) = self.receive_from(now, from, body)?;
+                        let directories = (partition.replica_directory_id, partition.voter_directory_id);
+                        let (error, leader, epoch, granted) = self.receive_from(now, from, directories, body)?;
                         let partition = vote_response::PartitionData::default()
                             .with_error_code(error)
                             .with_leader_id(leader.into())
@@ -429,7 +380,12 @@ impl Controller {
                     None => BeginQuorumEpochResponse::default().with_error_code(invalid),
                     Some(partition) => {
                         let from = (partition.leader_id.0, partition.leader_epoch);
-                        let (error, leader, epoch, _) = self.receive_from(now, from, RequestBody::BeginQuorumEpoch)?;
+                        let (error, leader, epoch, _) = self.receive_from(
+                            now,
+                            from,
+                            (Uuid::nil(), partition.voter_directory_id),
+                            RequestBody::BeginQuorumEpoch,
+                        )?;
                         let partition = begin_quorum_epoch_response::PartitionData::default()
                             .with_error_code(error)
                             .with_leader_id(leader.into())
@@ -452,7 +408,8 @@ impl Controller {
                         let successors = partition.preferred_successors.iter().copied().map(BrokerId);
                         let body = RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
                         let from = (partition.leader_id.0, partition.leader_epoch);
-                        let (error, leader, epoch, _) = self.receive_from(now, from, body)?;
+                        let (error, leader, epoch, _) =
+                            self.receive_from(now, from, (Uuid::nil(), Uuid::nil()), body)?;
                         let partition = end_quorum_epoch_response::PartitionData::default()
                             .with_error_code(error)
                             .with_leader_id(leader.into())
@@ -470,8 +427,15 @@ impl Controller {
     }
 
     /// The response's error code, leader, epoch, and vote.
-    fn receive_from(&mut self, now: Time, from: (i32, i32), body: RequestBody) -> io::Result<(i16, i32, i32, bool)> {
-        let request = Request { from: BrokerId(from.0), epoch: LeaderEpoch(from.1), body };
+    pub(super) fn receive_from(
+        &mut self,
+        now: Time,
+        (id, epoch): (i32, i32),
+        (directory, to_directory): (Uuid, Uuid),
+        body: RequestBody,
+    ) -> io::Result<(i16, i32, i32, bool)> {
+        let request =
+            Request { from: ReplicaKey { id: BrokerId(id), directory }, to_directory, epoch: LeaderEpoch(epoch), body };
         let Response { error, epoch, leader, vote_granted } = self.quorum.receive(now, &request, self.log.end());
         self.store_election()?;
         Ok((error.map_or(0, |e| e.code()), leader.unwrap_or(BrokerId::NONE).0, epoch.0, vote_granted))
@@ -487,7 +451,7 @@ impl Controller {
     ) -> Result<Served, ServeError> {
         let request: LibraryFetchRequest = frame.body()?;
         let (api_version, correlation_id) = (frame.api_version, frame.correlation_id);
-        let Some(wanted) = MetadataFetch::read(&request, api_version, &self.voters.ids) else {
+        let Some(wanted) = MetadataFetch::read(&request, api_version) else {
             let response = FetchResponse { error: Some(ErrorCode::InvalidRequest), ..FetchResponse::default() };
             let version = api_version.min(FETCH_RESPONSE_VERSION);
             return Ok(Served::Response(response.encode(version, correlation_id)));
@@ -516,14 +480,10 @@ impl Controller {
         if let Err(error) = self.quorum.check_fetch(epoch) {
             return Ok(Err(error));
         }
-        let up_to = if wanted.is_voter { self.log.end_offset() } else { self.committed() };
+        let up_to = if wanted.stores_log() { self.log.end_offset() } else { self.committed() };
         let read = self.log.read(wanted.offset, wanted.last_fetched_epoch, up_to)?;
-        if matches!(read, Fetched::Records(_)) {
+        if matches!(read, Fetched::Records(_)) && wanted.replica.id != BrokerId::NONE {
             self.quorum.fetched_by(now, wanted.replica, wanted.offset);
-            if wanted.replica != BrokerId::NONE {
-                let fetcher = self.fetchers.entry(wanted.replica).or_insert(Fetcher::new(now));
-                fetcher.fetched(now, wanted.offset, self.log.end_offset());
-            }
         }
         Ok(Ok(read))
     }
@@ -608,7 +568,10 @@ impl Controller {
         match piece {
             Err(error) => partition.error_code = error.code(),
             Ok(SnapshotPiece { file_bytes, content }) => {
-                self.quorum.snapshot_fetched_by(now, BrokerId(request.replica_id.0));
+                self.quorum.snapshot_fetched_by(
+                    now,
+                    ReplicaKey { id: BrokerId(request.replica_id.0), directory: asked.replica_directory_id },
+                );
                 partition.snapshot_id = fetch_snapshot_response::SnapshotId::default()
                     .with_end_offset(snapshot.offset.0)
                     .with_epoch(snapshot.epoch.0);
@@ -636,14 +599,14 @@ impl Controller {
     /// Handles an event if it is of a connection to another controller.
     pub(super) fn on_voter_event(&mut self, now: Time, event: &mut Event, net: &mut Endpoint) -> bool {
         let mut replies = Vec::new();
-        let is_ours = self.voters.rpc.on_event(now, event, net, &mut replies);
+        let is_ours = self.peers.rpc.on_event(now, event, net, &mut replies);
         self.on_voter_replies(now, replies);
         is_ours
     }
 
     pub(super) fn on_voters_timer(&mut self, now: Time, net: &mut Endpoint) {
         let mut replies = Vec::new();
-        self.voters.rpc.on_timer(now, net, &mut replies);
+        self.peers.rpc.on_timer(now, net, &mut replies);
         self.on_voter_replies(now, replies);
     }
 
@@ -689,10 +652,12 @@ impl Controller {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }
             self.uncommitted.retain(|(offset, ..)| *offset < end);
+            self.read_voters(now);
             self.observe_log(now);
         } else if let Some(records) = records.filter(|records: &Bytes| !records.is_empty()) {
             let records = self.log.append_as_follower(&records, self.world.wall_clock_ms())?;
             self.uncommitted.extend(records);
+            self.read_voters(now);
             self.observe_log(now);
         }
         self.quorum.fetched(now, high_watermark, self.log.end());
@@ -712,6 +677,7 @@ impl Controller {
         }
         self.uncommitted.clear();
         self.load_snapshot(now, snapshot)?;
+        self.read_voters(now);
         self.quorum.fetched(now, snapshot.offset, self.log.end());
         self.observe_log(now);
         Ok(())
@@ -719,8 +685,12 @@ impl Controller {
 
     // What the laboratory hears. A single controller has nobody to disagree with.
 
+    pub(super) fn is_alone(&self) -> bool {
+        self.config.controllers.len() == 1
+    }
+
     pub(super) fn observe_quorum(&self, now: Time, event: QuorumEvent) {
-        if !self.quorum.is_only_voter() {
+        if !self.is_alone() {
             self.observe(now, Observation::Quorum(event));
         }
     }
@@ -752,6 +722,14 @@ fn decode(api: ApiKey, reply: &Reply) -> Option<(Response, Content)> {
         vote_granted,
     };
     Some(match api {
+        ApiKey::ApiVersions => {
+            (response(reply.decode::<ApiVersionsRequest>().ok()?.error_code, -1, -1, false), Content::Nothing)
+        }
+        ApiKey::UpdateRaftVoter => {
+            let body = reply.decode::<UpdateRaftVoterRequest>().ok()?;
+            let leader = body.current_leader;
+            (response(body.error_code, leader.leader_id.0, leader.leader_epoch, false), Content::Nothing)
+        }
         ApiKey::Vote => {
             let body = reply.decode::<VoteRequest>().ok()?;
             let partition = body.topics.first()?.partitions.first()?;

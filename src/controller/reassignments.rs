@@ -151,8 +151,8 @@ fn change(
         adding: or_now(reassignment.adding, &partition.adding),
         removing: or_now(reassignment.removing, &partition.removing),
     };
-    let mut builder = PartitionChangeBuilder::new(partition, state.elr_below(topic), |b| state.may_lead(partition, b))
-        .target(reassignment);
+    let mut builder =
+        PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b)).target(reassignment);
     for broker in new {
         builder = builder.directory(broker, default_directory(state, broker));
     }
@@ -186,7 +186,7 @@ fn cancel(
         isr.extend(replicas.first());
     }
     let election = if may_be_unclean { Election::Unclean } else { Election::Online };
-    let builder = PartitionChangeBuilder::new(partition, state.elr_below(topic), |b| state.may_lead(partition, b))
+    let builder = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
         .election(election)
         .target_isr(isr)
         .target(Reassignment { replicas, ..Reassignment::default() });

@@ -152,7 +152,7 @@ fn assign_to_dir(
         if candidate == broker { is_online } else { state.image.has_online_dir(partition, candidate) }
     };
     let may_lead = |candidate| state.is_active(candidate) && has_online_dir(candidate);
-    let mut builder = PartitionChangeBuilder::new(partition, state.elr_below(topic), may_lead).directory(broker, dir);
+    let mut builder = PartitionChangeBuilder::new(partition, (state, topic), may_lead).directory(broker, dir);
     if !is_online {
         let isr = partition.isr.iter().copied().filter(|member| *member != broker).collect();
         builder = builder.election(online_or_unclean(state, topic)).target_isr(isr);
@@ -264,7 +264,7 @@ fn leader_and_isr_updates<'a>(
                 && state.image.has_online_dir(partition, broker)
         };
         let isr = partition.isr.iter().copied().filter(|b| !goes(*b)).collect();
-        let builder = PartitionChangeBuilder::new(partition, state.elr_below(topic), may_lead)
+        let builder = PartitionChangeBuilder::new(partition, (state, topic), may_lead)
             .election(online_or_unclean(state, topic))
             .unclean_shutdown(unclean)
             .target_isr(isr);
@@ -332,7 +332,7 @@ fn alter_one_partition(
     let topic = state.image.topics.get(&topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition = topic.partitions.get(&data.partition_index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     validate_alter_partition(state, broker, partition, data, isr)?;
-    let record = PartitionChangeBuilder::new(partition, state.elr_below(topic), |b| state.may_lead(partition, b))
+    let record = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
         .election(online_or_unclean(state, topic))
         .target_isr(isr.iter().map(|(b, _)| *b).collect())
         .target_leader_recovering(data.leader_recovery_state == RECOVERING)
@@ -488,7 +488,7 @@ fn elect_leader(
     if !needed {
         return Err(ErrorCode::ElectionNotNeeded);
     }
-    let builder = PartitionChangeBuilder::new(partition, state.elr_below(topic), |b| state.may_lead(partition, b));
+    let builder = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b));
     builder.election(election).build(topic.id, index).ok_or(unavailable)
 }
 
@@ -496,7 +496,7 @@ fn elect_leader(
 pub fn maybe_balance_partition_leaders(state: &ControllerState) -> Vec<MetadataRecord> {
     let imbalanced = state.partitions().filter(|(_, _, p)| !p.has_preferred_leader());
     let changes = imbalanced.filter_map(|(topic, index, partition)| {
-        PartitionChangeBuilder::new(partition, state.elr_below(topic), |b| state.may_lead(partition, b))
+        PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
             .election(Election::Preferred)
             .build(topic.id, index)
     });

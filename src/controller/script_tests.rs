@@ -18,15 +18,15 @@ use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest, AlterPartitionRequest,
     AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerId as WireBrokerId, BrokerRegistrationRequest,
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, TopicName, alter_configs_request,
-    assign_replicas_to_dirs_request, incremental_alter_configs_request,
+    IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, TopicName, UpdateFeaturesRequest,
+    alter_configs_request, assign_replicas_to_dirs_request, incremental_alter_configs_request, update_features_request,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::heartbeats::BrokerControlState;
 use super::state::{ControllerState, Decision};
-use super::{cluster, configs, partitions, producer_ids, reassignments, replication, topics};
+use super::{cluster, configs, features, partitions, producer_ids, reassignments, replication, topics};
 use crate::config::BrokerConfig;
 use crate::metadata::{BROKER_RESOURCE, ImageChanges, MetadataRecord, PartitionState, TOPIC_RESOURCE};
 use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
@@ -72,7 +72,11 @@ impl Bench {
 
     fn execute(&mut self, args: &Args<'_>) -> String {
         match args.words.first().copied() {
-            Some("format") => self.apply(super::format(&self.state.config)),
+            Some("format") => {
+                self.apply(features::with_elr_safety(&self.state, features::initial_levels(&self.state.config)))
+            }
+            Some("config") => self.state.config.set(args.words[1], args.words[2]).unwrap(),
+            Some(verb @ ("upgrade" | "downgrade")) => self.update_feature(verb, args),
             Some("unclean-leader-election") => self.state.config.unclean_leader_election_enable = true,
             Some("register") => self.register(args),
             Some("heartbeat") => self.heartbeat(args),
@@ -95,6 +99,17 @@ impl Bench {
             command => panic!("unknown command {command:?}"),
         }
         std::mem::take(&mut self.out)
+    }
+
+    fn update_feature(&mut self, verb: &str, args: &Args<'_>) {
+        let update = update_features_request::FeatureUpdateKey::default()
+            .with_feature(StrBytes::from_string(args.words[1].to_owned()))
+            .with_max_version_level(crate::config::features::parse_level(args.words[1], args.words[2]).unwrap())
+            .with_upgrade_type(if verb == "upgrade" { 1 } else { 2 });
+        let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
+        let Decision { records, response } = features::update_features(&self.state, &request, 2);
+        response.error_message.into_iter().for_each(|message| self.say(message));
+        self.apply(records);
     }
 
     fn say(&mut self, line: impl std::fmt::Display) {

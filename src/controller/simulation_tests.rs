@@ -72,14 +72,7 @@ fn add_controllers(sim: &Simulation, shared: &Shared, config: &BrokerConfig, cou
     let voters: Vec<(BrokerId, HostPort)> = nodes(count).into_iter().map(address).collect();
     for (node_id, listen) in voters.clone() {
         let (shared, machine) = (shared.clone(), listen.host.clone());
-        let config = ControllerConfig {
-            node_id,
-            listen,
-            voters: voters.clone(),
-            broker: config.clone(),
-            log_dir: "metadata".to_owned(),
-            are_brokers_dead: false,
-        };
+        let config = ControllerConfig::new(node_id, &voters, config.clone(), "metadata");
         sim.add_machine(&machine.clone(), true, move |world, mut net| -> ProcessFuture {
             let (shared, machine) = (shared.clone(), machine.clone());
             let observer: Observer = Rc::new(move |at, by, observation| {
@@ -268,7 +261,7 @@ impl FakeBroker {
             }
         }
         let snapshot = Snapshot::decode(&content.freeze()).expect("a whole snapshot");
-        self.image = MetadataImage::of_snapshot(&snapshot.records, Offset(id.end_offset), LeaderEpoch(id.epoch));
+        self.image = MetadataImage::of_snapshot(&snapshot, Offset(id.end_offset), LeaderEpoch(id.epoch));
         lock(&self.shared).loaded_snapshots.insert(self.id);
     }
 }
@@ -557,14 +550,14 @@ fn nobody_is_fenced_for_the_time_that_the_controller_was_down() {
 }
 
 #[test]
-fn an_orderly_stop_leaves_the_clean_shutdown_marker() {
+fn an_orderly_stop_leaves_no_marker_that_a_broker_in_the_same_directory_would_trust() {
     simulate(6, |sim| async move {
         let shared = cluster(&sim, BrokerConfig::default(), 1).await;
         pass(&sim, 1_000 * MS).await;
         sim.terminate(CONTROLLER);
         pass(&sim, 10 * MS).await;
         assert!(!sim.is_running(CONTROLLER));
-        assert!(sim.disk(CONTROLLER).exists("metadata/.kafka_cleanshutdown"));
+        assert!(!sim.disk(CONTROLLER).exists("metadata/.kafka_cleanshutdown"));
         assert_eq!(
             lock(&shared).observations.last().map(|(_, o)| o.clone()),
             Some(Observation::Broker(BrokerEvent::CleanShutdown))
@@ -726,7 +719,7 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0_and_of_others_wit
         let frame = client.receive(conn).await.expect("answered");
         let response = decode_response::<ApiVersionsRequest>(&frame, 0).expect("a version 0 response");
         assert_eq!(response.error_code, ErrorCode::UnsupportedVersion.code());
-        assert!(response.api_keys.iter().any(|k| k.api_key == ApiKey::BrokerRegistration as i16));
+        assert!(response.api_keys.iter().any(|k| k.api_key == ApiKey::ApiVersions as i16));
         let mut frame = client.frame(1, &BrokerHeartbeatRequest::default()).to_vec();
         frame[3] = 9;
         client.net.send(conn, Bytes::from(frame));

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::heartbeats::BrokerHeartbeatManager;
 use crate::config::BrokerConfig;
-use crate::metadata::{ControlRecord, ImageChanges, MetadataImage, MetadataRecord, PartitionState, TopicImage};
-use crate::protocol::{BrokerId, LeaderEpoch, Offset, Voter};
+use crate::metadata::{ImageChanges, MetadataImage, MetadataRecord, PartitionState, TopicImage};
+use crate::protocol::{BrokerId, LeaderEpoch, Offset};
 use crate::world::Time;
 
 /// Records to append, and the response that is given once they are committed (`ControllerResult`).
@@ -26,8 +26,6 @@ impl<R> Decision<R> {
 /// What `QuorumController` and its managers keep.
 pub struct ControllerState {
     pub image: MetadataImage,
-    /// Those that the log names, if it does: Kafka wrote it with `kraft.version` 1 (KIP-853). Snapshots have to keep them.
-    pub voters: Option<Vec<Voter>>,
     /// Offset of each broker's RegisterBrokerRecord: it is unfenced once it has applied it. Not always its epoch:
     /// an amended registration keeps the epoch (`registerBrokerRecordOffsets`).
     pub registration_offsets: BTreeMap<BrokerId, Offset>,
@@ -41,7 +39,7 @@ impl ControllerState {
     pub fn new(config: BrokerConfig) -> ControllerState {
         ControllerState {
             image: MetadataImage::default(),
-            voters: None,
+
             registration_offsets: BTreeMap::new(),
             heartbeats: BrokerHeartbeatManager::new(config.broker_session_timeout),
             dead_before: Offset::ZERO,
@@ -51,8 +49,7 @@ impl ControllerState {
 
     /// Begins again with the image of a snapshot. Brokers may have registered with its last record
     /// (`QuorumController.handleLoadSnapshot`).
-    pub fn load(&mut self, image: MetadataImage, voters: Option<Vec<Voter>>) {
-        self.voters = voters;
+    pub fn load(&mut self, image: MetadataImage) {
         self.registration_offsets =
             image.brokers.keys().map(|broker| (*broker, Offset(image.next_offset - 1))).collect();
         self.heartbeats = BrokerHeartbeatManager::new(self.config.broker_session_timeout);
@@ -106,11 +103,8 @@ impl ControllerState {
             | MetadataRecord::NoOp
             | MetadataRecord::ClearElr { .. }
             | MetadataRecord::FeatureLevel { .. }
-            | MetadataRecord::ClientQuota { .. } => {}
-            MetadataRecord::Control(ControlRecord::Voters(voters)) => self.voters = Some(voters.clone()),
-            MetadataRecord::Control(
-                ControlRecord::SnapshotHeader { .. } | ControlRecord::SnapshotFooter | ControlRecord::KRaftVersion(_),
-            ) => {}
+            | MetadataRecord::ClientQuota { .. }
+            | MetadataRecord::Control(_) => {}
         }
         self.image.apply(offset, epoch, record, changes);
     }

@@ -109,7 +109,7 @@ impl Settings {
                 min_insync_replicas: effective.min_insync_replicas.unsigned_abs(),
                 flush_messages: effective.log.flush_messages.min(i64::MAX as u64),
                 unclean_leader_election: effective.unclean_leader_election_enable,
-                eligible_leader_replicas_version: variant.cluster.config.eligible_leader_replicas_version,
+                eligible_leader_replicas_version: variant.cluster.config.initial_elr_version(),
             };
             settings.topics.insert(topic.name.clone(), topic_settings);
         }

@@ -8,14 +8,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use kafka_protocol::messages::TopicName;
-
-use crate::broker::{Broker, BrokerOptions};
-use crate::client::{Admin, AdminOutcome, AdminResult, ErrorName, NewTopic};
+use crate::broker::{Broker, BrokerOptions, CLUSTER_ID};
+use crate::client::{Admin, AdminResult, NewTopic};
 use crate::config::BrokerConfig;
 use crate::controller::{self, Controller, ControllerConfig};
-use crate::protocol::{BrokerId, ErrorCode, TopicPartition};
-use crate::scenario::{AdminAction, Topic, Variant};
+use crate::protocol::{BrokerId, TopicPartition};
+use crate::scenario::{AdminAction, AdminContext, Topic, Variant};
 use crate::world::sim::{ProcessFuture, Simulation};
 use crate::world::{self, Endpoint, Event, HostPort, Process, Time, World, go_on};
 
@@ -34,6 +32,8 @@ pub struct Cluster {
     pub brokers: u32,
     /// Their machines.
     pub controllers: Vec<String>,
+    /// The broker and the controller of each combined node. They are two machines that suffer the same faults.
+    pub combined: Vec<(String, String)>,
     /// The rack of each broker, in the order of their ids; empty: none.
     racks: Vec<String>,
     configs: Configs,
@@ -72,7 +72,16 @@ impl Cluster {
     pub(super) fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
         let (brokers, racks) = (variant.cluster.brokers, variant.cluster.racks.clone());
         let controllers = controllers(variant.cluster.controllers);
-        Cluster { testbed, recorder, brokers, controllers, racks, configs, admins: Rc::default() }
+        Cluster {
+            testbed,
+            recorder,
+            combined: combined(variant),
+            brokers,
+            controllers,
+            racks,
+            configs,
+            admins: Rc::default(),
+        }
     }
 
     /// Adds the controllers and the brokers to a simulated world. They boot at once.
@@ -82,20 +91,32 @@ impl Cluster {
         let observer = recorder.observer();
         let voters = voters(variant, CONTROLLER_PORT);
         recorder.state().ghost.quorum.voters = voters.len();
+        let first = &voters[..voters.len() - variant.cluster.observers as usize];
+        let initial =
+            (config.kraft_version > 0).then(|| controller::initial_voters(first, Testbed::rng(sim, "initial-voters")));
+        let log_dir = if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
         for (node_id, listen) in voters.clone() {
             let machine = listen.host.clone();
-            let (voters, broker, log_dir) = (voters.clone(), config.clone(), "data".to_owned());
-            let controller = ControllerConfig { node_id, listen, voters, broker, log_dir, are_brokers_dead: false };
+            let controller = ControllerConfig::new(node_id, &voters, config.clone(), log_dir);
+            // Only the first disk is formatted with voters. A controller with a later one is an observer.
+            let to_format = Rc::new(Cell::new(initial.clone().filter(|_| first.contains(&(node_id, listen)))));
             let (sink, latest) = (observer.clone(), configs.clone());
             sim.add_machine(&machine.clone(), true, move |world, net| {
                 let (controller, sink) = (controller.clone(), sink.clone());
                 let controller = ControllerConfig { broker: latest.of(&machine), ..controller };
-                program(net, move || Controller::open(world, controller, sink).ok())
+                let to_format = to_format.take();
+                program(net, move || {
+                    if to_format.is_some() {
+                        controller.format(&world, to_format).ok()?;
+                    }
+                    Controller::open(world, controller, sink).ok()
+                })
             });
         }
         for (i, id) in (1..=variant.cluster.brokers).enumerate() {
             let id = BrokerId(i32::try_from(id).expect("a scenario has few brokers"));
             let options = BrokerOptions {
+                cluster_id: CLUSTER_ID.to_owned(),
                 id,
                 listen: HostPort::new(machine_of(id), BROKER_PORT),
                 controllers: voters.clone(),
@@ -156,6 +177,12 @@ impl Cluster {
         }
     }
 
+    pub fn admin_context(&self, partitions: Vec<TopicPartition>, topics: Vec<Topic>) -> AdminContext {
+        let nodes = controller::nodes(self.controllers.len() as u32).into_iter();
+        let controllers = nodes.map(|(id, machine)| (id, HostPort::new(machine, CONTROLLER_PORT))).collect();
+        AdminContext { partitions, topics, brokers: self.bootstrap(), controllers }
+    }
+
     /// Sends one administrative request from a machine of its own; the result appears in `admin_done` under
     /// the machine's name, which is returned.
     pub fn administer(&self, request: AdminRequest) -> String {
@@ -175,6 +202,24 @@ impl Cluster {
 /// The machines of so many controllers.
 pub fn controllers(count: u32) -> Vec<String> {
     controller::nodes(count).into_iter().map(|(_, machine)| machine).collect()
+}
+
+/// See [`Cluster::combined`].
+pub(super) fn combined(variant: &Variant) -> Vec<(String, String)> {
+    let controllers = controllers(variant.cluster.controllers).into_iter().filter(|_| variant.cluster.is_combined);
+    (1..).map(|id| machine_of(BrokerId(id))).zip(controllers).collect()
+}
+
+/// Adds the other half of each combined node among `machines`.
+pub(super) fn whole_nodes(mut machines: Vec<String>, combined: &[(String, String)]) -> Vec<String> {
+    for (broker, controller) in combined {
+        match (machines.contains(broker), machines.contains(controller)) {
+            (true, false) => machines.push(controller.clone()),
+            (false, true) => machines.push(broker.clone()),
+            (true, true) | (false, false) => {}
+        }
+    }
+    machines
 }
 
 /// Node ids and addresses of all controllers.
@@ -229,8 +274,8 @@ pub fn program_from<P: Process + 'static>(
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
     CreateTopics(Vec<Topic>),
-    /// An action of a scenario, with the partitions that it names, and the scenario's topics.
-    Act(AdminAction, Vec<TopicPartition>, Vec<Topic>),
+    /// An action of a scenario, with what it refers to.
+    Act(AdminAction, AdminContext),
 }
 
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -261,7 +306,7 @@ impl AdminProcess {
     fn step(&mut self) {
         let overdue = self.world.now() >= self.give_up_at;
         let result = match self.admin.take_results().next() {
-            Some(AdminResult { outcome: Ok(outcome), .. }) => judge(&outcome),
+            Some(AdminResult { outcome: Ok(outcome), .. }) => outcome.check(),
             Some(AdminResult { outcome: Err(error), .. }) => Err(error.to_string()),
             None if overdue => Err("no answer".to_owned()),
             None => return,
@@ -272,43 +317,6 @@ impl AdminProcess {
     }
 }
 
-/// The first refusal among the responses, if there is one.
-fn judge(outcome: &AdminOutcome) -> Result<(), String> {
-    let refused = match outcome {
-        AdminOutcome::TopicsCreated(topics) => {
-            // A request that is sent again finds what its first attempt has created.
-            first_refused(topics, Some(ErrorCode::TopicAlreadyExists))
-        }
-        // The same: it has as many partitions already.
-        AdminOutcome::PartitionsCreated(topics) => first_refused(topics, Some(ErrorCode::InvalidPartitions)),
-        AdminOutcome::ConfigsAltered(resources) => first_refused(resources, None),
-        AdminOutcome::LeadersElected(partitions) => {
-            // Where the preferred replica leads there is nothing to do: for some it is no refusal, for all of them it is.
-            let errors = || partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)));
-            let mut refused = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
-            let none_needed = || errors().next().filter(|_| errors().count() == partitions.len());
-            let refused = refused.next().or_else(none_needed);
-            refused.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
-        }
-        AdminOutcome::Reassigned(partitions) => {
-            partitions.iter().find_map(|(partition, error)| error.map(|e| format!("{partition}: {}", ErrorName(e))))
-        }
-        AdminOutcome::RecordsDeleted(partitions) => partitions
-            .iter()
-            .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
-        AdminOutcome::TopicsDeleted(topics) => first_refused(topics, Some(ErrorCode::UnknownTopicOrPartition)),
-        AdminOutcome::Described(_) | AdminOutcome::ConfigsDescribed(_) => None,
-    };
-    refused.map_or(Ok(()), Err)
-}
-
-/// The first topic with another error than `done`, which says that there is nothing left to do.
-fn first_refused(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
-    topics.iter().find_map(|(topic, error)| {
-        error.filter(|e| Some(*e) != done).map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
-    })
-}
-
 impl Process for AdminProcess {
     fn start(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
@@ -317,9 +325,7 @@ impl Process for AdminProcess {
                 let topics: Vec<NewTopic> = topics.iter().map(new_topic).collect();
                 self.admin.create_topics(now, &topics, net);
             }
-            AdminRequest::Act(action, partitions, topics) => {
-                action.send(&mut self.admin, now, (partitions, topics), net);
-            }
+            AdminRequest::Act(action, context) => action.send(&mut self.admin, now, context, net),
         }
         self.step();
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cluster::controllers;
+use super::cluster::{combined, controllers, whole_nodes};
 use super::nemesis::{FRAME_READER, needs_frame_reader};
 use crate::protocol::BrokerId;
 use crate::scenario::{Action, LinkSetting, Links, ProcessAction, Target, Variant, Workload};
@@ -23,10 +23,11 @@ pub fn sim_config(variant: &Variant) -> SimConfig {
 
 fn links(variant: &Variant) -> BTreeMap<(String, String), LinkModel> {
     let mut models: BTreeMap<(String, String), LinkModel> = BTreeMap::new();
+    let nodes = combined(variant);
     for setting in &variant.cluster.links {
         let LinkSetting { links: Links { from, to, both_ways }, latency, jitter, bandwidth, loss, forgets_idle } =
             setting;
-        let (from, to) = (names(from, variant), names(to, variant));
+        let (from, to) = (whole_nodes(names(from, variant), &nodes), whole_nodes(names(to, variant), &nodes));
         let pairs = from.iter().flat_map(|a| to.iter().map(move |b| (a.clone(), b.clone()))).filter(|(a, b)| a != b);
         let directed: Vec<(String, String)> = if *both_ways {
             pairs.flat_map(|(a, b)| [(a.clone(), b.clone()), (b, a)]).collect()
@@ -42,6 +43,11 @@ fn links(variant: &Variant) -> BTreeMap<(String, String), LinkModel> {
             model.forgets_idle = forgets_idle.or(model.forgets_idle);
         }
     }
+    // What the scenario says of the network does not hold within a machine.
+    for (broker, controller) in nodes {
+        models.insert((broker.clone(), controller.clone()), LinkModel::default());
+        models.insert((controller, broker), LinkModel::default());
+    }
     models
 }
 
@@ -54,7 +60,7 @@ fn machines(variant: &Variant) -> BTreeMap<String, MachineModel> {
         }
     }
     for clock in &variant.cluster.clocks {
-        for name in names(&clock.target, variant) {
+        for name in whole_nodes(names(&clock.target, variant), &combined(variant)) {
             let model = models.entry(name).or_default();
             model.clock_offset_ns += clock.offset_ns;
             model.clock_drift_ppm += clock.drift_ppm;

@@ -13,9 +13,11 @@ use super::loader::Checkpoints;
 use super::partition_log::{Log, RecoveryReport};
 use super::uuid_text;
 use crate::defect::{Defect, Defects};
-use crate::protocol::{BrokerEpoch, BrokerId, Offset, TopicPartition};
+use crate::protocol::{BrokerEpoch, BrokerId, Offset, ReplicaKey, TopicPartition};
 use crate::world::Disk;
 
+/// The directory of the metadata log, which may be in a broker's log directory.
+pub const METADATA_LOG: &str = "__cluster_metadata-0";
 const META_PROPERTIES: &str = "meta.properties";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -120,7 +122,7 @@ impl LogDirectory {
                 self.disk.remove_dir_all(&self.entry(&name))?;
                 continue;
             }
-            let Some(partition) = TopicPartition::parse(&name) else { continue };
+            let Some(partition) = TopicPartition::parse(&name).filter(|_| name != METADATA_LOG) else { continue };
             let offset = |of: &BTreeMap<TopicPartition, Offset>| of.get(&partition).copied().unwrap_or(Offset::ZERO);
             let checkpoints = Checkpoints {
                 is_clean,
@@ -142,7 +144,7 @@ impl LogDirectory {
     /// All of it is durable when this returns, the entry in the log directory included. Kafka syncs that one
     /// with the next checkpoint and relies on the file system until then.
     pub fn create_log(&mut self, partition: &TopicPartition, topic_id: Uuid, config: LogConfig) -> io::Result<Log> {
-        self.create_log_at(&partition.to_string(), topic_id, config)
+        create_log_at(&self.disk, &self.path, &partition.to_string(), topic_id, config)
     }
 
     /// The same under a name of its own, until [`LogDirectory::adopt_log`].
@@ -157,21 +159,7 @@ impl LogDirectory {
             // Its source had failed.
             self.delete_future_log(partition)?;
         }
-        self.create_log_at(&name, topic_id, config)
-    }
-
-    fn create_log_at(&self, name: &str, topic_id: Uuid, config: LogConfig) -> io::Result<Log> {
-        let dir = self.entry(name);
-        if self.disk.exists(&dir) {
-            return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{dir} exists")));
-        }
-        self.disk.create_dir_all(&dir)?;
-        let (mut log, _) = Log::open(self.disk.clone(), dir.clone(), config, Checkpoints::NONE)?;
-        assert!(log.log_end() == Offset::ZERO, "a new log is empty");
-        write_topic_id(&self.disk, &dir, topic_id)?;
-        log.flush()?;
-        self.disk.sync_dir(&self.path)?;
-        Ok(log)
+        create_log_at(&self.disk, &self.path, &name, topic_id, config)
     }
 
     /// Makes a future log the one of its partition, durably.
@@ -328,6 +316,40 @@ impl LogDirectory {
     }
 }
 
+/// Opens or creates the metadata log in `path`, and returns it with the directory's id. The checkpoints and the marker there
+/// are a broker's, so this log is always recovered (`KafkaRaftLog.createLog`).
+pub fn open_metadata_log(
+    disk: &Disk,
+    path: &str,
+    topic_id: Uuid,
+    config: LogConfig,
+    new_id: impl FnOnce() -> Uuid,
+) -> io::Result<(Log, Uuid)> {
+    create_durable_dir(disk, path)?;
+    let directory_id = load_directory_id(disk, path, new_id)?;
+    let dir = format!("{path}/{METADATA_LOG}");
+    let log = if disk.exists(&dir) {
+        Log::open(disk.clone(), dir, config, Checkpoints { is_clean: false, ..Checkpoints::NONE })?.0
+    } else {
+        create_log_at(disk, path, METADATA_LOG, topic_id, config)?
+    };
+    Ok((log, directory_id))
+}
+
+fn create_log_at(disk: &Disk, path: &str, name: &str, topic_id: Uuid, config: LogConfig) -> io::Result<Log> {
+    let dir = format!("{path}/{name}");
+    if disk.exists(&dir) {
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{dir} exists")));
+    }
+    disk.create_dir_all(&dir)?;
+    let (mut log, _) = Log::open(disk.clone(), dir.clone(), config, Checkpoints::NONE)?;
+    assert!(log.log_end() == Offset::ZERO, "a new log is empty");
+    write_topic_id(disk, &dir, topic_id)?;
+    log.flush()?;
+    disk.sync_dir(path)?;
+    Ok(log)
+}
+
 /// `TOPIC PARTITION OFFSET` (`OffsetCheckpointFile`).
 fn offset_line(partition: &TopicPartition, offset: Offset) -> String {
     format!("{} {} {offset}", partition.topic.0.as_str(), partition.partition)
@@ -377,6 +399,18 @@ pub fn format(disk: &Disk, path: &str, cluster_id: &str, node_id: BrokerId) -> i
         }
     }
     if text.len() == before { Ok(()) } else { checkpoint::replace(disk, &file, text.as_bytes(), true) }
+}
+
+/// The cluster and the node that a directory is formatted for, if it is.
+pub fn owner(disk: &Disk, path: &str) -> io::Result<Option<(String, ReplicaKey)>> {
+    let file = format!("{path}/{META_PROPERTIES}");
+    let Some(text) = checkpoint::content(disk, &file)? else { return Ok(None) };
+    let id = property(&text, "node.id").and_then(|id| id.parse().ok()).filter(|id| *id >= 0);
+    let (Some(cluster_id), Some(id)) = (property(&text, "cluster.id"), id) else {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "meta.properties needs a cluster.id and a node.id"));
+    };
+    let directory = property(&text, "directory.id").and_then(uuid_text::decode).unwrap_or_default();
+    Ok(Some((cluster_id.to_owned(), ReplicaKey { id: BrokerId(id), directory })))
 }
 
 /// `meta.properties` (`MetaProperties` version 1). Other keys that are there are kept.

@@ -34,7 +34,7 @@ mod validate;
 
 pub use cleaner::{CleanError, Cleaned, Dirt, OFFSET_MAP_KEYS, Rewritten};
 pub use config::{CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType};
-pub use directory::{LoadedLog, LogDirectory, format};
+pub use directory::{LoadedLog, LogDirectory, METADATA_LOG, format, open_metadata_log, owner};
 pub use epoch_cache::EpochCache;
 pub use partition_log::{AppendError, Appended, DropReason, Dropped, Log, ReadError, RecoveryReport};
 pub use producers::{Appender, ProducerBatch, ProducerEntry, ProducerError, Producers, VerificationGuard};

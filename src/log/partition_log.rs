@@ -493,9 +493,7 @@ impl Log {
         let active = self.segments.last_mut().expect("a log always has an active segment");
         active.seal()?;
         let had_unflushed = self.recovery_point < self.log_end;
-        let waited_for = self.disk.take_wait();
-        let flushed_to = self.flush()?;
-        self.disk.restore_wait(waited_for);
+        let flushed_to = self.disk.clone().in_background(|| self.flush())?;
         // Aligned with the segment: whoever recovers it begins with this state (`UnifiedLog.roll`).
         self.producers.take_snapshot(&self.disk, &self.dir, base_offset)?;
         self.segments.push(Segment::create(&self.disk, &self.dir, base_offset)?);
@@ -703,7 +701,7 @@ impl Log {
     }
 
     /// Flush at an orderly stop: the time index gets its last entry (`LogSegment.close`).
-    pub(super) fn close(&mut self) -> io::Result<()> {
+    pub fn close(&mut self) -> io::Result<()> {
         self.segments.last_mut().expect("a log always has an active segment").seal()?;
         self.entries_unsynced |= self.producers.take_snapshot(&self.disk, &self.dir, self.log_end)?;
         self.flush().map(|_| ())

@@ -28,10 +28,6 @@ const KRAFT_VOTERS: i16 = 6;
 
 /// Version of every key and every value (`ControlRecordUtils`).
 const VERSION: i16 = 0;
-/// Name of the listener that controllers use among themselves (`controller.listener.names`).
-const LISTENER: &str = "CONTROLLER";
-/// The versions of `kraft.version` that our controllers support.
-const KRAFT_VERSIONS: (i16, i16) = (0, 1);
 
 impl ControlRecord {
     /// Key and value of the record.
@@ -84,13 +80,13 @@ fn put_voter(out: &mut BytesMut, Voter { id, directory, endpoint }: &Voter) {
     out.put_i32(id.0);
     put_uuid(out, *directory);
     put_compact_array(out, &[endpoint], |out, endpoint| {
-        put_compact_string(out, Some(LISTENER));
+        put_compact_string(out, Some(Voter::LISTENER));
         put_compact_string(out, Some(&endpoint.host));
         out.put_u16(endpoint.port);
         TaggedFields::new().put(out);
     });
-    out.put_i16(KRAFT_VERSIONS.0);
-    out.put_i16(KRAFT_VERSIONS.1);
+    out.put_i16(Voter::KRAFT_VERSIONS.0);
+    out.put_i16(Voter::KRAFT_VERSIONS.1);
     TaggedFields::new().put(out);
     TaggedFields::new().put(out);
 }

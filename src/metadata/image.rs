@@ -4,8 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use super::control::ControlRecord;
 use super::records::{MetadataRecord, PartitionChange};
-use crate::protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use super::snapshot::Snapshot;
+use crate::config::BrokerConfig;
+use crate::config::features::{
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, TRANSACTION_VERSION,
+};
+use crate::protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter};
 use crate::world::HostPort;
 
 /// `BrokerRegistration`
@@ -149,26 +155,11 @@ pub const TOPIC_RESOURCE: i8 = 2;
 /// `ConfigResource.Type.BROKER`; an empty name is the default of all brokers.
 pub const BROKER_RESOURCE: i8 = 4;
 
-/// The id of every cluster: a run has only one.
+/// The id of every cluster that we format.
 pub const CLUSTER_ID: &str = "ZmF1bHRsaW5lLXRlc3QtMQ";
 
 /// Whom a quota is for: by `user`, `client-id` or `ip` a name, or none for the default (`ClientQuotaEntity`).
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
-
-/// Feature and level that new clusters are formatted with: 4.0-IV1, the first one with eligible leader replicas.
-pub const METADATA_VERSION: (&str, i16) = ("metadata.version", 23);
-
-/// The features that we know, with the lowest and the highest level (`Feature`). Kafka also has features for share groups and
-/// streams groups.
-pub const FEATURES: [(&str, i16, i16); 4] = [
-    (METADATA_VERSION.0, METADATA_VERSION.1, METADATA_VERSION.1),
-    (ELR_VERSION, 0, 1),
-    ("group.version", 0, 1),
-    ("transaction.version", 0, 2),
-];
-
-/// The feature that switches eligible leader replicas on (`EligibleLeaderReplicasVersion`).
-pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 
 /// What changed since the caller last looked.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -208,6 +199,8 @@ pub struct MetadataImage {
     pub topic_ids: BTreeMap<String, Uuid>,
     /// Finalized levels of features.
     pub features: BTreeMap<String, i16>,
+    /// `None` with `kraft.version` 0, where the voters are configured.
+    pub voters: Option<Vec<Voter>>,
     /// What holds for brokers whatever their files say, by broker id; without a name for all of them.
     pub broker_configs: BTreeMap<String, BTreeMap<String, String>>,
     /// Configurations of resources that we do not model, by type and name: only kept.
@@ -281,6 +274,7 @@ impl MetadataImage {
                 self.client_quotas.retain(|_, quotas| !quotas.is_empty());
             }
             MetadataRecord::ClearElr { topic } => self.clear_elr(topic, changes),
+            MetadataRecord::Control(ControlRecord::Voters(voters)) => self.voters = Some(voters.clone()),
             MetadataRecord::NoOp | MetadataRecord::Control(_) => {}
         }
         self.next_offset = offset.0 + 1;
@@ -288,9 +282,10 @@ impl MetadataImage {
     }
 
     /// The image that the records of a snapshot make, which stands for the log before `end`.
-    pub fn of_snapshot(records: &[MetadataRecord], end: Offset, epoch: LeaderEpoch) -> MetadataImage {
+    pub fn of_snapshot(snapshot: &Snapshot, end: Offset, epoch: LeaderEpoch) -> MetadataImage {
         let (mut image, mut changes) = (MetadataImage::default(), ImageChanges::default());
-        records.iter().for_each(|record| image.apply(end + -1, epoch, record, &mut changes));
+        image.voters.clone_from(&snapshot.voters);
+        snapshot.records.iter().for_each(|record| image.apply(end + -1, epoch, record, &mut changes));
         (image.next_offset, image.last_epoch) = (end.0, epoch.0);
         image
     }
@@ -299,7 +294,7 @@ impl MetadataImage {
     pub fn records(&self) -> Vec<MetadataRecord> {
         let level = |name: &String, level: i16| MetadataRecord::FeatureLevel { name: name.clone(), level };
         // It says how the records after it are to be read.
-        let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION.0);
+        let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
         let mut records: Vec<MetadataRecord> =
             first.into_iter().chain(others).map(|(name, of)| level(name, *of)).collect();
         records.extend(self.brokers.values().cloned().map(|broker| MetadataRecord::RegisterBroker {
@@ -433,6 +428,20 @@ impl MetadataImage {
         self.other_configs.retain(|_, configs| !configs.is_empty());
     }
 
+    pub fn metadata_version(&self) -> MetadataVersion {
+        self.features.get(METADATA_VERSION).map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
+    }
+
+    /// The level of a feature. Those of the coordinators are settings of the servers here.
+    pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
+        match feature {
+            GROUP_VERSION => 1,
+            TRANSACTION_VERSION => config.transactions.transaction_version,
+            KRAFT_VERSION => self.voters.is_some().into(),
+            feature => self.features.get(feature).copied().unwrap_or(0),
+        }
+    }
+
     /// Whether eligible leader replicas are on (KIP-966).
     pub fn has_elr(&self) -> bool {
         self.features.get(ELR_VERSION).is_some_and(|level| *level >= 1)
@@ -559,7 +568,7 @@ mod tests {
             log_dirs: vec![TOPIC],
         };
         let level = |name: &str| MetadataRecord::FeatureLevel { name: name.to_owned(), level: 1 };
-        let mut history = vec![level(ELR_VERSION), level(METADATA_VERSION.0), register(1), register(2)];
+        let mut history = vec![level(ELR_VERSION), level(METADATA_VERSION), register(1), register(2)];
         history.extend(topic());
         history.extend([
             change(Some(&[2]), Some(2)),
@@ -576,8 +585,15 @@ mod tests {
         ]);
         let (image, _) = replayed(&history);
         let records = image.records();
-        assert_eq!(records[0], level(METADATA_VERSION.0), "the version of the others");
-        assert_eq!(MetadataImage::of_snapshot(&records, Offset(history.len() as i64), LeaderEpoch(4)), image);
+        assert_eq!(records[0], level(METADATA_VERSION), "the version of the others");
+        assert_eq!(
+            MetadataImage::of_snapshot(
+                &Snapshot { last_timestamp_ms: 0, voters: None, records: records.clone() },
+                Offset(history.len() as i64),
+                LeaderEpoch(4)
+            ),
+            image
+        );
     }
 
     #[test]

@@ -165,17 +165,21 @@ pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usiz
 /// Goes through the records of every whole batch, and returns the length of these batches.
 fn for_each_record(bytes: &Bytes, mut take: impl FnMut(Record) -> Result<(), String>) -> Result<usize, String> {
     let mut rest = bytes.clone();
-    while rest.len() > LOG_OVERHEAD {
-        let length = (&rest[LOG_OVERHEAD - 4..]).get_i32();
-        let length = usize::try_from(length).map_err(|_| format!("a batch of {length} bytes"))?;
-        if rest.len() - LOG_OVERHEAD < length {
-            break;
-        }
-        let mut batch = rest.split_to(LOG_OVERHEAD + length);
+    while let Some(mut batch) = split_batch(&mut rest)? {
         let batch = RecordBatchDecoder::decode(&mut batch).map_err(|e| e.to_string())?;
         batch.records.into_iter().try_for_each(&mut take)?;
     }
     Ok(bytes.len() - rest.len())
+}
+
+/// Takes the first batch off `bytes`, if it is whole.
+pub fn split_batch(bytes: &mut Bytes) -> Result<Option<Bytes>, String> {
+    if bytes.len() <= LOG_OVERHEAD {
+        return Ok(None);
+    }
+    let length = (&bytes[LOG_OVERHEAD - 4..]).get_i32();
+    let length = usize::try_from(length).map_err(|_| format!("a batch of {length} bytes"))?;
+    Ok((bytes.len() - LOG_OVERHEAD >= length).then(|| bytes.split_to(LOG_OVERHEAD + length)))
 }
 
 /// (API key, version) under which a record is written: the oldest version that holds what the record has, as
@@ -395,8 +399,8 @@ fn put_uuids(out: &mut BytesMut, uuids: &[Uuid]) {
 }
 
 /// Records that Kafka writes and we need not know: its migration from ZooKeeper (21), where the first records of a cluster
-/// begin and end (23, 24, 25), and controllers (27), which register again when they start.
-const NOT_NEEDED: [u32; 5] = [21, 23, 24, 25, 27];
+/// begin and end (23, 24, 25), and controllers (27, 29), which register again when they start.
+const NOT_NEEDED: [u32; 6] = [21, 23, 24, 25, 27, 29];
 
 /// Reads a record's value. Older versions than those we write are read as far as their fields are the same.
 fn decode_value(value: Bytes) -> Result<MetadataRecord, String> {

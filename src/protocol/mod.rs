@@ -16,4 +16,4 @@ pub use fields::Few;
 pub use ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicAndIndex, TopicPartition, topic_of};
 pub use kafka_protocol::error::ResponseError as ErrorCode;
 pub use millis::{duration_of, millis_of};
-pub use voter::Voter;
+pub use voter::{ReplicaKey, Voter};

@@ -31,7 +31,7 @@ pub(super) fn same_fields(api_key: i16, version: i16) -> i16 {
         // Of the requests; the responses have another field each.
         DESCRIBE_LOG_DIRS => 4,
         DELETE_GROUPS => 2,
-        // Of the responses; see [`cluster_of_voter`].
+        // See [`in_older_layout`].
         ADD_RAFT_VOTER => 0,
         _ => return version,
     };
@@ -77,11 +77,13 @@ impl ApiVersionsBody {
     }
 }
 
-/// Reads which cluster an AddRaftVoter request is for. The library cannot read the whole of version 1.
-pub fn cluster_of_voter(frame: &Bytes, at: usize) -> Result<Option<StrBytes>, DecodeError> {
-    let mut fields = Fields::behind(frame, at, 0, FLEXIBLE);
-    let cluster = fields.nullable_string();
-    fields.end(cluster)
+/// The body of a request as the library can read it. Version 1 of AddRaftVoter ends with `AckWhenCommitted` and no tagged
+/// fields. Only controllers that join by themselves clear that flag (KIP-1186), so it is left out.
+pub(super) fn in_older_layout(api_key: i16, version: i16, body: Bytes) -> Bytes {
+    match &body[..] {
+        [fields @ .., _, 0] if api_key == ApiKey::AddRaftVoter as i16 && version == 1 => [fields, &[0]].concat().into(),
+        _ => body,
+    }
 }
 
 /// Reads an OffsetCommit request with topic ids; `name` gives the topic of an id.

@@ -5,7 +5,7 @@ use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use super::ErrorCode;
-use super::newer::same_fields;
+use super::newer::{in_older_layout, same_fields};
 use super::primitives::put_fixed;
 use crate::world::written;
 
@@ -65,7 +65,8 @@ impl RequestFrame {
     pub fn body<R: Request>(&self) -> Result<R, WireError> {
         debug_assert_eq!(R::KEY, self.api_key);
         let version = same_fields(R::KEY, self.api_version);
-        R::decode(&mut self.frame.slice(self.body_at..), version).map_err(malformed("request body"))
+        let mut body = in_older_layout(R::KEY, self.api_version, self.frame.slice(self.body_at..));
+        R::decode(&mut body, version).map_err(malformed("request body"))
     }
 }
 

@@ -5,22 +5,34 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Formatter, Result as FmtResult};
 
 use rand::SeedableRng;
+use uuid::Uuid;
 
-use super::{ElectionState, LogEnd, Outgoing, Quorum, Request, RequestBody, Response};
+use super::{
+    ElectionState, Identity, LogEnd, Outgoing, Quorum, Rejection, Request, RequestBody, Response, VoterChange, VoterSet,
+};
 use crate::config::QuorumConfig;
-use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use crate::world::{Rng, Time};
+use crate::protocol::{self, BrokerId, ErrorCode, LeaderEpoch, Offset};
+use crate::world::{HostPort, Rng, Time};
 
 /// A record of the log. The first one of an epoch has the value 0.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Record {
     pub epoch: i32,
     pub value: u32,
+    /// It is a VotersRecord.
+    pub voters: Option<Vec<protocol::Voter>>,
 }
 
 impl Debug for Record {
     fn fmt(&self, f: &mut Formatter<'_>) -> FmtResult {
-        write!(f, "{}:{}", self.epoch, self.value)
+        let Some(voters) = &self.voters else { return write!(f, "{}:{}", self.epoch, self.value) };
+        // `3'` has its second disk, and `3@1` its second address.
+        let name = |voter: &protocol::Voter| {
+            let disk = "'".repeat(voter.directory.as_u128() as usize - 1);
+            let port = Some(voter.endpoint.port).filter(|port| *port > 0).map(|port| format!("@{port}"));
+            format!("{}{disk}{}", voter.id, port.unwrap_or_default())
+        };
+        write!(f, "{}:voters({})", self.epoch, voters.iter().map(name).collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -65,10 +77,15 @@ pub enum Neglect {
     Flush,
     /// A power loss takes the vote.
     Vote,
+    /// A new disk has the id of the old one, which is as good as `kraft.version` 0.
+    DirectoryId,
 }
 
 #[derive(Clone)]
 pub struct Voter {
+    pub node: protocol::Voter,
+    /// The voters that it is configured or formatted with.
+    initial: Vec<protocol::Voter>,
     /// `None` while it is down.
     pub quorum: Option<Quorum>,
     pub stored: Option<ElectionState>,
@@ -76,6 +93,13 @@ pub struct Voter {
     pub log: Vec<Record>,
     /// So many records are only in the snapshot.
     pub snapshot: usize,
+}
+
+fn voters_of(log: &[Record], initial: &[protocol::Voter]) -> VoterSet {
+    let last =
+        log.iter().enumerate().rev().find_map(|(offset, record)| Some((Offset(offset as i64), record.voters.clone()?)));
+    let (offset, voters) = last.unzip();
+    VoterSet { voters: voters.unwrap_or_else(|| initial.to_vec()), offset }
 }
 
 pub fn end_of(log: &[Record]) -> LogEnd {
@@ -88,25 +112,80 @@ pub struct Bench {
     pub network: Vec<Message>,
     pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
     pub committed: Vec<Record>,
+    /// How the changes of voters ended.
+    pub results: Vec<Result<(), Rejection>>,
+    /// Disks that were replaced, with what they had.
+    lost: Vec<(protocol::Voter, Vec<Record>)>,
     neglect: Neglect,
     seed: u64,
 }
 
 impl Bench {
     pub fn new(voters: i32, seed: u64, neglect: Neglect) -> Bench {
-        let ids = (1..=voters).map(BrokerId);
-        let voters = ids.map(|id| (id, Voter { quorum: None, stored: None, log: Vec::new(), snapshot: 0 })).collect();
+        let node = |id, disk| protocol::Voter {
+            id: BrokerId(id),
+            directory: Uuid::from_u128(disk),
+            endpoint: HostPort::new("", 0),
+        };
+        let initial: Vec<_> = (1..=voters).map(|id| node(id, 0)).collect();
+        let voter = |id| Voter {
+            node: node(id, 1),
+            initial: initial.clone(),
+            quorum: None,
+            stored: None,
+            log: Vec::new(),
+            snapshot: 0,
+        };
+        let voters = (1..=voters).map(|id| (BrokerId(id), voter(id))).collect();
         let (network, leaders, committed) = (Vec::new(), BTreeMap::new(), Vec::new());
-        Bench { voters, network, leaders, committed, neglect, seed }
+        Bench { voters, network, leaders, committed, results: Vec::new(), lost: Vec::new(), neglect, seed }
+    }
+
+    /// `kraft.version` 1: the first `count` are voters, and the others know of none.
+    pub fn format(&mut self, count: usize) {
+        let initial: Vec<_> = self.voters.values().take(count).map(|voter| voter.node.clone()).collect();
+        for voter in self.voters.values_mut() {
+            voter.initial = if initial.contains(&voter.node) { initial.clone() } else { Vec::new() };
+        }
+    }
+
+    /// Stops it, and gives it an empty disk.
+    pub fn wipe(&mut self, id: BrokerId) {
+        let voter = self.voters.get_mut(&id).expect("a voter");
+        self.lost.push((voter.node.clone(), std::mem::take(&mut voter.log)));
+        (voter.quorum, voter.stored, voter.snapshot) = (None, None, 0);
+        if self.neglect != Neglect::DirectoryId {
+            voter.node.directory = Uuid::from_u128(voter.node.directory.as_u128() + 1);
+            voter.initial.retain(|configured| configured.directory.is_nil());
+        }
+    }
+
+    /// Asks `leader` to add a controller with the disk that it has now.
+    pub fn add(&mut self, now: Time, leader: BrokerId, id: BrokerId) {
+        self.change(now, leader, VoterChange::Add(self.voters[&id].node.clone()));
+    }
+
+    /// Asks `leader` to remove the voter with this id.
+    pub fn remove(&mut self, now: Time, leader: BrokerId, id: BrokerId) {
+        let known = self.voters[&leader].quorum.as_ref().and_then(|quorum| quorum.voters().get(id));
+        self.change(now, leader, VoterChange::Remove(known.unwrap_or(&self.voters[&id].node).key()));
+    }
+
+    pub fn change(&mut self, now: Time, leader: BrokerId, change: VoterChange) {
+        let quorum = self.voters.get_mut(&leader).and_then(|voter| voter.quorum.as_mut()).expect("it runs");
+        self.results.extend(quorum.change_voters(now, change).err().map(Err));
+        self.settle(now, leader);
     }
 
     pub fn start(&mut self, now: Time, id: BrokerId) {
-        let ids = self.voters.keys().copied().collect();
+        let bootstrap = self.voters.keys().copied().collect();
         self.seed += 1;
         let rng = Rng::seed_from_u64(self.seed);
         let voter = self.voters.get_mut(&id).expect("a voter");
         let log = end_of(&voter.log);
-        voter.quorum = Some(Quorum::open(now, id, ids, voter.stored, log, QuorumConfig::default(), rng));
+        let identity = Identity { key: voter.node.key(), endpoint: Some(voter.node.endpoint.clone()), bootstrap };
+        let voters = voters_of(&voter.log, &voter.initial);
+        voter.quorum = Some(Quorum::open(now, identity, voters, voter.stored, log, QuorumConfig::default(), rng));
         self.settle(now, id);
     }
 
@@ -117,7 +196,7 @@ impl Bench {
             return;
         }
         match self.neglect {
-            Neglect::Nothing => {}
+            Neglect::Nothing | Neglect::DirectoryId => {}
             Neglect::Flush => drop(voter.log.pop()),
             Neglect::Vote => voter.stored = None,
         }
@@ -132,7 +211,7 @@ impl Bench {
     pub fn append(&mut self, now: Time, id: BrokerId, value: u32) {
         let voter = self.voters.get_mut(&id).expect("a voter");
         if let Some(quorum) = voter.quorum.as_mut().filter(|quorum| quorum.is_leader()) {
-            voter.log.push(Record { epoch: quorum.epoch().0, value });
+            voter.log.push(Record { epoch: quorum.epoch().0, value, voters: None });
             quorum.appended(end_of(&voter.log));
             self.settle(now, id);
         }
@@ -150,11 +229,21 @@ impl Bench {
         let voter = self.voters.get_mut(&id).expect("a voter");
         let Some(quorum) = &mut voter.quorum else { return };
         let mut outgoing = quorum.poll(now, end_of(&voter.log));
-        if quorum.is_leader() && end_of(&voter.log).epoch < quorum.epoch() {
-            voter.log.push(Record { epoch: quorum.epoch().0, value: 0 });
+        loop {
+            let voters = if quorum.is_leader() && end_of(&voter.log).epoch < quorum.epoch() {
+                let known = quorum.voters();
+                (known.is_dynamic() && known.offset.is_none()).then(|| known.voters.clone())
+            } else if let Some(voters) = quorum.take_new_voters() {
+                Some(voters)
+            } else {
+                break;
+            };
+            voter.log.push(Record { epoch: quorum.epoch().0, value: 0, voters });
+            quorum.set_voters(now, voters_of(&voter.log, &voter.initial));
             quorum.appended(end_of(&voter.log));
             outgoing.extend(quorum.poll(now, end_of(&voter.log)));
         }
+        self.results.extend(quorum.take_change_result());
         let before = voter.stored.replace(quorum.election());
         assert!(before.is_none_or(|before| before.epoch <= quorum.epoch()), "voter {id} went back to an old epoch");
         let send = |Outgoing { to, id: request_id, request }| Message {
@@ -182,8 +271,20 @@ impl Bench {
         if length > self.committed.len() {
             self.committed = voter.log[..length].to_vec();
         }
-        let holders = self.voters.values().filter(|voter| voter.log.starts_with(&self.committed)).count();
-        assert!(holders > self.voters.len() / 2, "only {holders} disks have what is committed");
+        // A change that is not committed counts already, so the majority may be one of its voters.
+        let disks =
+            || self.voters.values().map(|v| (&v.node, &v.log)).chain(self.lost.iter().map(|(node, log)| (node, log)));
+        let is_on_majority = |log: &Vec<Record>| {
+            let voters = voters_of(log, &voter.initial).voters;
+            let holds = |v: &&protocol::Voter| {
+                disks().any(|(node, log)| v.key().names(node.key()) && log.starts_with(&self.committed))
+            };
+            voters.iter().filter(holds).count() > voters.len() / 2
+        };
+        let mut logs = [&self.committed]
+            .into_iter()
+            .chain(disks().map(|(_, log)| log).filter(|log| log.starts_with(&self.committed)));
+        assert!(logs.any(is_on_majority), "no majority of the disks has what is committed");
     }
 
     /// Hands a message over. One to a voter that is down fails.
@@ -209,6 +310,7 @@ impl Bench {
                         voter.snapshot = records.len();
                     }
                     let high_watermark = apply(&mut voter.log, content);
+                    quorum.set_voters(now, voters_of(&voter.log, &voter.initial));
                     quorum.fetched(now, high_watermark, end_of(&voter.log));
                 }
                 None

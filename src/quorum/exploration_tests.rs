@@ -22,6 +22,8 @@ struct Bounds {
     records: u32,
     crashes: u32,
     snapshots: u32,
+    /// A leader may remove one of three voters (`kraft.version` 1).
+    removes: bool,
     /// Messages on their way at the same time. Beyond that the oldest is lost.
     messages: usize,
 }
@@ -92,6 +94,13 @@ impl Node {
                             next.bench.append(next.now, id, next.records);
                         });
                     }
+                    if bounds.removes
+                        && quorum.is_leader()
+                        && quorum.are_voters_committed()
+                        && quorum.voters().voters.len() == 3
+                    {
+                        self.bench.voters.keys().for_each(|gone| step(&|next| next.bench.remove(next.now, id, *gone)));
+                    }
                     let committed = quorum.high_watermark().map_or(0, |offset| offset.0 as usize);
                     if self.snapshots < bounds.snapshots && committed > voter.snapshot {
                         step(&|next| {
@@ -129,6 +138,9 @@ fn key_of(message: &Message) -> u64 {
 /// Returns how many states there are, or what is wrong with one.
 fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
     let mut bench = Bench::new(3, 0, neglect);
+    if bounds.removes {
+        bench.format(3);
+    }
     for id in 1..=3 {
         bench.start(Time::ZERO, BrokerId(id));
     }
@@ -147,14 +159,14 @@ fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
 fn no_order_of_events_breaks_a_promise() {
     // The larger one has some 400,000 states.
     let (epoch, records) = if cfg!(debug_assertions) { (LeaderEpoch(1), 1) } else { (LeaderEpoch(2), 0) };
-    let bounds = Bounds { epoch, records, crashes: 0, snapshots: 0, messages: 2 };
+    let bounds = Bounds { epoch, records, crashes: 0, snapshots: 0, removes: false, messages: 2 };
     let states = explore(bounds, Neglect::Nothing).expect("every promise is kept");
     assert!(states > 10_000, "only {states} states were reached");
 }
 
 #[test]
 fn a_snapshot_in_place_of_the_log_breaks_no_promise() {
-    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 1, messages: 2 };
+    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 1, removes: false, messages: 2 };
     let without = Bounds { snapshots: 0, ..bounds };
     let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
     assert!(with > without, "nobody took a snapshot in {with} states");
@@ -162,7 +174,15 @@ fn a_snapshot_in_place_of_the_log_breaks_no_promise() {
 
 #[test]
 fn a_voter_that_forgets_its_vote_is_noticed() {
-    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 1, snapshots: 0, messages: 2 };
+    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 1, snapshots: 0, removes: false, messages: 2 };
     let broken = explore(bounds, Neglect::Vote).expect_err("it votes twice");
     assert!(broken.contains("epoch 1 has two leaders"), "{broken}");
+}
+
+#[test]
+fn the_removal_of_any_voter_breaks_no_promise() {
+    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 0, removes: true, messages: 2 };
+    let without = Bounds { removes: false, ..bounds };
+    let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
+    assert!(with > without, "nobody was removed in {with} states");
 }

@@ -7,11 +7,14 @@
 //! 1. Write [`Quorum::election`] to disk when it has changed, before any message leaves.
 //! 2. Append a record of the new epoch as soon as this replica leads. Nothing is committed before it.
 //! 3. Flush what was appended before telling [`Quorum::appended`] or sending the next Fetch.
+//! 4. Append what [`Quorum::take_new_voters`] returns. Call [`Quorum::set_voters`] when the log names other voters.
 //!
-//! Voters are configured and do not change (`kraft.version` 0).
+//! With `kraft.version` 0 the voters are configured. With 1 they are in the log, and other controllers are observers: they
+//! fetch, and never begin an election (KIP-853).
 
 mod requests;
 mod states;
+mod voters;
 
 #[cfg(test)]
 mod bench;
@@ -25,13 +28,17 @@ mod simulation_tests;
 use std::time::Duration;
 
 use rand::RngExt;
+use uuid::Uuid;
 
 use self::requests::RequestManager;
+pub use self::states::Progress;
 use self::states::{Leader, State, Votes};
+use self::voters::Stage;
+pub use self::voters::{Rejection, VoterChange, VoterSet};
 use crate::config::QuorumConfig;
 use crate::defect::Defect;
-use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
-use crate::world::{Rng, Time};
+use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, ReplicaKey, Voter};
+use crate::world::{HostPort, Rng, Time};
 
 /// Where a log ends: the epoch of its last record, and the offset after it. Of two logs, the greater one is more up to
 /// date (`OffsetAndEpoch`).
@@ -47,12 +54,14 @@ pub struct ElectionState {
     pub epoch: LeaderEpoch,
     pub leader: Option<BrokerId>,
     /// Who got our vote in this epoch.
-    pub voted: Option<BrokerId>,
+    pub voted: Option<ReplicaKey>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Request {
-    pub from: BrokerId,
+    pub from: ReplicaKey,
+    /// The disk that the sender expects the receiver to have. Nil: any.
+    pub to_directory: Uuid,
     /// The sender's.
     pub epoch: LeaderEpoch,
     pub body: RequestBody,
@@ -70,6 +79,10 @@ pub enum RequestBody {
     Fetch { log: LogEnd, high_watermark: Offset },
     /// Asks for a piece of the snapshot that stands for the log before `snapshot` (KIP-630).
     FetchSnapshot { snapshot: LogEnd, position: u64 },
+    /// The sender is a voter, and has a new address.
+    UpdateVoter { endpoint: HostPort },
+    /// The sender leads, and checks that a new voter is alive.
+    ApiVersions,
 }
 
 /// A request to send. Its response comes back with the same `id`.
@@ -92,11 +105,30 @@ pub struct Response {
 /// How long an orderly stop waits for a successor (`KafkaRaftManager`).
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One voter.
+/// What a controller knows before it reads its log.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    pub key: ReplicaKey,
+    /// The address that the log should have for it. `None`: the one in the log stays.
+    pub endpoint: Option<HostPort>,
+    /// The controllers that it can ask for the leader (`controller.quorum.bootstrap.servers`).
+    pub bootstrap: Vec<BrokerId>,
+}
+
+/// One voter or observer.
 #[derive(Clone)]
 pub struct Quorum {
     id: BrokerId,
-    voters: Vec<BrokerId>,
+    directory: Uuid,
+    endpoint: Option<HostPort>,
+    /// Without this controller.
+    bootstrap: Vec<BrokerId>,
+    voters: VoterSet,
+    /// The change of voters that this leader is making, and when it times out.
+    change: Option<(Stage, Time)>,
+    change_result: Option<Result<(), Rejection>>,
+    /// The earliest time for the next UpdateRaftVoter.
+    update_at: Time,
     config: QuorumConfig,
     rng: Rng,
     election: ElectionState,
@@ -112,28 +144,44 @@ impl Quorum {
     /// (`QuorumState.initialize`). The only voter leads at once.
     pub fn open(
         now: Time,
-        id: BrokerId,
-        voters: Vec<BrokerId>,
+        identity: Identity,
+        voters: VoterSet,
         stored: Option<ElectionState>,
         log: LogEnd,
         config: QuorumConfig,
         rng: Rng,
     ) -> Quorum {
-        assert!(voters.contains(&id), "only voters take part");
+        let Identity { key: ReplicaKey { id, directory }, endpoint, mut bootstrap } = identity;
+        bootstrap.retain(|other| *other != id);
         let unknown = ElectionState { epoch: LeaderEpoch(log.epoch.0.max(0)), leader: None, voted: None };
         let election = stored.filter(|stored| stored.epoch >= log.epoch).unwrap_or(unknown);
         let requests = RequestManager::new(&config);
         let state = State::Unattached { election_at: now };
-        let mut quorum =
-            Quorum { id, voters, config, rng, election, state, high_watermark: None, requests, shut_down_by: None };
+        let mut quorum = Quorum {
+            id,
+            directory,
+            endpoint,
+            bootstrap,
+            voters,
+            change: None,
+            change_result: None,
+            update_at: now,
+            config,
+            rng,
+            election,
+            state,
+            high_watermark: None,
+            requests,
+            shut_down_by: None,
+        };
         let election_at = now + quorum.random_election_timeout();
         quorum.state = if election.leader == Some(id) {
             // We may have lost records that were not flushed. Leading on would give their offsets to others.
             State::Resigned { until: election_at, unacknowledged: quorum.others().collect(), successors: Vec::new() }
         } else if election.leader.is_some() {
             State::Follower { fetch_by: now + quorum.config.fetch_timeout, has_fetched: false, snapshot: None }
-        } else if election.voted == Some(id) {
-            State::Candidate { election_at, votes: Votes::new(id, quorum.voters.len()) }
+        } else if election.voted.is_some_and(|voted| voted.id == id) && quorum.is_voter() {
+            State::Candidate { election_at, votes: Votes::new(id, quorum.voters.voters.len()) }
         } else {
             State::Unattached { election_at }
         };
@@ -164,12 +212,32 @@ impl Quorum {
         self.high_watermark
     }
 
-    pub fn is_only_voter(&self) -> bool {
-        self.voters.len() == 1
+    pub fn key(&self) -> ReplicaKey {
+        ReplicaKey { id: self.id, directory: self.directory }
+    }
+
+    /// The voters and observers that have fetched from this leader.
+    pub fn replicas(&self) -> impl Iterator<Item = (ReplicaKey, Progress)> {
+        let replicas = if let State::Leader(leader) = &self.state { Some(&leader.replicas) } else { None };
+        replicas.into_iter().flatten().map(|(replica, progress)| (*replica, *progress))
+    }
+
+    /// The disk with which a controller has fetched last, and how far it is.
+    pub fn progress_of(&self, voter: &Voter) -> Option<(ReplicaKey, Progress)> {
+        let own = self.replicas().filter(|(replica, _)| !replica.directory.is_nil() && voter.key().names(*replica));
+        own.max_by_key(|(_, progress)| progress.last_fetch)
+    }
+
+    fn is_voter(&self) -> bool {
+        self.voters.contains(self.key())
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.voters.voters.len() == 1 && self.is_voter()
     }
 
     fn others(&self) -> impl Iterator<Item = BrokerId> {
-        self.voters.iter().copied().filter(|voter| *voter != self.id)
+        self.voters.voters.iter().map(|voter| voter.id).filter(|voter| *voter != self.id)
     }
 
     fn random_election_timeout(&mut self) -> Duration {
@@ -207,15 +275,15 @@ impl Quorum {
     /// Finds out whether it would be elected, without a new epoch (KIP-996).
     fn become_prospective(&mut self, now: Time, log: LogEnd) {
         let election_at = now + self.random_election_timeout();
-        self.enter(State::Prospective { election_at, votes: Votes::new(self.id, self.voters.len()) });
+        self.enter(State::Prospective { election_at, votes: Votes::new(self.id, self.voters.voters.len()) });
         self.count_votes(now, log);
     }
 
     fn become_candidate(&mut self, now: Time, log: LogEnd) {
         let epoch = LeaderEpoch(self.epoch().0 + 1);
-        self.election = ElectionState { epoch, leader: None, voted: Some(self.id) };
+        self.election = ElectionState { epoch, leader: None, voted: Some(self.key()) };
         let election_at = now + self.random_election_timeout();
-        self.enter(State::Candidate { election_at, votes: Votes::new(self.id, self.voters.len()) });
+        self.enter(State::Candidate { election_at, votes: Votes::new(self.id, self.voters.voters.len()) });
         self.count_votes(now, log);
     }
 
@@ -228,7 +296,7 @@ impl Quorum {
 
     fn resign(&mut self, now: Time) {
         let State::Leader(leader) = &self.state else { return };
-        let successors = leader.followers_by_log_end(self.id);
+        let successors = leader.followers_by_log_end();
         let until = now + self.random_election_timeout();
         self.enter(State::Resigned { until, unacknowledged: self.others().collect(), successors });
     }
@@ -267,15 +335,21 @@ impl Quorum {
 
     /// Does what is due, and returns the requests to send. Call it after each step, and at [`Quorum::deadline`].
     pub fn poll(&mut self, now: Time, log: LogEnd) -> Vec<Outgoing> {
-        while self.expire(now, log) {}
+        // Before a leader resigns because it was removed, the removal succeeds.
+        self.follow_change(now);
+        while self.expire(now, log) {
+            self.follow_change(now);
+        }
         self.requests_due(now, log)
     }
 
     /// Ends a state whose time is over. False if none is.
     fn expire(&mut self, now: Time, log: LogEnd) -> bool {
         let is_shutting_down = self.shut_down_by.is_some();
+        let is_voter = self.is_voter();
+        let is_removed = !is_voter && self.are_voters_committed();
         match &mut self.state {
-            State::Leader(_) if is_shutting_down => self.resign(now),
+            State::Leader(_) if is_shutting_down || is_removed => self.resign(now),
             State::Leader(leader) if leader.has_lost_majority(now) => {
                 if self.config.defects.has(Defect::NoCheckQuorum) {
                     leader.had_majority(now);
@@ -285,6 +359,11 @@ impl Quorum {
             }
             // Nobody begins an election on its way out.
             _ if is_shutting_down => return false,
+            State::Unattached { .. } if !is_voter => return false,
+            // An observer may have become a voter without knowing it, so others may need its pre-vote.
+            State::Follower { fetch_by, has_fetched, .. } if !is_voter && *fetch_by <= now => {
+                (*fetch_by, *has_fetched) = (now + self.config.fetch_timeout, false);
+            }
             State::Unattached { election_at: at } | State::Candidate { election_at: at, .. } if *at <= now => {
                 self.become_prospective(now, log);
             }
@@ -306,6 +385,7 @@ impl Quorum {
 
     pub fn deadline(&self) -> Option<Time> {
         let state = match &self.state {
+            State::Unattached { .. } if !self.is_voter() => None,
             State::Unattached { election_at: at }
             | State::Prospective { election_at: at, .. }
             | State::Candidate { election_at: at, .. }
@@ -313,17 +393,15 @@ impl Quorum {
             | State::Follower { fetch_by: at, .. } => Some(*at).filter(|_| self.shut_down_by.is_none()),
             State::Leader(leader) => leader.deadline(),
         };
-        Time::earliest([state, self.requests.deadline(), self.shut_down_by])
+        Time::earliest([state, self.requests.deadline(), self.shut_down_by, self.change.as_ref().map(|(_, by)| *by)])
     }
 
     fn requests_due(&mut self, now: Time, log: LogEnd) -> Vec<Outgoing> {
-        if self.is_only_voter() {
-            return Vec::new();
-        }
         let others: Vec<BrokerId> = self.others().collect();
         let leader_is_slow = self.leader().is_some_and(|leader| self.requests.has_failed(now, leader));
         self.requests.expire(now);
         let fetch = RequestBody::Fetch { log, high_watermark: self.high_watermark.unwrap_or(Offset(-1)) };
+        let moved = self.moved().filter(|_| self.update_at <= now);
         let (targets, body) = match &mut self.state {
             State::Prospective { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: true }),
             State::Candidate { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: false }),
@@ -335,25 +413,36 @@ impl Quorum {
             State::Follower { .. } | State::Unattached { .. } if self.requests.has_any_in_flight() => {
                 return Vec::new();
             }
+            State::Follower { has_fetched: true, .. }
+                if !leader_is_slow && let Some(Voter { endpoint, .. }) = moved =>
+            {
+                self.update_at = now + self.config.fetch_timeout;
+                (self.election.leader.into_iter().collect(), RequestBody::UpdateVoter { endpoint })
+            }
             State::Follower { snapshot, .. } if !leader_is_slow => {
                 let piece = snapshot.map(|(snapshot, position)| RequestBody::FetchSnapshot { snapshot, position });
                 (self.election.leader.into_iter().collect(), piece.unwrap_or(fetch))
             }
-            // Any other voter may know who leads.
+            State::Follower { .. } | State::Unattached { .. } if self.bootstrap.is_empty() => return Vec::new(),
+            // Any other controller may know who leads.
             State::Follower { .. } | State::Unattached { .. } => {
+                let others = &self.bootstrap;
                 let first = self.rng.random_range(0..others.len());
                 let any = others[first..].iter().chain(&others[..first]).copied();
                 (any.filter(|voter| self.requests.is_ready(*voter)).take(1).collect(), fetch)
             }
         };
-        let (from, epoch) = (self.id, self.epoch());
-        let ready: Vec<BrokerId> = targets.into_iter().filter(|to| self.requests.is_ready(*to)).collect();
-        let send = |to| Outgoing {
-            to,
-            id: self.requests.sent(now, to, &body),
-            request: Request { from, epoch, body: body.clone() },
-        };
-        ready.into_iter().map(send).collect()
+        let (from, epoch) = (self.key(), self.epoch());
+        let probe = self.joining().map(|voter| (voter.id, RequestBody::ApiVersions));
+        let mut outgoing = Vec::new();
+        for (to, body) in targets.into_iter().map(|to| (to, body.clone())).chain(probe) {
+            if self.requests.is_ready(to) {
+                let to_directory = self.voters.get(to).map_or(Uuid::nil(), |voter| voter.directory);
+                let id = self.requests.sent(now, to, &body);
+                outgoing.push(Outgoing { to, id, request: Request { from, to_directory, epoch, body } });
+            }
+        }
+        outgoing
     }
 
     // Requests.
@@ -364,7 +453,9 @@ impl Quorum {
 
     /// Handles any request but Fetch and FetchSnapshot, for which see [`Quorum::check_fetch`].
     pub fn receive(&mut self, now: Time, request: &Request, log: LogEnd) -> Response {
-        let &Request { from, epoch, ref body } = request;
+        let &Request { from: sender, to_directory, epoch, ref body } = request;
+        let from = sender.id;
+        let is_meant = to_directory.is_nil() || to_directory == self.directory;
         if let RequestBody::Vote { log: theirs, is_pre_vote } = body {
             // A candidate's epoch is new, so no log can have it.
             let newest = if *is_pre_vote { epoch.0 } else { epoch.0 - 1 };
@@ -375,7 +466,8 @@ impl Quorum {
         if epoch < self.epoch() {
             return self.response(Some(ErrorCode::FencedLeaderEpoch));
         }
-        if !self.others().any(|voter| voter == from) {
+        // The sender may be a voter by a record that we do not have yet, so only its id is checked.
+        if from == self.id || from.0 < 0 {
             return self.response(Some(ErrorCode::InvalidRequest));
         }
         match body {
@@ -383,16 +475,27 @@ impl Quorum {
                 if epoch > self.epoch() {
                     self.become_unattached(now, epoch, None);
                 }
-                let vote_granted = self.can_grant_vote(from, *theirs >= log, *is_pre_vote);
+                // Our predecessor's disk may have had committed records, and a vote in this epoch.
+                if !is_meant {
+                    return self.response(Some(ErrorCode::InvalidVoterKey));
+                }
+                let vote_granted = self.can_grant_vote(sender, *theirs >= log, *is_pre_vote);
                 if vote_granted && !is_pre_vote && self.election.voted.is_none() {
-                    self.vote_for(now, from);
+                    self.vote_for(now, sender);
                 }
                 Response { vote_granted, ..self.response(None) }
             }
             RequestBody::BeginQuorumEpoch => {
                 self.learn_of_leader(now, epoch, Some(from));
-                self.response(None)
+                self.response((!is_meant).then_some(ErrorCode::InvalidVoterKey))
             }
+            RequestBody::UpdateVoter { endpoint } => {
+                let voter = Voter { id: from, directory: sender.directory, endpoint: endpoint.clone() };
+                let updated =
+                    self.check_fetch(epoch).and_then(|()| self.update_voter(now, voter).map_err(|(error, _)| error));
+                self.response(updated.err())
+            }
+            RequestBody::ApiVersions => self.response(None),
             RequestBody::EndQuorumEpoch { successors } => {
                 self.learn_of_leader(now, epoch, Some(from));
                 let wait = self.wait_as_successor(successors);
@@ -410,7 +513,7 @@ impl Quorum {
     }
 
     /// `EpochState.canGrantVote` of each state
-    fn can_grant_vote(&self, candidate: BrokerId, is_log_up_to_date: bool, is_pre_vote: bool) -> bool {
+    fn can_grant_vote(&self, candidate: ReplicaKey, is_log_up_to_date: bool, is_pre_vote: bool) -> bool {
         let grants_pre_vote = match &self.state {
             State::Leader(_) => false,
             // Our leader is alive: whoever asks has lost touch with it.
@@ -424,7 +527,7 @@ impl Quorum {
         }
         match &self.state {
             State::Unattached { .. } | State::Prospective { .. } => match self.election.voted {
-                Some(voted) => voted == candidate,
+                Some(voted) => voted.names(candidate),
                 None => self.leader().is_none() && is_log_up_to_date,
             },
             State::Leader(_) | State::Follower { .. } | State::Candidate { .. } | State::Resigned { .. } => false,
@@ -432,14 +535,14 @@ impl Quorum {
     }
 
     /// The candidate has at least our chances, so it gets time to win.
-    fn vote_for(&mut self, now: Time, candidate: BrokerId) {
+    fn vote_for(&mut self, now: Time, candidate: ReplicaKey) {
         self.election.voted = Some(candidate);
         let again = now + self.random_election_timeout();
         match &mut self.state {
             State::Unattached { election_at } => *election_at = again,
             State::Prospective { election_at, votes } => {
                 *election_at = again;
-                *votes = Votes::new(self.id, self.voters.len());
+                *votes = Votes::new(self.id, self.voters.voters.len());
             }
             State::Follower { .. } | State::Candidate { .. } | State::Leader(_) | State::Resigned { .. } => {
                 unreachable!("only those without a leader vote")
@@ -490,23 +593,25 @@ impl Quorum {
 
     /// `replica` asks for what follows `offset`, so it has everything before, on disk if it is a voter. True if this
     /// committed something.
-    pub fn fetched_by(&mut self, now: Time, replica: BrokerId, offset: Offset) -> bool {
+    pub fn fetched_by(&mut self, now: Time, replica: ReplicaKey, offset: Offset) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
-        leader.fetched_by(now, replica, offset);
+        leader.fetched_by(now, replica, offset, self.voters.contains(replica));
         self.commit()
     }
 
     /// `replica` fetches a snapshot, and says nothing of its log.
-    pub fn snapshot_fetched_by(&mut self, now: Time, replica: BrokerId) {
-        if let State::Leader(leader) = &mut self.state {
-            leader.heard_from(now, replica);
+    pub fn snapshot_fetched_by(&mut self, now: Time, replica: ReplicaKey) {
+        if let State::Leader(leader) = &mut self.state
+            && self.voters.contains(replica)
+        {
+            leader.heard_from(now, replica.id);
         }
     }
 
     /// Our own log has been flushed up to there. True if this committed something.
     pub fn appended(&mut self, log: LogEnd) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
-        leader.flushed(self.id, log.offset);
+        leader.flushed(log.offset);
         self.commit()
     }
 
@@ -527,6 +632,10 @@ impl Quorum {
     /// content is to be stored, and then told to [`Quorum::fetched`] or [`Quorum::fetch_snapshot`].
     pub fn complete(&mut self, now: Time, from: BrokerId, id: u64, response: Option<Response>, log: LogEnd) -> bool {
         let Some(asked) = self.requests.complete(from, id) else { return false };
+        if asked == RequestBody::ApiVersions {
+            self.probed(from, response.is_some());
+            return false;
+        }
         let Some(Response { error, epoch, leader, vote_granted }) = response else {
             self.requests.back_off(now, from);
             return false;
@@ -597,6 +706,7 @@ impl Quorum {
     /// `maybeCompleteShutdown`
     pub fn is_shut_down(&self, now: Time) -> bool {
         let has_other_leader = self.leader().is_some_and(|leader| leader != self.id);
-        self.shut_down_by.is_some_and(|by| by <= now || self.is_only_voter() || has_other_leader)
+        let is_observer = !self.is_voter() && self.leader().is_none();
+        self.shut_down_by.is_some_and(|by| by <= now || self.is_only_voter() || has_other_leader || is_observer)
     }
 }

@@ -1,14 +1,15 @@
 //! Golden scripts for three or five voters. A message arrives when the script says so.
 //!
 //! Each voter has a clock of its own, which stands still until `timeout 1` lets the time of voter 1's state run out. `deliver 1 2` hands over what voter 1 has sent to voter 2, and `lose`
-//! drops it. After each command come the voters that changed and the new messages.
+//! drops it. After each command come the voters that changed and the new messages. `exchange 1 2` delivers between these
+//! controllers until nothing changes any more, and shows no messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use super::bench::{Bench, Content, Message, Neglect, Payload, end_of};
 use super::states::State;
-use super::{LogEnd, Quorum, RequestBody};
+use super::{LogEnd, Quorum, RequestBody, VoterChange};
 use crate::protocol::BrokerId;
 use crate::script::{self, Args};
 use crate::world::Time;
@@ -33,11 +34,21 @@ impl Stage {
 
     fn execute(&mut self, args: &Args<'_>) -> String {
         let before: Vec<String> = self.describe();
-        let sent = self.bench.network.len();
+        let mut sent = self.bench.network.len();
         let id = |index| BrokerId(args.at(index));
         let mut gone = 0;
         match args.words[0] {
             "voters" => self.bench = Bench::new(args.at(1), 0, Neglect::Nothing),
+            "format" => self.bench.format(args.at(1)),
+            "wipe" => self.bench.wipe(id(1)),
+            "move" => self.bench.voters.get_mut(&id(1)).expect("a voter").node.endpoint.port += 1,
+            "add" => self.bench.add(self.now(id(1)), id(1), id(2)),
+            "remove" => self.bench.remove(self.now(id(1)), id(1), id(2)),
+            "upgrade" => self.bench.change(self.now(id(1)), id(1), VoterChange::Upgrade),
+            "exchange" => {
+                self.exchange(&(1..args.words.len()).map(id).collect::<Vec<_>>());
+                sent = self.bench.network.len();
+            }
             "start" => self.bench.start(self.now(id(1)), id(1)),
             "stop" => self.bench.stop(id(1)),
             "append" => self.bench.append(self.now(id(1)), id(1), args.at(2)),
@@ -46,6 +57,11 @@ impl Stage {
                 let voter = self.bench.voters.get_mut(&id(1)).expect("a voter");
                 voter.quorum.as_mut().expect("it runs").shut_down(now);
                 self.bench.settle(now, id(1));
+            }
+            "wait" => {
+                let at = self.now(id(1)) + std::time::Duration::from_millis(args.at(2));
+                self.clocks.insert(id(1), at);
+                self.bench.settle(at, id(1));
             }
             "timeout" => {
                 let at = end_of_state(self.bench.voters[&id(1)].quorum.as_ref().expect("it runs"));
@@ -70,10 +86,25 @@ impl Stage {
         for (now, _) in self.describe().iter().zip(&before).filter(|(now, before)| now != before) {
             writeln!(out, "{now}").expect("a string takes everything");
         }
+        for result in self.bench.results.drain(..) {
+            let said = result
+                .map_or_else(|(error, why)| format!("{error:?}: {why}"), |()| "the change is committed".to_owned());
+            writeln!(out, "{said}").expect("as above");
+        }
         for message in &self.bench.network[sent - gone..] {
             writeln!(out, "  {} -> {}: {}", message.from, message.to, describe(&message.payload)).expect("as above");
         }
         out
+    }
+
+    fn exchange(&mut self, among: &[BrokerId]) {
+        // Fetches never end. An election and a change of voters need fewer rounds than this.
+        for _ in 0..40 {
+            let is_among = |message: &mut Message| among.contains(&message.from) && among.contains(&message.to);
+            for message in self.bench.network.extract_if(.., is_among).collect::<Vec<_>>() {
+                self.bench.deliver(self.now(message.to), message);
+            }
+        }
     }
 
     fn describe(&self) -> Vec<String> {
@@ -87,10 +118,11 @@ impl Stage {
                 State::Follower { .. } => format!("follower of {}", quorum.leader().expect("it follows one")),
                 State::Resigned { .. } => "resigned".to_owned(),
             };
-            let voted = quorum.election().voted.map(|voted| format!(", voted for {voted}")).unwrap_or_default();
+            let voted = quorum.election().voted.map(|voted| format!(", voted for {}", voted.id)).unwrap_or_default();
             let committed = quorum.high_watermark().map_or("?".to_owned(), |offset| offset.to_string());
             let (epoch, log) = (quorum.epoch(), &voter.log);
-            format!("{id} is {state} in epoch {epoch}{voted}, log {log:?}, committed {committed}")
+            let role = if quorum.is_voter() { "" } else { " (no voter)" };
+            format!("{id}{role} is {state} in epoch {epoch}{voted}, log {log:?}, committed {committed}")
         };
         self.bench.voters.iter().map(voter).collect()
     }
@@ -119,6 +151,8 @@ fn describe(payload: &Payload) -> String {
                     format!("pre-vote in epoch {epoch}, log end {}", end(log))
                 }
                 RequestBody::Vote { log, .. } => format!("vote in epoch {epoch}, log end {}", end(log)),
+                RequestBody::UpdateVoter { .. } => format!("update voter in epoch {epoch}"),
+                RequestBody::ApiVersions => "api versions".to_owned(),
                 RequestBody::BeginQuorumEpoch => format!("begin epoch {epoch}"),
                 RequestBody::EndQuorumEpoch { successors } => format!("end epoch {epoch}, successors {successors:?}"),
                 RequestBody::Fetch { log, .. } => format!("fetch in epoch {epoch}, log end {}", end(log)),
@@ -147,6 +181,6 @@ fn describe(payload: &Payload) -> String {
 
 #[test]
 fn a_log_is_more_up_to_date_by_its_last_epoch_first() {
-    let record = |epoch| super::bench::Record { epoch, value: 0 };
+    let record = |epoch| super::bench::Record { epoch, value: 0, voters: None };
     assert!(end_of(&[record(2)]) > end_of(&[record(1), record(1)]));
 }

@@ -28,9 +28,9 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn new(voters: i32, seed: u64, neglect: Neglect) -> Simulation {
+    fn new(bench: Bench, seed: u64) -> Simulation {
         let mut simulation = Simulation {
-            bench: Bench::new(voters, seed * 1_000, neglect),
+            bench,
             now: Time::ZERO,
             rng: Rng::seed_from_u64(seed),
             agenda: BTreeMap::new(),
@@ -122,6 +122,25 @@ impl Simulation {
         self.run(self.now + duration, |_| false);
     }
 
+    /// The voters by the last committed record.
+    fn voters(&self) -> Vec<BrokerId> {
+        let last = self.bench.committed.iter().rev().find_map(|record| record.voters.as_ref());
+        last.into_iter().flatten().map(|voter| voter.id).collect()
+    }
+
+    /// Repeats a change until it is committed.
+    fn change(&mut self, id: BrokerId, change: fn(&mut Bench, Time, BrokerId, BrokerId)) {
+        let (before, by) = (self.voters(), self.now + RECOVERY_MAX);
+        while self.voters() == before {
+            assert!(self.now < by, "the voters stay {before:?}");
+            if let Some(leader) = self.bench.leader() {
+                change(&mut self.bench, self.now, leader, id);
+            }
+            self.pass(MS * 200);
+        }
+        self.recover("a change of the voters");
+    }
+
     fn recover(&mut self, what: &str) {
         let committed = self.bench.committed.len();
         let is_recovered = self.run(self.now + RECOVERY_MAX, |bench| bench.committed.len() >= committed + 5);
@@ -131,7 +150,11 @@ impl Simulation {
 
 /// Plays one scenario; the seed draws what is left open.
 fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
-    let mut simulation = Simulation::new(voters, seed, neglect);
+    let mut bench = Bench::new(if kind == CHANGES { voters + 2 } else { voters }, seed * 1_000, neglect);
+    if kind > RANDOM || seed % 3 == 2 {
+        bench.format(if kind == GROWTH { 1 } else { voters as usize });
+    }
+    let mut simulation = Simulation::new(bench, seed);
     let s = &mut simulation;
     s.recover("the start");
     let leader = s.bench.leader().expect("somebody has committed");
@@ -192,9 +215,48 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
             s.cut.clear();
             s.recover("all links are back");
         }
+        GROWTH => {
+            // One voter becomes all, and then each leader removes itself.
+            s.ids().into_iter().skip(1).for_each(|id| s.change(id, Bench::add));
+            assert_eq!(s.voters(), s.ids());
+            while s.voters().len() > 1 {
+                let leader = s.bench.leader().expect("somebody has committed");
+                s.change(leader, Bench::remove);
+                s.bench.stop(leader);
+                s.recover("a removed voter has stopped");
+            }
+        }
+        WIPE => {
+            // A minority falls behind. With the wiped voter it would be a majority.
+            let others: Vec<BrokerId> = s.ids().into_iter().filter(|id| *id != leader).collect();
+            let (side, wiped) = (&others[..=voters as usize / 2], others[0]);
+            s.isolate(&side[1..]);
+            s.recover("a minority is isolated");
+            s.bench.wipe(wiped);
+            s.cut.clear();
+            s.isolate(side);
+            s.pass(MS * 100);
+            s.start_all();
+            s.pass(Duration::from_secs(8));
+            s.cut.clear();
+            s.recover("a disk was wiped");
+            s.change(wiped, Bench::remove);
+            s.change(wiped, Bench::add);
+        }
         _ => {
             for _ in 0..12 {
                 let (a, b) = (s.any(), s.any());
+                if let Some(leader) = s.bench.leader().filter(|_| kind == CHANGES) {
+                    let known = s.bench.voters[&leader].quorum.as_ref().expect("it leads").voters();
+                    match known.get(b) {
+                        None => s.bench.add(s.now, leader, b),
+                        // testdata/last_two_voters.txt shows what can happen with fewer.
+                        Some(_) if known.voters.len() > 2 => s.bench.remove(s.now, leader, b),
+                        Some(_) => {}
+                    }
+                    let duration = MS * s.rng.random_range(0..100);
+                    s.pass(duration);
+                }
                 match s.rng.random_range(0..6) {
                     0 | 1 => s.bench.stop(a),
                     2 => s.start_all(),
@@ -212,7 +274,12 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
     }
 }
 
-const KINDS: usize = 7;
+const RANDOM: usize = 6;
+const GROWTH: usize = 7;
+const WIPE: usize = 8;
+/// Random faults while voters are added and removed.
+const CHANGES: usize = 9;
+const KINDS: usize = 10;
 /// Without optimisation, a thousand take minutes.
 const SEEDS: u64 = if cfg!(debug_assertions) { 20 } else { 1_000 };
 
@@ -229,6 +296,12 @@ fn each_kind_of_scenario_keeps_the_promises_over_a_thousand_seeds() {
 
 #[test]
 fn the_checks_notice_a_voter_that_does_not_flush() {
-    let breaks = |seed| catch_unwind(AssertUnwindSafe(|| play(KINDS - 1, 3, seed, Neglect::Flush))).is_err();
+    let breaks = |seed| catch_unwind(AssertUnwindSafe(|| play(RANDOM, 3, seed, Neglect::Flush))).is_err();
     assert!((0..100).any(breaks));
+}
+
+#[test]
+#[should_panic(expected = "committed something else")]
+fn without_directory_ids_a_wiped_voter_loses_committed_records() {
+    play(WIPE, 3, 0, Neglect::DirectoryId);
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::LogEnd;
+use super::{LogEnd, VoterSet};
 use crate::config::QuorumConfig;
-use crate::protocol::{BrokerId, Offset};
+use crate::protocol::{BrokerId, Offset, ReplicaKey};
 use crate::world::Time;
 
 /// The states of `QuorumState`, whose comment has the transitions between them.
@@ -76,9 +76,24 @@ impl Votes {
     }
 }
 
+/// What a leader remembers of a replica that fetches its log (`LeaderState.ReplicaState`).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Progress {
+    pub log_end: Offset,
+    pub last_fetch: Time,
+    pub last_caught_up: Option<Time>,
+    /// Where the leader's log ended at the last fetch.
+    leader_end: Offset,
+}
+
 /// `LeaderState`
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Leader {
+    id: BrokerId,
+    /// Its own log is flushed up to here.
+    log_end: Offset,
+    /// Voters and observers that have fetched.
+    pub replicas: BTreeMap<ReplicaKey, Progress>,
     /// Records from here on are of its own epoch.
     epoch_start: Offset,
     /// Where the log of each voter ends, as far as the leader knows.
@@ -93,19 +108,35 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub fn new(now: Time, id: BrokerId, voters: &[BrokerId], epoch_start: Offset, config: &QuorumConfig) -> Leader {
-        let has_others = voters.iter().any(|voter| *voter != id);
+    pub fn new(now: Time, id: BrokerId, voters: &VoterSet, epoch_start: Offset, config: &QuorumConfig) -> Leader {
         let mut leader = Leader {
+            id,
+            log_end: epoch_start,
+            replicas: BTreeMap::new(),
             epoch_start,
-            log_ends: voters.iter().map(|voter| (*voter, None)).collect(),
+            log_ends: BTreeMap::new(),
             last_fetches: BTreeMap::new(),
             fetched: Vec::new(),
             majority_by: None,
-            remind_at: has_others.then_some(now),
+            remind_at: None,
             fetch_timeout: config.fetch_timeout,
         };
-        leader.majority_by = has_others.then(|| now + leader.check_quorum_timeout());
+        leader.set_voters(now, voters);
         leader
+    }
+
+    /// `updateVoterAndObserverStates`
+    pub fn set_voters(&mut self, now: Time, voters: &VoterSet) {
+        self.log_ends.retain(|id, _| voters.get(*id).is_some());
+        self.fetched.retain(|id| voters.get(*id).is_some());
+        for voter in &voters.voters {
+            self.log_ends.entry(voter.id).or_insert(self.replicas.get(&voter.key()).map(|progress| progress.log_end));
+        }
+        let has_others = self.log_ends.keys().any(|voter| *voter != self.id);
+        self.remind_at = has_others.then(|| self.remind_at.unwrap_or(now));
+        // With a single voter the leader never resigns, even if that voter is another one (`timeUntilCheckQuorumExpires`).
+        self.majority_by =
+            (self.log_ends.len() > 1).then(|| self.majority_by.unwrap_or(now + self.check_quorum_timeout()));
     }
 
     /// `CHECK_QUORUM_TIMEOUT_FACTOR`: leaves some time for the network.
@@ -127,35 +158,42 @@ impl Leader {
         self.majority_by.is_some_and(|by| by <= now)
     }
 
-    pub fn flushed(&mut self, id: BrokerId, offset: Offset) {
-        self.log_ends.insert(id, Some(offset));
+    /// A leader that has removed itself from the voters does not count its own log.
+    pub fn flushed(&mut self, offset: Offset) {
+        self.log_end = offset;
+        self.log_ends.entry(self.id).and_modify(|log_end| *log_end = Some(offset));
     }
 
-    /// Notes a voter's Fetch; those of observers count for nothing.
-    pub fn fetched_by(&mut self, now: Time, replica: BrokerId, offset: Offset) {
-        let Some(log_end) = self.log_ends.get_mut(&replica) else { return };
-        *log_end = Some(offset);
-        self.heard_from(now, replica);
+    /// Notes a Fetch. Only that of a voter can commit something.
+    pub fn fetched_by(&mut self, now: Time, replica: ReplicaKey, offset: Offset, is_voter: bool) {
+        let last_caught_up = match self.replicas.get(&replica) {
+            _ if offset >= self.log_end => Some(now),
+            Some(before) if offset >= before.leader_end => Some(before.last_fetch),
+            before => before.and_then(|before| before.last_caught_up),
+        };
+        let progress = Progress { log_end: offset, last_fetch: now, last_caught_up, leader_end: self.log_end };
+        self.replicas.insert(replica, progress);
+        if is_voter {
+            self.log_ends.insert(replica.id, Some(offset));
+            self.heard_from(now, replica.id);
+        }
     }
 
     /// A voter that fetches is one of the majority (`updateCheckQuorumForFollowingVoter`).
     pub fn heard_from(&mut self, now: Time, replica: BrokerId) {
-        if !self.log_ends.contains_key(&replica) {
-            return;
-        }
         self.last_fetches.insert(replica, now);
         if !self.fetched.contains(&replica) {
             self.fetched.push(replica);
         }
-        // The leader itself is one of the majority.
-        if self.fetched.len() >= self.log_ends.len() / 2 {
+        let itself = usize::from(self.log_ends.contains_key(&self.id));
+        if self.fetched.len() + itself > self.log_ends.len() / 2 {
             self.had_majority(now);
         }
     }
 
     pub fn had_majority(&mut self, now: Time) {
         self.fetched.clear();
-        self.majority_by = Some(now + self.check_quorum_timeout());
+        self.majority_by = self.majority_by.map(|_| now + self.check_quorum_timeout());
     }
 
     /// What a majority has, once that includes a record of this epoch (`maybeUpdateHighWatermark`).
@@ -177,8 +215,8 @@ impl Leader {
     }
 
     /// The best successors first.
-    pub fn followers_by_log_end(&self, id: BrokerId) -> Vec<BrokerId> {
-        let mut followers: Vec<_> = self.log_ends.iter().filter(|(voter, _)| **voter != id).collect();
+    pub fn followers_by_log_end(&self) -> Vec<BrokerId> {
+        let mut followers: Vec<_> = self.log_ends.iter().filter(|(voter, _)| **voter != self.id).collect();
         followers.sort_by(|a, b| b.1.cmp(a.1));
         followers.into_iter().map(|(voter, _)| *voter).collect()
     }
@@ -199,6 +237,12 @@ impl State {
                 (leader.majority_by, leader.remind_at) = (None, None);
                 leader.last_fetches.clear();
                 leader.fetched.clear();
+                // Of a voter, `log_ends` has all that counts.
+                leader.replicas.retain(|replica, _| !leader.log_ends.contains_key(&replica.id));
+                for progress in leader.replicas.values_mut() {
+                    progress.last_fetch = Time::ZERO;
+                    progress.last_caught_up = progress.last_caught_up.map(|_| Time::ZERO);
+                }
             }
         }
         state

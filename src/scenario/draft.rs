@@ -33,6 +33,8 @@ pub(super) struct Setting {
 pub(super) struct ClusterDraft {
     pub brokers: u32,
     pub controllers: u32,
+    pub observers: u32,
+    pub is_combined: bool,
     /// How many each broker has; [`ClusterDraft::log_dirs`] are their names.
     pub log_dirs: u32,
     pub link: LinkModel,
@@ -206,6 +208,8 @@ fn cluster(root: &Section<'_>, mistakes: &mut Mistakes) -> ClusterDraft {
     let mut draft = ClusterDraft {
         brokers: 3,
         controllers: 1,
+        observers: 0,
+        is_combined: false,
         log_dirs: 1,
         link: LinkModel::default(),
         event_cost: Duration::ZERO,
@@ -224,6 +228,22 @@ fn cluster(root: &Section<'_>, mistakes: &mut Mistakes) -> ClusterDraft {
     }
     if let Some(controllers) = section.whole("controllers", mistakes) {
         draft.controllers = controllers.value as u32;
+    }
+    if let Some(observers) = section.whole("observers", mistakes) {
+        draft.observers = observers.value as u32;
+        if draft.observers >= draft.controllers {
+            mistakes
+                .add(&observers.span, "no controller is left to vote")
+                .help("`controllers` counts voters and observers");
+        }
+    }
+    if let Some(combined) = section.boolean("combined", mistakes) {
+        draft.is_combined = combined.value;
+        if draft.is_combined && draft.controllers > draft.brokers {
+            mistakes
+                .add(&combined.span, "each combined controller needs a broker")
+                .help("raise `brokers`, or lower `controllers`");
+        }
     }
     if let Some(log_dirs) = section.whole("log-dirs", mistakes) {
         draft.log_dirs = log_dirs.value as u32;

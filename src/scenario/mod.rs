@@ -28,8 +28,8 @@ use toml_edit::Document;
 
 pub use diagnostics::{Mistake, ScenarioError};
 pub use faults::{
-    Action, AdminAction, ClockAction, Cycle, Link, Machines, Messages, NetworkAction, ProcessAction, Strike, Subject,
-    disk, disk::DiskAction,
+    Action, AdminAction, AdminContext, ClockAction, Cycle, Link, Machines, Messages, NetworkAction, ProcessAction,
+    Strike, Subject, disk, disk::DiskAction,
 };
 pub use model::*;
 pub use render::{render, written_duration};

@@ -88,8 +88,12 @@ impl Variant {
 pub struct Cluster {
     /// Brokers have node ids 1..=brokers.
     pub brokers: u32,
-    /// Controllers are machines of their own. A single one has node id 3000, several have ids from 3001.
+    /// A single controller has node id 3000, several have ids from 3001.
     pub controllers: u32,
+    /// The last so many controllers are no voters at first (`kraft.version` 1).
+    pub observers: u32,
+    /// Controller n runs in the process of broker n (`process.roles=broker,controller`).
+    pub is_combined: bool,
     /// Log directories of each broker (`log.dirs`): `data`, or `data-1`, `data-2`, … if there are several.
     pub log_dirs: Vec<String>,
     /// Known defects that are on in every broker, controller and producer.

@@ -50,7 +50,7 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, mistakes: &mut Mistakes)
                 if key == "process.roles" && value.contains("broker") && value.contains("controller") {
                     mistakes.notes.push(format!(
                         "{place}: your controllers run on the brokers. Here they have machines of their own, so they \
-                         survive when brokers fail."
+                         survive when brokers fail, unless a scenario has `combined = true` in [cluster]."
                     ));
                 }
                 ignored.push(key);

@@ -193,6 +193,8 @@ fn cluster(draft: &Draft, config: BrokerConfig, defects: Defects) -> Cluster {
     let ClusterDraft {
         brokers,
         controllers,
+        observers,
+        is_combined,
         log_dirs: _,
         link,
         event_cost,
@@ -206,6 +208,8 @@ fn cluster(draft: &Draft, config: BrokerConfig, defects: Defects) -> Cluster {
     Cluster {
         brokers: *brokers,
         controllers: *controllers,
+        observers: *observers,
+        is_combined: *is_combined,
         log_dirs: draft.cluster.log_dirs(),
         defects,
         config,
@@ -283,10 +287,21 @@ fn broker_config(draft: &Draft, pins: &[Pin<'_>], mistakes: &mut Mistakes) -> Br
     let mut config = release(draft, pins).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
     apply(&draft.cluster.config, |key, value| config.set(key, value));
     apply_pins(pins, Scope::Broker, |key, value| config.set(key, value));
-    if let Err(error) = config.validate() {
+    if let Err(error) = config.validate().and_then(|()| check_features(&draft.cluster, &config)) {
         note_conflict(&error, Scope::Broker, &draft.cluster.config, pins, &draft.cluster.span, mistakes);
     }
     config
+}
+
+fn check_features(cluster: &ClusterDraft, config: &BrokerConfig) -> Result<(), ConfigError> {
+    let (key, message) = if cluster.observers > 0 && config.kraft_version == 0 {
+        ("kraft.version", "`observers` need `kraft.version` 1")
+    } else if cluster.log_dirs > 1 && config.metadata_version < config::MetadataVersion::DIRECTORIES {
+        ("metadata.version", "several `log-dirs` need `metadata.version` 3.7-IV2 or later")
+    } else {
+        return Ok(());
+    };
+    Err(ConfigError::Conflict { keys: vec![key], message: message.to_owned() })
 }
 
 /// Notes a conflict between keys at the first of them that the file sets.

@@ -240,6 +240,9 @@ fn each_action_and_each_target_is_accepted() {
         let is_one_of_two = |key: &str| (key == "for" && optional.contains(&"count")) || key == "byte";
         let keys = needed.iter().chain(*optional).filter(|key| !is_one_of_two(key));
         let value = |key: &str| match key {
+            "target" if action.ends_with("-broker") => "\"broker(1)\"",
+            "target" if action.ends_with("-controller") => "\"controller(1)\"",
+            "config" if *action == "upgrade" => "{ \"kraft.version\" = 1 }",
             "target" if entry.is_of_admin() => "\"orders\"",
             "target" if *action == "bit-rot" => "'file(1, \"orders-0/*.log\")'",
             "target" if entry.is_of_disks() => "\"disk(leader(orders-0))\"",
@@ -248,7 +251,8 @@ fn each_action_and_each_target_is_accepted() {
         let rest: String = keys.map(|key| format!("{key} = {}\n", value(key))).collect();
         let fault = format!("[[fault]]\nat = \"1s\"\ndo = \"{action}\"\n{rest}");
         // `create-topic` needs both: a topic that is deleted, and nobody else who creates it again.
-        let config = "[cluster.config]\n\"auto.create.topics.enable\" = false\n";
+        let config =
+            "[cluster]\nlog-dirs = 2\n[cluster.config]\n\"kraft.version\" = 1\n\"auto.create.topics.enable\" = false\n";
         let deletion = "[[fault]]\nat = \"1s\"\ndo = \"delete-topic\"\ntarget = \"orders\"\n";
         assert_eq!(read(&[config, TOPIC, PRODUCE, &fault, deletion]).variants[0].faults[0].text.0, *action);
     }

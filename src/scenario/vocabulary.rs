@@ -10,6 +10,8 @@ pub const TOP_KEYS: &[&str] = &[
 pub const CLUSTER_KEYS: &[&str] = &[
     "brokers",
     "controllers",
+    "observers",
+    "combined",
     "log-dirs",
     "latency",
     "jitter",

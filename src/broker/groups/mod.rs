@@ -15,7 +15,6 @@ use kafka_protocol::protocol::StrBytes;
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
 
-use super::connections::ReplyTo;
 use super::coordinator_log::Logs;
 use super::{Broker, BrokerOptions, Key};
 use crate::coordinator::{self, GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata, partition_for};
@@ -24,6 +23,7 @@ use crate::metadata::{BrokerRegistration, ImageChanges};
 use crate::observe::{GroupEvent, Observation};
 use crate::protocol::wire::{RequestFrame, message_of};
 use crate::protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
+use crate::server::ReplyTo;
 use crate::world::{Disk, Endpoint, Time, World};
 
 /// acks=1: the group coordinator waits for the high watermark itself, so too few in-sync replicas delay what it writes, but

@@ -13,7 +13,6 @@ use uuid::Uuid;
 use super::responses::UNKNOWN_ID;
 use super::{Gathering, Refused, TransactionalCommit, Waiting};
 use crate::broker::Broker;
-use crate::broker::connections::ReplyTo;
 use crate::coordinator::{
     GroupRequest, RequestContext, Response, Ticket, by_partition, partition_for, transactional_commit_failed,
 };
@@ -22,6 +21,7 @@ use crate::protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OF
 use crate::protocol::primitives::DecodeError;
 use crate::protocol::wire::RequestFrame;
 use crate::protocol::{ErrorCode, newer};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// Version 0 of JoinGroup knows one timeout only.

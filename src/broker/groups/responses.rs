@@ -14,12 +14,12 @@ use uuid::Uuid;
 
 use super::Refused;
 use crate::broker::Broker;
-use crate::broker::connections::ReplyTo;
 use crate::broker::security::GROUP_OPERATIONS;
 use crate::coordinator::Response;
 use crate::protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
 use crate::protocol::wire::error_message;
 use crate::protocol::{ErrorCode, newer};
+use crate::server::ReplyTo;
 use crate::world::Endpoint;
 
 /// From this version on the protocol of a JoinGroup response may be null.

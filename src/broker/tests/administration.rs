@@ -11,7 +11,8 @@ use kafka_protocol::messages::{
 };
 
 use super::*;
-use crate::metadata::{ELR_VERSION, TOPIC_RESOURCE};
+use crate::config::features::ELR_VERSION;
+use crate::metadata::TOPIC_RESOURCE;
 
 #[test]
 fn topics_are_described_a_page_at_a_time() {

@@ -18,7 +18,6 @@ use self::markers::MarkerSender;
 use self::verification::Verifications;
 pub(super) use self::verification::Verified;
 pub(super) use self::write_markers::DelayedMarkers;
-use super::connections::ReplyTo;
 use super::coordinator_log::Logs;
 use super::{Broker, BrokerOptions, Key};
 use crate::coordinator::{
@@ -28,6 +27,7 @@ use crate::coordinator::{
 use crate::metadata::ImageChanges;
 use crate::observe::{EndedBy, Observation, TransactionEvent};
 use crate::protocol::{ErrorCode, TopicPartition};
+use crate::server::ReplyTo;
 use crate::world::{Disk, Endpoint, Time, World};
 
 /// acks=all (`TransactionLog.EnforcedRequiredAcks`)

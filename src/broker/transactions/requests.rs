@@ -16,7 +16,6 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{Adding, Waiting};
 use crate::broker::Broker;
-use crate::broker::connections::ReplyTo;
 use crate::coordinator::{
     self, BUMPS_EPOCH, TopicAndPartition, TransactionRequest, TransactionResponse, partition_for,
 };
@@ -24,6 +23,7 @@ use crate::log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
 use crate::protocol::ErrorCode;
 use crate::protocol::markers::WriteMarkers;
 use crate::protocol::wire::{RequestFrame, message_of};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// From these versions on a request may be answered PRODUCER_FENCED; INVALID_PRODUCER_EPOCH before.

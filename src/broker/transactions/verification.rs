@@ -10,7 +10,6 @@ use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxn
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::broker::connections::ReplyTo;
 use crate::broker::groups::TransactionalCommit;
 use crate::broker::{Broker, BrokerOptions, Key, rpc_config};
 use crate::coordinator::{TRANSACTION_TOPIC, partition_for};
@@ -19,6 +18,7 @@ use crate::log::batch::Header;
 use crate::protocol::ErrorCode;
 use crate::protocol::produce::ProduceRequest;
 use crate::protocol::rpc::{Completion, Reply, RpcClient};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, HostPort, Time, World};
 
 const VERSION: i16 = 5;

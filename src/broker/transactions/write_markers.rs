@@ -10,7 +10,6 @@ use kafka_protocol::messages::write_txn_markers_response::{
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use super::ACKS_ALL;
-use crate::broker::connections::ReplyTo;
 use crate::broker::delayed::Delayed;
 use crate::broker::log_dirs::not_here;
 use crate::broker::{Broker, Key, Partitions, Touched};
@@ -19,6 +18,7 @@ use crate::observe::{LogEvent, Observation};
 use crate::protocol::markers::{Marker, WriteMarkers};
 use crate::protocol::{ErrorCode, Offset};
 use crate::replica::{Acknowledgement, ReplicaError};
+use crate::server::ReplyTo;
 use crate::world::{Endpoint, Time};
 
 /// `request.timeout.ms` of the broker.
@@ -172,7 +172,7 @@ impl Broker {
     pub(in crate::broker) fn finish_markers(&mut self, delayed: DelayedMarkers, net: &mut Endpoint) {
         /// The response did not change with version 2.
         const VERSION: i16 = 1;
-        let to = delayed.to;
-        self.connections.respond_in_version::<WriteTxnMarkersRequest>(to, &delayed.response(), VERSION, net);
+        let to = ReplyTo { api_version: VERSION, ..delayed.to };
+        self.connections.respond::<WriteTxnMarkersRequest>(to, &delayed.response(), net);
     }
 }

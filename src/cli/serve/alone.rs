@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use super::super::{Exit, complain, print};
 use super::node::Node;
 use super::{host_port, process, runtime, stop_signal};
-use crate::broker::{Broker, BrokerOptions};
+use crate::broker::{Broker, BrokerOptions, CLUSTER_ID};
 use crate::config::BrokerConfig;
 use crate::controller::{Controller, ControllerConfig};
 use crate::lab::real::NODE_STARTED;
@@ -122,7 +122,9 @@ impl Setup {
         let config = ControllerConfig {
             node_id: self.id,
             listen: self.advertised,
-            voters: self.voters,
+            controllers: self.voters,
+            cluster_id: CLUSTER_ID.to_owned(),
+            is_address_temporary: false,
             broker: self.config,
             log_dir: self.log_dirs[0].clone(),
             are_brokers_dead: false,
@@ -133,6 +135,7 @@ impl Setup {
     async fn open_broker(self) -> anyhow::Result<(Broker, RealEndpoint)> {
         let (world, net) = (self.world()?, self.endpoint().await?);
         let options = BrokerOptions {
+            cluster_id: CLUSTER_ID.to_owned(),
             id: self.id,
             listen: self.advertised,
             controllers: self.voters,

@@ -1,4 +1,4 @@
-//! The brokers and controllers of one server. Each has a directory of its own.
+//! The brokers and controllers of one server. The broker of a combined node leads its controller through every start and stop.
 
 use std::future::poll_fn;
 use std::net::TcpListener;
@@ -7,23 +7,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::task::Poll;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow};
 
 use super::super::complain;
 use super::ServeArgs;
 use super::control::{NodeName, Order, Reply, Verb};
+use super::layout::{Layout, path_of};
 use super::node::Node;
 use super::verdict::{self, Ledger};
-use crate::broker::{Broker, BrokerOptions, CLUSTER_ID};
+use crate::broker::{Broker, BrokerOptions};
 use crate::controller::{self, Controller, ControllerConfig};
 use crate::log;
 use crate::observe::{Observation, Observer, QuorumEvent};
 use crate::protocol::BrokerId;
 use crate::world::real::{Intake, RealEndpoint, RealWorld};
 use crate::world::{HostPort, World};
-
-/// The log directory of a node: its whole directory.
-const LOG_DIR: &str = ".";
 
 /// Requests without records are no longer than this. In memory they take up to thirty times as much, and somebody has to
 /// work through them while others wait.
@@ -34,6 +32,8 @@ pub struct Cluster {
     members: Vec<Member>,
     ledger: Ledger,
     elected: Elected,
+    /// Each holds the lock of a directory.
+    _locks: Vec<RealWorld>,
 }
 
 /// The number of the controller that was elected last.
@@ -42,6 +42,8 @@ type Elected = Arc<AtomicI32>;
 /// A broker or a controller, running or not.
 struct Member {
     name: NodeName,
+    id: BrokerId,
+    /// The data directory.
     dir: PathBuf,
     role: Role,
     node: Option<Node>,
@@ -64,46 +66,61 @@ struct OrderlyStop {
 impl Cluster {
     /// Starts everything. The error names what cannot be had: a port, a directory.
     pub async fn start(args: &ServeArgs, files_max: i32) -> anyhow::Result<Cluster> {
-        let config = super::broker_config(args);
-        let nodes = controller::nodes(args.controllers.into());
-        make_directories(&args.data_dir, nodes.iter().map(|(_, directory)| directory.as_str()).collect())?;
-        let addresses = free_addresses("127.0.0.1", nodes.len())?;
-        let voters: Vec<(BrokerId, HostPort)> = nodes.iter().map(|(id, _)| *id).zip(addresses).collect();
-        let mut cluster = Cluster { members: Vec::new(), ledger: Ledger::default(), elected: Elected::default() };
-        for (number, (node_id, directory)) in (1..).zip(nodes) {
-            let (listen, log_dir) = (voters[cluster.members.len()].1.clone(), LOG_DIR.to_owned());
-            let (voters, broker) = (voters.clone(), config.clone());
+        let layout = Layout::of(args)?;
+        let (config, root) = (super::broker_config(args, &layout), &args.data_dir);
+        let lock = |(_, name): (_, &String)| {
+            let path = path_of(root, name);
+            RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
+        };
+        let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
+        let mut cluster =
+            Cluster { members: Vec::new(), ledger: Ledger::default(), elected: Elected::default(), _locks: locks };
+        let first = args.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
+        let controllers: Vec<_> =
+            layout.controllers.keys().copied().zip(addresses(&first, layout.controllers.len())?).collect();
+        let configure = |(id, log_dir): (&BrokerId, &String)| ControllerConfig {
+            cluster_id: layout.cluster_id.clone(),
+            is_address_temporary: first.port == 0,
             // They ran in the process that had locked these directories.
-            let config = ControllerConfig { node_id, listen, voters, broker, log_dir, are_brokers_dead: true };
-            let role = Role::Controller { config, elected: cluster.elected.clone() };
-            cluster.add(NodeName::Controller(number), args.data_dir.join(directory), role).await?;
+            are_brokers_dead: true,
+            ..ControllerConfig::new(*id, &controllers, config.clone(), log_dir)
+        };
+        let configs: Vec<ControllerConfig> = layout.controllers.iter().map(configure).collect();
+        if layout.image.is_none() {
+            format_cluster(root, &configs)?;
         }
-        for index in 0..args.brokers {
-            let id = BrokerId(i32::from(index) + 1);
-            let listen = match &args.listen {
-                HostPort { host, port: 0 } => free_addresses(host, 1)?.remove(0),
-                HostPort { host, port } => {
-                    let port = port.checked_add(index).context("the brokers' ports would exceed 65535")?;
-                    HostPort::new(host.clone(), port)
-                }
-            };
+        for (number, config) in (1..).zip(configs) {
+            let (id, role) = (config.node_id, Role::Controller { config, elected: cluster.elected.clone() });
+            cluster.add(NodeName::Controller(number), id, root, role).await?;
+        }
+        let listens = addresses(&args.listen, layout.brokers.len())?;
+        for (index, ((id, log_dirs), listen)) in layout.brokers.into_iter().zip(listens).enumerate() {
+            let known_rack = || layout.image.as_ref()?.brokers.get(&id)?.rack.clone();
             let options = BrokerOptions {
+                cluster_id: layout.cluster_id.clone(),
                 id,
                 listen,
-                controllers: voters.clone(),
+                controllers: controllers.clone(),
                 config: config.clone(),
-                log_dirs: vec![LOG_DIR.to_owned()],
-                rack: args.racks.iter().cycle().nth(usize::from(index)).cloned(),
+                log_dirs,
+                rack: args.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
             };
             let (ledger, is_quiet) = (cluster.ledger.clone(), args.temporary);
-            let role = Role::Broker { options, files_max, ledger, is_quiet };
-            cluster.add(NodeName::Broker(id.0), args.data_dir.join(format!("broker-{id}")), role).await?;
+            cluster
+                .add(NodeName::Broker(id.0), id, root, Role::Broker { options, files_max, ledger, is_quiet })
+                .await?;
         }
         Ok(cluster)
     }
 
-    async fn add(&mut self, name: NodeName, dir: PathBuf, role: Role) -> anyhow::Result<()> {
-        let mut member = Member { name, dir, role, node: None, stop: None };
+    /// The member with this node id. Of a combined node it is the broker, and its controller comes with it.
+    fn node(&mut self, id: BrokerId) -> (&mut Member, Option<&mut Member>) {
+        let mut members = self.members.iter_mut().rev().filter(|member| member.id == id);
+        (members.next().expect("the id of a member"), members.next())
+    }
+
+    async fn add(&mut self, name: NodeName, id: BrokerId, dir: &Path, role: Role) -> anyhow::Result<()> {
+        let mut member = Member { name, id, dir: dir.to_owned(), role, node: None, stop: None };
         member.start().await?;
         self.members.push(member);
         Ok(())
@@ -126,19 +143,30 @@ impl Cluster {
     pub async fn see_off(&mut self, place: usize) -> Option<NodeName> {
         let member = &mut self.members[place];
         member.node = None;
-        match member.stop.take() {
-            Some(stop) => {
-                member.finish(stop, "stopped").await;
-                None
-            }
-            None => Some(member.name),
+        let (name, id) = (member.name, member.id);
+        let Some(stop) = member.stop.take() else { return Some(name) };
+        let (member, mut controller) = self.node(id);
+        if let Some(mut node) = controller.as_mut().and_then(|controller| controller.node.take()) {
+            node.terminate();
+            node.ended().await;
         }
+        member.finish(stop, "stopped").await;
+        if let Some(controller) = controller {
+            controller.follow(member).await;
+        }
+        None
     }
 
     /// Does to a node what somebody wants.
     pub async fn obey(&mut self, Order { verb, node, reply }: Order) {
-        match self.members.iter_mut().find(|member| member.is_called(node)) {
-            Some(member) => member.obey(verb, reply).await,
+        match self.members.iter().find(|member| member.is_called(node)).map(|member| member.id) {
+            Some(id) => {
+                let (member, controller) = self.node(id);
+                member.obey(verb, reply).await;
+                if let Some(controller) = controller {
+                    controller.follow(member).await;
+                }
+            }
             None => {
                 let is_alike = |member: &&Member| match node {
                     NodeName::Broker(_) => matches!(member.name, NodeName::Broker(_)),
@@ -314,6 +342,30 @@ impl Member {
         tell(reply, done.map(|done| format!("{name} {done}")).map_err(|why| anyhow!("{name} {why}")));
     }
 
+    /// Brings the controller of a combined node into the state of its broker.
+    async fn follow(&mut self, broker: &Member) {
+        match (&broker.node, self.node.take()) {
+            (None, None) => {}
+            (None, Some(own)) => own.kill().await,
+            (Some(_), None) => {
+                if let Err(error) = self.start().await {
+                    complain(&format!("{}: {error:#}", self.name));
+                }
+            }
+            (Some(broker), Some(mut own)) => {
+                if broker.is_paused() && !own.is_paused() {
+                    own.pause();
+                }
+                if broker.is_isolated() {
+                    own.isolate();
+                } else if !broker.is_paused() {
+                    own.resume();
+                }
+                self.node = Some(own);
+            }
+        }
+    }
+
     /// An orderly stop is over.
     async fn finish(&mut self, stop: OrderlyStop, done: &str) {
         let name = self.name;
@@ -335,7 +387,8 @@ async fn open_controller(
     config: ControllerConfig,
     observer: Observer,
 ) -> anyhow::Result<(Controller, RealEndpoint)> {
-    let world = open_world(dir, config.node_id)?;
+    let world = open_world(dir, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+    let dir = path_of(dir, &config.log_dir);
     let net = RealEndpoint::bind(&config.listen, Intake::new(|_| REQUEST_BYTES_MAX, i32::MAX)).await;
     let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
     let controller = Controller::open(world, config, observer)
@@ -344,13 +397,18 @@ async fn open_controller(
 }
 
 async fn open_broker(
-    dir: &Path,
+    root: &Path,
     options: BrokerOptions,
     files_max: i32,
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
-    let has_run = dir.join("meta.properties").exists();
-    let world = open_world(dir, options.id)?;
+    let dir = path_of(root, &options.log_dirs[0]);
+    let has_run = std::fs::read_dir(&dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|entry| entry.path().is_dir() && entry.file_name() != log::METADATA_LOG);
+    let world = open_world(root, &options.cluster_id, options.id, &options.log_dirs)?;
     let listen = &options.listen;
     let net = RealEndpoint::bind(listen, Intake::new(request_bytes_max, files_max)).await;
     let net = net.with_context(|| format!("cannot listen on {listen}"))?;
@@ -362,24 +420,24 @@ async fn open_broker(
     Ok((broker, net))
 }
 
-/// Makes the controllers' directories. Their number does not change: the voters of a quorum are configured, and others could
-/// elect a leader that lacks committed metadata.
-fn make_directories(data_dir: &Path, controllers: Vec<&str>) -> anyhow::Result<()> {
-    let make = || {
-        std::fs::create_dir_all(data_dir)?;
-        let entries = std::fs::read_dir(data_dir)?.collect::<Result<Vec<_>, _>>()?;
-        let is_controller = |entry: &std::fs::DirEntry| entry.file_name().to_string_lossy().starts_with("controller");
-        let known = entries.iter().filter(|entry| is_controller(entry)).count();
-        if known == 0 {
-            controllers.iter().try_for_each(|directory| std::fs::create_dir(data_dir.join(directory)))?;
-        }
-        Ok::<_, std::io::Error>(known)
-    };
-    let known = make().with_context(|| data_dir.display().to_string())?;
-    if known != 0 && known != controllers.len() {
-        bail!("{} began with another number of controllers: add --controllers {known}", data_dir.display());
+/// Gives the controllers of a new cluster its features and voters.
+fn format_cluster(root: &Path, configs: &[ControllerConfig]) -> anyhow::Result<()> {
+    let (first, rng) = (&configs[0], RealWorld::new(root.to_owned())?.rng("initial-voters"));
+    let voters = (first.broker.kraft_version > 0).then(|| controller::initial_voters(&first.controllers, rng));
+    for config in configs {
+        let world = open_world(root, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+        config.format(&world, voters.clone()).with_context(|| root.display().to_string())?;
     }
     Ok(())
+}
+
+/// Consecutive ports, or free ones for port 0.
+fn addresses(first: &HostPort, count: usize) -> anyhow::Result<Vec<HostPort>> {
+    if first.port == 0 {
+        return free_addresses(&first.host, count);
+    }
+    let port = |index| u16::try_from(usize::from(first.port) + index).ok().context("the ports would exceed 65535");
+    (0..count).map(|index| Ok(HostPort::new(first.host.clone(), port(index)?))).collect()
 }
 
 /// Addresses that nobody uses now. A node must know its own before it listens there, because it tells others.
@@ -390,14 +448,15 @@ fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
     held.iter().map(|listener| Ok(HostPort::new(host, listener.local_addr()?.port()))).collect()
 }
 
-/// Opens a node's directory, for this process alone.
-fn open_world(dir: &Path, id: BrokerId) -> anyhow::Result<World> {
-    let open = || {
-        let world = World::Real(RealWorld::new(dir.to_path_buf())?.lock()?);
-        log::format(&world.disk(), LOG_DIR, CLUSTER_ID, id)?;
-        Ok::<_, std::io::Error>(world)
-    };
-    open().with_context(|| dir.display().to_string())
+/// Opens the data directory for a node, and formats those of its directories that are new.
+fn open_world(root: &Path, cluster_id: &str, id: BrokerId, log_dirs: &[String]) -> anyhow::Result<World> {
+    let world = World::Real(RealWorld::new(root.to_owned())?);
+    for name in log_dirs {
+        let path = path_of(root, name);
+        let formatted = std::fs::create_dir_all(&path).and_then(|()| log::format(&world.disk(), name, cluster_id, id));
+        formatted.with_context(|| path.display().to_string())?;
+    }
+    Ok(world)
 }
 
 /// Kafka has one limit for all requests (`socket.request.max.bytes`).

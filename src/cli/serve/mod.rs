@@ -3,6 +3,7 @@
 mod alone;
 mod cluster;
 mod control;
+mod layout;
 mod node;
 mod process;
 mod schedule;
@@ -23,10 +24,13 @@ pub use self::alone::{AloneArgs, node};
 use self::cluster::Cluster;
 pub use self::control::{BROKER_HELP, CONTROLLER_HELP, NodeArgs, broker, controller};
 use self::control::{Control, NodeName, Order};
+use self::layout::Layout;
 use self::schedule::Schedule;
 pub use self::server::Server;
 use super::{Exit, complain, print, tell_mistakes};
-use crate::config::BrokerConfig;
+use crate::config::features::TRANSACTION_VERSION;
+use crate::config::{BrokerConfig, MetadataVersion};
+use crate::coordinator;
 use crate::world::HostPort;
 
 /// Serve real Kafka clients on this machine: the brokers that are simulated elsewhere, on real sockets and files.
@@ -35,13 +39,20 @@ use crate::world::HostPort;
     after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\nCtrl-C ends the server. It then prints what the brokers saw: how many records they acknowledged, wrote and sent,\nand how far groups have committed."
 )]
 pub struct ServeArgs {
-    /// How many brokers to run; they listen on consecutive ports.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
-    pub brokers: u16,
+    /// How many brokers to run; they listen on consecutive ports [default: those of the directory, or 1]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
+    pub brokers: Option<u16>,
     /// How many controllers to run. The cluster works as long as more than half of them do. A directory keeps the number that
-    /// it began with.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=5))]
-    pub controllers: u16,
+    /// it began with, unless it has kraft.version=1: then further ones start as observers [default: those of the directory, or 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=5))]
+    pub controllers: Option<u16>,
+    /// Run each controller in a broker (process.roles=broker,controller). They share a node id and a directory, and fail together.
+    #[arg(long)]
+    pub combined: bool,
+    /// Where the first controller listens; the others have the next ports. With kraft.version=1 the metadata log gets these
+    /// addresses [default: free ports]
+    #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
+    pub controller_listen: Option<HostPort>,
     /// Where the first broker listens. Clients must be able to reach this very address: it is what brokers advertise.
     /// Port 0 is any free one, for each broker.
     #[arg(
@@ -50,6 +61,7 @@ pub struct ServeArgs {
     )]
     pub listen: HostPort,
     /// Where logs are kept, in Kafka's file layout. Made if it does not exist; what is there is served again.
+    /// It may also be the log directory of a stopped Apache Kafka, or contain those of all its nodes.
     #[arg(long, value_name = "DIR", default_value = "faultline-data")]
     pub data_dir: PathBuf,
     /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are spread
@@ -91,14 +103,26 @@ fn property(text: &str) -> Result<(String, String), String> {
 }
 
 /// The brokers' configuration: Kafka's defaults but for what one machine cannot have or does not want.
-fn broker_config(args: &ServeArgs) -> BrokerConfig {
-    let mut config = BrokerConfig::default();
-    config.groups.offsets_topic_replication_factor = i16::try_from(args.brokers).unwrap_or(i16::MAX).min(3);
+fn broker_config(args: &ServeArgs, layout: &Layout) -> BrokerConfig {
+    let mut config = BrokerConfig { metadata_version: MetadataVersion::NEWEST, ..BrokerConfig::default() };
+    if let Some(image) = layout.image.as_ref().filter(|image| !image.features.is_empty()) {
+        config.transactions.transaction_version = image.features.get(TRANSACTION_VERSION).copied().unwrap_or(0);
+        // With other numbers, coordinators would look for groups and transactions in the wrong partitions.
+        let (offsets, transactions) =
+            (&mut config.groups.offsets_topic_num_partitions, &mut config.transactions.topic_num_partitions);
+        for (topic, partitions) in [(coordinator::TOPIC, offsets), (coordinator::TRANSACTION_TOPIC, transactions)] {
+            *partitions = image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
+        }
+    }
+    config.groups.offsets_topic_replication_factor = i16::try_from(layout.brokers.len()).unwrap_or(i16::MAX).min(3);
     config.transactions.topic_replication_factor = config.groups.offsets_topic_replication_factor;
-    config.transactions.topic_min_isr = if args.brokers >= 3 { 2 } else { 1 };
+    config.transactions.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
     config.groups.initial_rebalance_delay = Duration::ZERO;
     for (key, value) in &args.config {
         config.set(key, value).expect("checked when it was parsed");
+    }
+    if layout.image.is_some() {
+        config.kraft_version = layout.is_dynamic().into();
     }
     config
 }
@@ -116,7 +140,8 @@ pub(super) fn host_port(text: &str) -> Result<HostPort, String> {
 /// Runs until Ctrl-C or SIGTERM; brokers then shut down in an orderly way. The error is for the person who
 /// started it: an address in use, a directory that cannot be written.
 pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
-    let schedule = match args.faults.as_ref().map(|path| Schedule::load(path, args.brokers, args.controllers)) {
+    let load = |path: &PathBuf| Layout::of(args).map(|layout| Schedule::load(path, &layout));
+    let schedule = match args.faults.as_ref().map(load).transpose()? {
         None => Schedule::default(),
         Some(Ok(schedule)) => schedule,
         Some(Err(error)) => {

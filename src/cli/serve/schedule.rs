@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use super::super::complain;
 use super::control::{NodeName, Order, Reply, Verb};
+use super::layout::Layout;
 use crate::scenario::{self, Action, Fault, Leeway, NetworkAction, ProcessAction, ScenarioError, Target, When};
 
 /// What is done to which nodes, and when.
@@ -16,7 +17,7 @@ use crate::scenario::{self, Action, Fault, Leeway, NetworkAction, ProcessAction,
 pub struct Schedule {
     /// In the order of time.
     steps: VecDeque<Step>,
-    brokers: i32,
+    brokers: Vec<i32>,
     controllers: i32,
     /// The nodes that each fault was aimed at when it began, by its place in the file.
     hit: BTreeMap<usize, Vec<NodeName>>,
@@ -35,14 +36,17 @@ struct Step {
 }
 
 impl Schedule {
-    /// Reads a file, for a server with so many brokers and controllers.
-    pub fn load(path: &Path, brokers: u16, controllers: u16) -> Result<Schedule, ScenarioError> {
+    /// Reads a file, for a server with these nodes.
+    pub fn load(path: &Path, layout: &Layout) -> Result<Schedule, ScenarioError> {
         let is_possible = |fault: &Fault| steps(0, fault).map(drop);
-        let faults = scenario::load_faults(path, (brokers.into(), controllers.into()), is_possible)?;
+        let brokers: Vec<i32> = layout.brokers.keys().map(|id| id.0).collect();
+        let controllers = layout.controllers.len() as i32;
+        let highest = brokers.last().map_or(0, |id| id.unsigned_abs());
+        let faults = scenario::load_faults(path, (highest, controllers.unsigned_abs()), is_possible)?;
         let all = faults.iter().enumerate().flat_map(|(place, fault)| steps(place, fault).expect("checked above"));
         let mut all: Vec<Step> = all.collect();
         all.sort_by_key(|step| step.at);
-        let (brokers, controllers) = (brokers.into(), controllers.into());
+
         Ok(Schedule { steps: all.into(), brokers, controllers, hit: BTreeMap::new() })
     }
 
@@ -66,7 +70,7 @@ impl Schedule {
     }
 
     fn resolve(&self, target: &Target, active: Option<NodeName>) -> Vec<NodeName> {
-        let brokers = (1..=self.brokers).map(NodeName::Broker);
+        let brokers = self.brokers.iter().copied().map(NodeName::Broker);
         let controllers = (1..=self.controllers).map(NodeName::Controller);
         match target {
             Target::Broker(number) => vec![NodeName::Broker(*number as i32)],

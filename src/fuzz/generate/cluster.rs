@@ -51,6 +51,8 @@ pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
         };
         Cluster {
             controllers: 1,
+            observers: 0,
+            is_combined: false,
             brokers: shape.brokers,
             log_dirs,
             defects: Defects::NONE,

@@ -15,6 +15,7 @@ mod disks;
 mod episodes;
 mod faults;
 mod groups;
+mod operations;
 mod topics;
 mod transactions;
 mod workloads;
@@ -118,7 +119,9 @@ impl Shape {
 pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     let drawn = draw(&drafts(profile), profile, seed % VARIATION);
     let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
-    Scenario { seed, ..drawn.scenario() }
+    // No scenario has this seed, so the stream is another one.
+    let operations = draw(&operations::operations(), profile, !(seed % VARIATION));
+    Scenario { seed, ..drawn.scenario(operations) }
 }
 
 /// The seed of variation `number` of the scenario of `seed`: the same brokers, topics and clients under nearly the same
@@ -141,7 +144,7 @@ fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64
 
 /// Every scenario of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    drafts(profile).prop_map(Draft::scenario).boxed()
+    (drafts(profile), operations::operations()).prop_map(|(draft, operations)| draft.scenario(operations)).boxed()
 }
 
 /// A scenario of one's own under faults that are drawn. Its cluster, topics, clients and expectations stay; the faults that it
@@ -282,7 +285,7 @@ impl Draft {
             .boxed()
     }
 
-    fn scenario(mut self) -> Scenario {
+    fn scenario(mut self, operations: operations::Operations) -> Scenario {
         if let Some(absence) = &self.absence {
             absence.configure(&mut self.cluster);
         }
@@ -301,8 +304,9 @@ impl Draft {
         let of_addresses = addresses.map(|addresses| addresses.change(&mut workloads));
         let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());
         let faults = faults.chain(of_addresses).collect();
-        let variant =
+        let mut variant =
             Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
+        operations.happen(&mut variant, shape.pace);
         let drawn = Scenario {
             name: "generated".to_owned(),
             file: String::new(),

@@ -287,7 +287,7 @@ impl Ghost {
     /// Updates the ghost by one fact and checks what it could break.
     pub fn observe(&mut self, at: Time, machine: Name, observation: &Observation) {
         if let Observation::Quorum(event) = observation {
-            return self.observe_quorum(at, machine, *event);
+            return self.observe_quorum(at, machine, event.clone());
         }
         if self.is_outside {
             return self.observe_from_outside(observation);

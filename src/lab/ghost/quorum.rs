@@ -19,6 +19,8 @@ pub struct QuorumGhost {
     /// The active one, while there is one.
     pub leader: Option<Name>,
     leaders: BTreeMap<LeaderEpoch, Name>,
+    /// The voters of each leader, where its log names them.
+    named: BTreeMap<Name, Vec<Name>>,
     /// The epoch of each committed record.
     committed: BTreeMap<Offset, LeaderEpoch>,
     /// What the snapshot of the metadata before an offset says, and the controller that had it first.
@@ -62,6 +64,7 @@ impl Ghost {
         let wrong = match event {
             QuorumEvent::Elected { leader_epoch, log_end, last_epoch } => {
                 quorum.leader = Some(machine);
+                quorum.named.remove(&machine);
                 let other = quorum.leaders.insert(leader_epoch, machine).filter(|other| *other != machine);
                 let lost = quorum.committed.last_key_value().map(|(offset, epoch)| (*epoch, *offset + 1));
                 if let Some(other) = other {
@@ -74,6 +77,10 @@ impl Ghost {
                 } else {
                     None
                 }
+            }
+            QuorumEvent::Voters { machines } => {
+                quorum.named.insert(machine, machines.iter().map(|voter| Name::of(voter)).collect());
+                None
             }
             QuorumEvent::Deposed { .. } => {
                 quorum.stopped(machine);
@@ -107,13 +114,15 @@ impl Ghost {
                     return;
                 }
                 quorum.repeating.remove(&machine);
-                let holders = quorum.logs.values().filter(|log| **log >= (leader_epoch, offset + 1)).count();
+                let named = quorum.named.get(&machine);
+                let logs = quorum.logs.iter().filter(|(of, _)| named.is_none_or(|voters| voters.contains(of)));
+                let holders = logs.filter(|(_, log)| **log >= (leader_epoch, offset + 1)).count();
                 if let Some(known) = known {
                     let detail = format!(
                         "{machine} committed a record of epoch {leader_epoch} at offset {offset}, where one of epoch {known} was"
                     );
                     Some(("metadata-lost", detail))
-                } else if as_leader && holders <= quorum.voters / 2 {
+                } else if as_leader && holders <= named.map_or(quorum.voters, Vec::len) / 2 {
                     let detail =
                         format!("{machine} committed offset {offset}, which {holders} controllers have on disk");
                     Some(("metadata-minority", detail))

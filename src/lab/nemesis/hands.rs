@@ -32,11 +32,17 @@ impl Machines for Nemesis {
     }
 
     fn shut_down(&mut self, machine: &str) {
+        if self.is_in_broker(machine) {
+            return;
+        }
         self.cluster.testbed.terminate(machine);
         self.shutting_down.push(machine.to_owned());
     }
 
     fn start_after_shutdown(&mut self, machine: &str) {
+        if self.is_in_broker(machine) {
+            return;
+        }
         self.shutting_down.retain(|other| other != machine);
         self.restarts.push(machine.to_owned());
         self.boot_after_shutdown();

@@ -18,7 +18,7 @@ impl Nemesis {
     /// With the machines at their ends.
     pub(super) fn links_between(&self, groups: &[Vec<Target>], one_way: bool) -> (Vec<Link>, Vec<String>) {
         let groups: Vec<Vec<String>> =
-            groups.iter().map(|group| group.iter().flat_map(|t| self.resolve(t)).collect()).collect();
+            groups.iter().map(|group| group.iter().flat_map(|t| self.resolve_nodes(t)).collect()).collect();
         let mut links = Vec::new();
         for (i, from) in groups.iter().enumerate() {
             for (j, to) in groups.iter().enumerate() {
@@ -35,7 +35,7 @@ impl Nemesis {
 
     /// Each link once, with the machines at their ends.
     pub(super) fn links_of(&self, links: &Links) -> (Vec<Link>, Vec<String>) {
-        let (from, to) = (self.resolve(&links.from), self.resolve(&links.to));
+        let (from, to) = (self.resolve_nodes(&links.from), self.resolve_nodes(&links.to));
         let mut directed = Vec::new();
         for a in &from {
             for b in to.iter().filter(|b| *b != a) {

@@ -2,6 +2,7 @@
 //! moment a fault starts; whatever a fault did is undone when its duration is over. What a fault does is in the file of its
 //! family (`scenario::faults`); `hands` does it to the simulated cluster.
 
+mod combined;
 mod disk;
 mod hands;
 mod links;
@@ -81,6 +82,8 @@ pub struct Nemesis {
     shutting_down: Vec<String>,
     /// Machines to boot again once their orderly shutdown is complete.
     restarts: Vec<String>,
+    /// Controllers of combined nodes that were asked to stop after their broker.
+    stopping_controllers: BTreeSet<String>,
 }
 
 impl Nemesis {
@@ -121,6 +124,7 @@ impl Nemesis {
             administrators: BTreeMap::new(),
             shutting_down: Vec::new(),
             restarts: Vec::new(),
+            stopping_controllers: BTreeSet::new(),
         }
     }
 
@@ -128,6 +132,7 @@ impl Nemesis {
     /// [`Nemesis::deadline`].
     pub fn step(&mut self) {
         let now = self.cluster.testbed.now();
+        self.end_half_nodes();
         self.boot_after_shutdown();
         self.note_hits();
         self.note_strikes();
@@ -170,6 +175,7 @@ impl Nemesis {
 
     /// Boots who has shut down in an orderly way, and is to come back; whether nobody is still at it.
     pub fn has_restarted_all(&mut self) -> bool {
+        self.end_half_nodes();
         self.boot_after_shutdown();
         self.restarts.is_empty()
     }
@@ -194,7 +200,7 @@ impl Nemesis {
         let with_failed_dirs = std::mem::take(&mut self.cluster.recorder.state().ghost.with_failed_dirs);
         with_failed_dirs.iter().for_each(|machine| self.stop(machine, None, now));
         for machine in self.cluster.server_machines() {
-            if !self.restarts.contains(&machine) {
+            if !self.restarts.contains(&machine) && !self.is_in_broker(&machine) {
                 self.boot(&machine);
             }
         }
@@ -283,14 +289,15 @@ impl Nemesis {
 
     fn begin(&mut self, index: usize, now: Time) {
         let fault = self.entries[index].fault.clone();
-        let targets = fault.target.as_ref().map(|t| self.resolve(t)).unwrap_or_default();
-        let (links, resolved) = match fault.action.subject() {
+        let targets = fault.target.as_ref().map(|t| self.resolve_nodes(t)).unwrap_or_default();
+        let (mut links, resolved) = match fault.action.subject() {
             Subject::Links(links) => self.links_of(links),
             Subject::Groups { groups, one_way } => self.links_between(groups, one_way),
             Subject::Messages(messages) => (Vec::new(), self.ends_of(messages)),
             Subject::Surroundings => (self.links_around(&targets), targets.clone()),
             Subject::Target => (Vec::new(), targets.clone()),
         };
+        links.retain(|link| !self.is_within_node(link));
         let places = if let Action::Disk { what, on } = &fault.action {
             self.break_disks(index, what, on, &targets, now)
         } else {
@@ -333,7 +340,7 @@ impl Nemesis {
 
     fn ask(&mut self, index: usize, action: &AdminAction) {
         let partitions = action.partitions_of().map(|of| self.partitions_of(of)).unwrap_or_default();
-        let request = AdminRequest::Act(action.clone(), partitions, self.topics.clone());
+        let request = AdminRequest::Act(action.clone(), self.cluster.admin_context(partitions, self.topics.clone()));
         let administrator = self.cluster.administer(request);
         self.administrators.insert(administrator, index);
     }
@@ -371,7 +378,9 @@ impl Nemesis {
 
     fn boot_after_shutdown(&mut self) {
         let testbed = self.cluster.testbed.clone();
-        let (ready, waiting) = std::mem::take(&mut self.restarts).into_iter().partition(|m| !testbed.is_running(m));
+        let (ready, waiting) = std::mem::take(&mut self.restarts).into_iter().partition(|m| {
+            !testbed.is_running(m) && !self.controller_in(m).is_some_and(|half| testbed.is_running(half))
+        });
         self.restarts = waiting;
         let ready: Vec<String> = ready;
         ready.iter().for_each(|machine| self.boot(machine));
@@ -396,6 +405,9 @@ impl Nemesis {
         }
         self.cluster.recorder.state().push(self.cluster.testbed.now(), machine, TraceKind::Started);
         self.cluster.testbed.start(machine);
+        if let Some(controller) = self.controller_in(machine) {
+            self.boot(controller);
+        }
     }
 
     fn note_start(&mut self, index: usize, now: Time, resolved: &[String]) {

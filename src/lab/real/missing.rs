@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Software;
 use crate::defect::{Defect, Defects};
-use crate::scenario::{Action, ProcessAction, Scenario, Variant, Workload};
+use crate::scenario::{Action, AdminAction, ProcessAction, Scenario, Variant, Workload};
 use crate::world::sim::{Survival, Survivors};
 
 /// Completes "needs …". `None`: the variant can be played.
@@ -29,6 +29,9 @@ fn missing_for(action: &Action) -> Option<String> {
             let is_possible = is_whole(*pages) && is_whole(*entries);
             (!is_possible).then(|| "`power-loss` after which a part of the pages survives".to_owned())
         }
+        Action::Admin(
+            AdminAction::AddController(_) | AdminAction::RemoveController(_) | AdminAction::MoveReplica { .. },
+        ) => Some(format!("`{}`: the addresses and paths of a simulation", action.name())),
         Action::Process(_) | Action::Network(_) | Action::Admin(_) => None,
     }
 }
@@ -39,6 +42,8 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
     let mut topics = variant.topics.iter().map(|topic| topic.effective_config(&cluster.config));
     let need = if let Some(program) = variant.workloads.iter().find_map(Workload::program) {
         return Some(format!("the program `{program}`, which a test has to run"));
+    } else if cluster.config.kraft_version > 0 {
+        "`kraft.version` 1: controllers that are formatted with their voters"
     } else if !cluster.clocks.is_empty() {
         "`[[clock]]`: a clock for each machine"
     } else if !cluster.event_cost.is_zero() {

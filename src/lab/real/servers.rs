@@ -368,11 +368,14 @@ fn java(libs: &Path) -> Command {
 /// The metadata that a new cluster with these features begins with. Kafka's own tool makes it once, beside the jars.
 fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
     let features = [
-        ("eligible.leader.replicas.version", config.eligible_leader_replicas_version),
+        ("eligible.leader.replicas.version", config.initial_elr_version()),
         ("transaction.version", config.transactions.transaction_version),
     ];
     let features = features.map(|(feature, level)| format!("{feature}={level}"));
-    let kept = libs.with_file_name(format!("formatted-{}", features.join("-")));
+    // Our default stands for Kafka's: no rule of replication has changed since.
+    let version =
+        config.metadata_version.name().filter(|_| config.metadata_version != BrokerConfig::default().metadata_version);
+    let kept = libs.with_file_name(format!("formatted-{}{}", version.unwrap_or_default(), features.join("-")));
     if kept.exists() {
         return Ok(kept);
     }
@@ -390,6 +393,7 @@ fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
     )?;
     let mut command = java(libs);
     command.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]).arg(&properties);
+    command.args(version.into_iter().flat_map(|version| ["--release-version", version]));
     command.args(features.iter().flat_map(|feature| ["--feature", feature]));
     let output = command.output().map_err(|error| io::Error::other(format!("cannot run `java`: {error}")))?;
     let moved = fs::rename(data.join(METADATA), &kept);

@@ -10,16 +10,18 @@ use kafka_protocol::protocol::StrBytes;
 use super::super::catalogue::PARTITIONS_MAX;
 use super::super::diagnostics::Mistakes;
 use super::super::draft::{replication_factor, settings};
-use super::super::model::{Fault, Topic, Variant};
+use super::super::expression;
+use super::super::model::{Fault, Target, Topic, Variant};
 use super::super::render::{inline_config, pair, quoted};
 use super::super::table::{Section, Text};
 use super::{Action, Entry, Names, Read, note};
 use crate::client::{Admin, HIGH_WATERMARK, NewTopic};
 use crate::config::Scope;
+use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, parse_level};
 use crate::protocol::{BrokerId, Offset, TopicPartition};
-use crate::world::{Endpoint, Time};
+use crate::world::{Endpoint, HostPort, Time};
 
-/// Asked of the cluster by a client of its own. Their `target` is a topic or a partition, not a machine.
+/// Asked of the cluster by a client of its own. Their `target` is what the request is about.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AdminAction {
     /// Moves leadership of every partition of a topic (or of one partition) to its preferred replica.
@@ -39,10 +41,33 @@ pub enum AdminAction {
     CancelReassignment { of: String },
     /// IncrementalAlterConfigs (KIP-339) of a topic, or without one of all brokers: Kafka's names and values.
     AlterConfig { topic: Option<String>, config: BTreeMap<String, String> },
+    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the log directory with this number.
+    MoveReplica { of: String, broker: u32, log_dir: u32 },
+    /// UnregisterBroker
+    UnregisterBroker(u32),
+    /// AddRaftVoter (KIP-853) of the controller with this number, and the disk that it has now.
+    AddController(u32),
+    /// RemoveRaftVoter
+    RemoveController(u32),
+    /// UpdateFeatures (KIP-584): names and levels.
+    Upgrade(BTreeMap<String, String>),
+}
+
+/// What the names and numbers of an action stand for in a run.
+#[derive(Clone, Debug)]
+pub struct AdminContext {
+    /// Those of [`AdminAction::partitions_of`] as they are now.
+    pub partitions: Vec<TopicPartition>,
+    pub topics: Vec<Topic>,
+    pub brokers: Vec<HostPort>,
+    pub controllers: Vec<(BrokerId, HostPort)>,
 }
 
 /// The `target` of [`AdminAction::AlterConfig`] that stands for all brokers.
 const BROKERS: &str = "brokers";
+
+/// The features that can change while a cluster runs.
+const FEATURES: [&str; 3] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION];
 
 pub(super) const ENTRIES: &[Entry] = &[
     Entry::new("elect-preferred", &["target"], &[]),
@@ -53,6 +78,11 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::new("reassign", &["target", "replicas"], &[]),
     Entry::new("cancel-reassignment", &["target"], &[]),
     Entry::new("alter-config", &["target", "config"], &[]),
+    Entry::new("move-replica", &["target", "broker", "log-dir"], &[]),
+    Entry::new("unregister-broker", &["target"], &[]),
+    Entry::new("add-controller", &["target"], &[]),
+    Entry::new("remove-controller", &["target"], &[]),
+    Entry::new("upgrade", &["config"], &[]),
 ];
 
 pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Read> {
@@ -122,9 +152,71 @@ pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistak
             let text = format!("{}{pairs}", topic.as_deref().unwrap_or(BROKERS));
             (AdminAction::AlterConfig { topic, config }, text)
         }
+        "move-replica" => move_replica(section, what, names, mistakes)?,
+        "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, mistakes)?,
+        "upgrade" => upgrade(section, mistakes)?,
         other => unreachable!("`{other}` is no entry of this family"),
     };
     Some((Action::Admin(action), None, text))
+}
+
+fn move_replica(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(AdminAction, String)> {
+    let cluster = &names.draft.cluster;
+    if cluster.log_dirs == 1 {
+        mistakes.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
+        return None;
+    }
+    let [broker, log_dir] = [("broker", cluster.brokers), ("log-dir", cluster.log_dirs)].map(|(key, max)| {
+        if !section.has(key) {
+            section.missing(key, &format!("{key} = {max}"), mistakes);
+        }
+        section.integer(key, 1..=max.into(), mistakes).map(|number| number.value as u32)
+    });
+    let (of, broker, log_dir) = (topic_or_partition(section, what, names, mistakes)?, broker?, log_dir?);
+    let text = format!("{of} to data-{log_dir} of broker {broker}");
+    Some((AdminAction::MoveReplica { of, broker, log_dir }, text))
+}
+
+fn of_node(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(AdminAction, String)> {
+    let role = if what.value.ends_with("broker") { "broker" } else { "controller" };
+    let text = section.needed_text("target", &format!("{role}(3)"), mistakes)?;
+    let action = match (what.value.as_str(), text.read(expression::target, mistakes)?.value) {
+        ("unregister-broker", Target::Broker(n)) => names.broker(n).map(|()| AdminAction::UnregisterBroker(n)),
+        ("add-controller", Target::ControllerNode(n)) => names.controller(n).map(|()| AdminAction::AddController(n)),
+        ("remove-controller", Target::ControllerNode(n)) => {
+            names.controller(n).map(|()| AdminAction::RemoveController(n))
+        }
+        (what, _) => {
+            Err((format!("`{what}` is for one {role}, by its number"), Some(format!("for example `{role}(3)`"))))
+        }
+    };
+    Some((action.map_err(|mistake| note(mistake, &text.span, mistakes)).ok()?, text.value))
+}
+
+fn upgrade(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(AdminAction, String)> {
+    let before = mistakes.len();
+    let settings = settings(section, "the fault's config", Scope::Broker, mistakes);
+    if settings.is_empty() && mistakes.len() == before {
+        section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", mistakes);
+    }
+    for key in settings.iter().map(|setting| &setting.key).filter(|key| !FEATURES.contains(&key.value.as_str())) {
+        mistakes
+            .add(&key.span, format!("`{}` cannot be upgraded", key.value))
+            .help(format!("these can: {}", FEATURES.join(", ")));
+    }
+    let levels: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+    let text = levels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
+    (mistakes.len() == before).then_some((AdminAction::Upgrade(levels), text))
 }
 
 /// What can be said only when the topics' configurations are known.
@@ -170,7 +262,17 @@ pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: 
         AdminAction::ElectPreferred { .. }
         | AdminAction::Reassign { .. }
         | AdminAction::CancelReassignment { .. }
+        | AdminAction::MoveReplica { .. }
+        | AdminAction::UnregisterBroker(_)
+        | AdminAction::Upgrade(_)
         | AdminAction::AlterConfig { .. } => {}
+        AdminAction::AddController(_) | AdminAction::RemoveController(_) => {
+            let upgrades = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::Upgrade(levels)) if levels.contains_key(KRAFT_VERSION));
+            if variant.cluster.config.kraft_version == 0 && !variant.faults.iter().any(upgrades) {
+                let found = mistakes.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
+                found.help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
+            }
+        }
     }
 }
 
@@ -186,6 +288,11 @@ impl AdminAction {
             AdminAction::Reassign { .. } => "reassign",
             AdminAction::CancelReassignment { .. } => "cancel-reassignment",
             AdminAction::AlterConfig { .. } => "alter-config",
+            AdminAction::MoveReplica { .. } => "move-replica",
+            AdminAction::UnregisterBroker(_) => "unregister-broker",
+            AdminAction::AddController(_) => "add-controller",
+            AdminAction::RemoveController(_) => "remove-controller",
+            AdminAction::Upgrade(_) => "upgrade",
         }
     }
 
@@ -202,6 +309,18 @@ impl AdminAction {
             AdminAction::CreatePartitions { topic, count } => {
                 pair(out, "target", &quoted(topic));
                 pair(out, "count", &count.to_string());
+            }
+            AdminAction::MoveReplica { of, broker, log_dir } => {
+                pair(out, "target", &quoted(of));
+                pair(out, "broker", &broker.to_string());
+                pair(out, "log-dir", &log_dir.to_string());
+            }
+            AdminAction::UnregisterBroker(number) => pair(out, "target", &quoted(&format!("broker({number})"))),
+            AdminAction::AddController(number) | AdminAction::RemoveController(number) => {
+                pair(out, "target", &quoted(&format!("controller({number})")));
+            }
+            AdminAction::Upgrade(levels) => {
+                inline_config(out, levels.iter().map(|(key, value)| (key.as_str(), value.as_str())));
             }
             AdminAction::DeleteTopic { topic } => pair(out, "target", &quoted(topic)),
             AdminAction::CreateTopic { topic, partitions, replication_factor } => {
@@ -232,27 +351,49 @@ impl AdminAction {
             AdminAction::ElectPreferred { of }
             | AdminAction::DeleteRecords { of, .. }
             | AdminAction::Reassign { of, .. }
+            | AdminAction::MoveReplica { of, .. }
             | AdminAction::CancelReassignment { of } => Some(of),
             AdminAction::CreatePartitions { .. }
             | AdminAction::DeleteTopic { .. }
             | AdminAction::CreateTopic { .. }
+            | AdminAction::UnregisterBroker(_)
+            | AdminAction::AddController(_)
+            | AdminAction::RemoveController(_)
+            | AdminAction::Upgrade(_)
             | AdminAction::AlterConfig { .. } => None,
         }
     }
 
-    /// Asks the cluster. `partitions`: those of [`AdminAction::partitions_of`] as they are now. `topics`: the scenario's.
-    pub fn send(
-        &self,
-        admin: &mut Admin,
-        now: Time,
-        (partitions, topics): (&[TopicPartition], &[Topic]),
-        net: &mut Endpoint,
-    ) {
+    /// Asks the cluster.
+    pub fn send(&self, admin: &mut Admin, now: Time, context: &AdminContext, net: &mut Endpoint) {
+        let AdminContext { partitions, topics, brokers, controllers } = context;
         let name = |topic: &String| TopicName(StrBytes::from_string(topic.clone()));
         match self {
             AdminAction::ElectPreferred { .. } => drop(admin.elect_leaders(now, false, Some(partitions), net)),
             AdminAction::CreatePartitions { topic, count } => {
                 admin.create_partitions(now, &BTreeMap::from([(name(topic), *count)]), net);
+            }
+            AdminAction::MoveReplica { broker, log_dir, .. } => {
+                admin.move_replicas(
+                    now,
+                    (brokers[*broker as usize - 1].clone(), format!("data-{log_dir}")),
+                    partitions,
+                    net,
+                );
+            }
+            AdminAction::UnregisterBroker(id) => drop(admin.unregister_broker(now, BrokerId(*id as i32), net)),
+            AdminAction::AddController(number) => {
+                let (id, address) = controllers[*number as usize - 1].clone();
+                admin.change_voter(now, id, Some(address), net);
+            }
+            AdminAction::RemoveController(number) => {
+                admin.change_voter(now, controllers[*number as usize - 1].0, None, net);
+            }
+            AdminAction::Upgrade(levels) => {
+                let level = |(name, text): (&String, &String)| {
+                    (name.clone(), parse_level(name, text).expect("checked when the scenario was read"))
+                };
+                admin.update_features(now, &levels.iter().map(level).collect::<Vec<_>>(), false, net);
             }
             AdminAction::DeleteTopic { topic } => drop(admin.delete_topics(now, &[name(topic)], net)),
             AdminAction::CreateTopic { topic, partitions, replication_factor } => {
@@ -306,6 +447,11 @@ impl AdminAction {
             | AdminAction::DeleteRecords { .. }
             | AdminAction::Reassign { .. }
             | AdminAction::CancelReassignment { .. }
+            | AdminAction::UnregisterBroker(_)
+            | AdminAction::AddController(_)
+            | AdminAction::RemoveController(_)
+            | AdminAction::Upgrade(_)
+            | AdminAction::MoveReplica { .. }
             | AdminAction::AlterConfig { .. } => Vec::new(),
         }
     }

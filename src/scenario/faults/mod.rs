@@ -9,7 +9,7 @@ mod network;
 mod process;
 
 pub use action::{Action, Cycle, Link, Machines, Strike, Subject};
-pub use admin::AdminAction;
+pub use admin::{AdminAction, AdminContext};
 pub use clock::ClockAction;
 pub use network::{Messages, NetworkAction};
 pub(super) use network::{loss, requests};

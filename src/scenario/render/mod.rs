@@ -117,6 +117,8 @@ fn cluster(out: &mut String, cluster: &Cluster, defects: Defects, settings: &Ent
     let Cluster {
         brokers,
         controllers,
+        observers,
+        is_combined,
         log_dirs,
         defects: _,
         config: _,
@@ -131,6 +133,12 @@ fn cluster(out: &mut String, cluster: &Cluster, defects: Defects, settings: &Ent
     pair(out, "brokers", &brokers.to_string());
     if *controllers > 1 {
         pair(out, "controllers", &controllers.to_string());
+    }
+    if *observers > 0 {
+        pair(out, "observers", &observers.to_string());
+    }
+    if *is_combined {
+        pair(out, "combined", "true");
     }
     if log_dirs.len() > 1 {
         pair(out, "log-dirs", &log_dirs.len().to_string());

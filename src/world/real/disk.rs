@@ -39,7 +39,14 @@ impl RealDisk {
 
     /// See [`Disk::open`](super::super::Disk::open).
     pub fn open(&self, path: &str) -> io::Result<RealFile> {
-        let file = OpenOptions::new().read(true).write(true).open(self.resolve(path)?)?;
+        let path = self.resolve(path)?;
+        let file = match OpenOptions::new().read(true).write(true).open(&path) {
+            // Kafka makes the snapshots of its metadata read-only.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                OpenOptions::new().read(true).open(path)?
+            }
+            opened => opened?,
+        };
         Ok(RealFile { file })
     }
 

@@ -7,7 +7,7 @@ import signal
 import sys
 import time
 
-from cluster import ALTER_PARTITION, BROKER_HEARTBEAT, BROKER_REGISTRATION, CONTROLLER, FETCH, PRODUCE, Cluster
+from cluster import ALTER_PARTITION, BROKER_HEARTBEAT, BROKER_REGISTRATION, CONTROLLER, FETCH, PRODUCE, Cluster, Controllers
 
 QUICK = {"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 500, "replica.lag.time.max.ms": 2000}
 HOLD = {"hold": True}
@@ -705,6 +705,46 @@ def forgotten_throttle():
         client.wait()
     for topic in topics:
         c.judge(topic, acks="all")
+    c.stop()
+
+
+@claim
+def voter_with_empty_disk():
+    """A controller with an empty disk helps to elect a leader that lacks committed metadata, unless kraft.version is 1."""
+    for version in (0, 1):
+        c = Controllers(f"voter_with_empty_disk_{version}", 3, version)
+        c.until("a leader", c.leader)
+        time.sleep(5)
+        c.kill(2)
+        c.until("a leader", c.leader)
+        c.say(c.tool("configs", "--broker-defaults", "--alter", "--add-config", "log.retention.ms=86400000").strip())
+        c.kill(1)
+        c.kill(3)
+        c.format(3, *["--no-initial-controllers"] * version)
+        c.start_all(2, 3)
+        if not (elected := c.until("a leader without 1", c.leader, 30)):
+            c.start_all(1)
+            c.until("a leader", c.leader)
+        time.sleep(5)
+        c.say(f"RESULT kraft.version={version}, a leader without 1: {elected};", c.tool("configs", "--broker-defaults", "--describe"))
+        c.stop()
+
+
+@claim
+def last_two_voters():
+    """The leader of two voters is removed while the other one is down. After a restart, nobody is elected."""
+    # The long timeout leaves the tool time to start before the leader resigns.
+    c = Controllers("last_two_voters", 2, 1, {"controller.quorum.fetch.timeout.ms": 12000})
+    c.wait_started(1)
+    c.wait_started(2)
+    c.until("a leader", c.leader)
+    time.sleep(2)
+    leader = c.leader()
+    c.kill(3 - leader)
+    c.say(c.tool("metadata-quorum", "remove-controller", "-i", leader, "-d", c.disk(leader))[:200])
+    c.kill(leader)
+    c.start_all(1, 2)
+    c.say("RESULT a leader after both have restarted:", c.until("a leader", c.leader, 60))
     c.stop()
 
 

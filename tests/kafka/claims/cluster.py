@@ -358,3 +358,47 @@ class Cluster:
         for i in filter(self.alive, self.nodes):
             os.kill(self.pid(i), signal.SIGKILL)
         atexit.unregister(self.stop)
+
+
+class Controllers(Cluster):
+    """Only controllers, at base+1…, with this `kraft.version`."""
+
+    def __init__(self, name, n, version, config={}, base=PORT):
+        self.dir, self.marks, self.clients, self.t0, self.base = WORK / name, {}, [], time.time(), base
+        shutil.rmtree(self.dir, ignore_errors=True)
+        self.dir.mkdir(parents=True)
+        self.proxy, self.nodes = Proxy(), list(range(1, n + 1))
+        atexit.register(self.stop)
+        at = {i: f"127.0.0.1:{base + i}" for i in self.nodes}
+        quorum = {"controller.quorum.voters": ",".join(f"{i}@{at[i]}" for i in at)}
+        if version:
+            quorum = {"controller.quorum.bootstrap.servers": ",".join(at.values())}
+        for i in self.nodes:
+            settings = {"node.id": i, "log.dirs": self.dir / f"data-{i}", "process.roles": "controller"}
+            settings |= {"controller.listener.names": "CONTROLLER", "listeners": f"CONTROLLER://{at[i]}"} | quorum | config
+            (self.dir / f"{i}.properties").write_text("".join(f"{k}={v}\n" for k, v in settings.items()))
+            self.format(i, *["--initial-controllers", ",".join(f"{i}@{at[i]}:{self.disk(i)}" for i in at)] * version)
+        self.start_all(*self.nodes)
+
+    def disk(self, i):
+        return str(i) * 21 + "Q"
+
+    def format(self, i, *options):
+        shutil.rmtree(self.dir / f"data-{i}", ignore_errors=True)
+        self.run(KAFKA, "storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", self.dir / f"{i}.properties", *options)
+
+    def start_all(self, *ids):
+        for i in ids:
+            self.start(i)
+        self.until(f"{ids} run", lambda: all("Completed transition" in self.log(i) for i in ids), 180)
+
+    def leader(self):
+        """The one whose last transition made it the leader."""
+        last = lambda i: re.findall(r"Completed transition to ([A-Z][a-z]+)", self.log(i))[-1:]
+        return next((i for i in self.nodes if self.alive(i) and last(i) == ["Leader"]), None)
+
+    def tool(self, name, *words):
+        """What a tool says, also if it fails."""
+        command = [KAFKA, name, "--bootstrap-controller", f"127.0.0.1:{self.base + self.leader()}", *map(str, words)]
+        done = subprocess.run(command, env=os.environ | {"KAFKA_JIT": "1"}, text=True, capture_output=True)
+        return done.stdout + done.stderr

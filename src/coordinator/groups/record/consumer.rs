@@ -405,9 +405,11 @@ impl ConsumerMemberMetadata {
         out.put_i32(*rebalance_timeout_ms);
         put_nullable(out, server_assignor.as_ref());
         let mut tagged = TaggedFields::new();
-        if let Some(classic) = classic {
-            tagged.add(CLASSIC_MEMBER, |out| classic.put(out));
-        }
+        // Without the tag, Kafka reads an empty structure and treats the member as a classic one.
+        tagged.add(CLASSIC_MEMBER, |out| match classic {
+            Some(classic) => classic.put(out),
+            None => out.put_i8(0),
+        });
         tagged.put(out);
     }
 
@@ -448,7 +450,7 @@ impl ClassicMemberMetadata {
     }
 
     fn decode(reader: &mut Reader) -> Result<Option<ClassicMemberMetadata>, DecodeError> {
-        if reader.i8()? < 0 {
+        if reader.i8()? <= 0 {
             return Ok(None);
         }
         let session_timeout_ms = reader.i32()?;

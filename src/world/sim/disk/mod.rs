@@ -272,7 +272,7 @@ impl SimDisk {
         self.disk.faults.borrow_mut().take_wait()
     }
 
-    /// See [`Disk::restore_wait`](super::super::Disk::restore_wait).
+    /// See [`Disk::in_background`](super::super::Disk::in_background).
     pub fn restore_wait(&self, wait: Option<IoWait>) {
         if wait.is_some() || self.disk.has_wait.load(Ordering::Relaxed) {
             self.disk.faults.borrow_mut().restore_wait(wait);

@@ -235,15 +235,15 @@ fn what_was_slow_is_over_once_nothing_makes_it_slow() {
 }
 
 #[test]
-fn a_wait_that_is_put_back_replaces_what_came_since() {
+fn nobody_waits_for_work_in_the_background() {
     on_disk(1, |sim, disk, _| {
         let mut file = file_of(disk, "log", 10);
         sim.begin_disk_fault("a", DiskFault::SyncSlow(MS), everywhere());
-        for waited_for in [None, Some(IoWait { until: sim.now() + 5 * MS, is_stalled: false })] {
-            file.sync().unwrap();
-            disk.restore_wait(waited_for);
-            assert_eq!(disk.take_wait(), waited_for);
-        }
+        disk.in_background(|| file.sync()).unwrap();
+        assert_eq!(disk.take_wait(), None);
+        file.sync().unwrap();
+        disk.in_background(|| file.sync()).unwrap();
+        assert_eq!(disk.take_wait(), Some(IoWait { until: sim.now() + MS, is_stalled: false }));
     });
 }
 

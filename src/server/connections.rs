@@ -14,12 +14,9 @@ use crate::world::{Chain, ConnId, Disk, Endpoint, IoWait, Time};
 /// real broker would stop reading from the socket.
 const WAITING_MAX: usize = 1_000;
 
-/// `num.io.threads`: so many requests can be blocked on the disk before no other is served.
-const IO_THREADS: usize = 8;
-
 /// Where a response goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct ReplyTo {
+pub struct ReplyTo {
     pub conn: ConnId,
     pub correlation_id: i32,
     pub api_version: i16,
@@ -45,7 +42,7 @@ struct Held {
 }
 
 /// What becomes of a frame.
-pub(super) enum Received {
+pub enum Received {
     /// It came on a connection that we opened.
     NotOurs,
     /// It is to be processed now; its connection is muted.
@@ -54,12 +51,14 @@ pub(super) enum Received {
     Waits,
 }
 
-pub(super) struct Connections {
+pub struct Connections {
     by_id: FxHashMap<ConnId, Connection>,
     /// Not muted, with requests waiting.
     runnable: VecDeque<ConnId>,
     /// Requests are processed: the broker was unfenced once (`SocketServer.enableRequestProcessing`).
     is_enabled: bool,
+    /// So many requests can be blocked on the disk before no other is served.
+    io_threads: usize,
     disk: Disk,
     held: Vec<Held>,
     /// Connections that stay muted until a time.
@@ -69,11 +68,12 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub fn new(disk: Disk) -> Connections {
+    pub fn new(disk: Disk, io_threads: usize) -> Connections {
         Connections {
             by_id: FxHashMap::default(),
             runnable: VecDeque::new(),
             is_enabled: false,
+            io_threads,
             disk,
             held: Vec::new(),
             throttled: Vec::new(),
@@ -93,6 +93,11 @@ impl Connections {
     /// The next response has to wait for this too.
     pub fn owe(&mut self, wait: Option<IoWait>) {
         self.owed = IoWait::both(self.owed, wait);
+    }
+
+    /// What the last response that is held waits for.
+    pub fn last_wait(&self) -> Option<IoWait> {
+        self.held.iter().rfind(|held| self.owns(held.conn)).map(|held| held.wait)
     }
 
     /// When the disk lets a response go. One that waits for a stall to end has no time.
@@ -124,7 +129,7 @@ impl Connections {
     }
 
     fn is_serving(&self) -> bool {
-        self.is_enabled && self.held.len() < IO_THREADS
+        self.is_enabled && self.held.len() < self.io_threads
     }
 
     /// Ends a request: at once, or when the disk has done what the request asked of it.
@@ -220,8 +225,17 @@ impl Connections {
         Received::Waits
     }
 
+    /// A request could not be processed when it was its turn. It comes again, before the others of its connection.
+    pub fn put_back(&mut self, conn: ConnId, frame: Bytes) {
+        let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        connection.is_muted = false;
+        connection.waiting.push_front(frame);
+        self.runnable.push_back(conn);
+    }
+
+    /// Leaves a request for [`Connections::next_runnable`].
     #[inline(never)]
-    fn put_off(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
+    pub fn put_off(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
         if connection.waiting.len() == WAITING_MAX {
             return self.close(conn, net);
@@ -247,18 +261,7 @@ impl Connections {
     }
 
     pub fn respond<R: Request>(&mut self, to: ReplyTo, body: &R::Response, net: &mut Endpoint) {
-        self.respond_in_version::<R>(to, body, to.api_version, net);
-    }
-
-    /// A response in another version than the request's: ApiVersions to a client that is newer than we are.
-    pub fn respond_in_version<R: Request>(
-        &mut self,
-        to: ReplyTo,
-        body: &R::Response,
-        api_version: i16,
-        net: &mut Endpoint,
-    ) {
-        match wire::encode_response::<R>(body, api_version, to.correlation_id) {
+        match wire::encode_response::<R>(body, to.api_version, to.correlation_id) {
             Ok(frame) => self.respond_with(to, frame.into(), net),
             Err(error) => {
                 tracing::warn!("a connection is closed: {error}");

@@ -1,0 +1,108 @@
+//! What operators do to the cluster itself: they change voters, combine roles, upgrade features, and move replicas between
+//! disks. It is drawn from a stream of its own, so a seed keeps the rest of its scenario.
+
+use std::time::Duration;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::Pace;
+use crate::config::MetadataVersion;
+use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level_name};
+use crate::scenario::disk::DiskAction;
+use crate::scenario::{Action, AdminAction, Fault, Target, Variant, When};
+use crate::world::sim::DiskScope;
+
+#[derive(Clone, Debug)]
+pub(super) struct Operations {
+    quorum: QuorumChange,
+    /// Chooses a controller and a broker: 1 to 3.
+    number: u32,
+    upgrades_from: Option<MetadataVersion>,
+    moves_replicas: bool,
+    /// When the first step is, and how far the steps are apart, in milliseconds of a brisk cluster.
+    times: (u64, u64),
+}
+
+/// Only in scenarios with several controllers.
+#[derive(Clone, Copy, Debug)]
+enum QuorumChange {
+    None,
+    Combined,
+    NewController,
+    NewDisk,
+    /// To `kraft.version` 1. Then a voter leaves and returns.
+    Upgrade,
+}
+
+pub(super) fn operations() -> BoxedStrategy<Operations> {
+    let changes =
+        vec![QuorumChange::Combined, QuorumChange::NewController, QuorumChange::NewDisk, QuorumChange::Upgrade];
+    let quorum = prop_oneof![Just(QuorumChange::None), select(changes)];
+    // Older versions can lose records in a known way (KIP-903).
+    let old = select(vec![MetadataVersion::REPLICA_EPOCHS, MetadataVersion::DIRECTORIES]);
+    let drawn = (
+        quorum,
+        1..=3_u32,
+        prop::option::weighted(0.04, old),
+        prop::bool::weighted(0.1),
+        (0..14_000_u64, 500..6_000_u64),
+    );
+    let operations = |(quorum, number, upgrades_from, moves_replicas, times)| Operations {
+        quorum,
+        number,
+        upgrades_from,
+        moves_replicas,
+        times,
+    };
+    drawn.prop_map(operations).boxed()
+}
+
+impl Operations {
+    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+        let Variant { cluster, faults, topics, .. } = variant;
+        let at = |step: u64| (When::At(pace.time(self.times.0 + step * self.times.1)), Duration::ZERO);
+        let ask = |step, action| Fault::generated(at(step), Action::Admin(action), None, None);
+        let upgrade =
+            |feature: &str, level| AdminAction::Upgrade([(feature.to_owned(), level_name(feature, level))].into());
+        let (remove, add) = (AdminAction::RemoveController(self.number), AdminAction::AddController(self.number));
+        match self.quorum {
+            _ if cluster.controllers == 1 => {}
+            QuorumChange::None => {}
+            QuorumChange::Combined => {
+                // KRaft promises nothing if the disks of voters lie or are replaced.
+                let breaks_disks = faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. }));
+                cluster.is_combined = cluster.brokers >= cluster.controllers && !breaks_disks;
+            }
+            QuorumChange::NewController => {
+                cluster.controllers += 1;
+                (cluster.config.kraft_version, cluster.observers) = (1, 1);
+                faults.extend([ask(0, AdminAction::AddController(cluster.controllers)), ask(1, remove)]);
+            }
+            QuorumChange::NewDisk => {
+                cluster.config.kraft_version = 1;
+                let replace = Action::Disk { what: DiskAction::Replace, on: DiskScope::default() };
+                let replace =
+                    Fault::generated(at(0), replace, Some(Target::ControllerNode(self.number)), Some(pace.time(300)));
+                faults.extend([replace, ask(1, remove), ask(2, add)]);
+            }
+            QuorumChange::Upgrade => faults.extend([ask(0, upgrade(KRAFT_VERSION, 1)), ask(1, remove), ask(2, add)]),
+        }
+        let has_several_dirs = cluster.log_dirs.len() > 1;
+        if let Some(old) = self.upgrades_from.filter(|old| !has_several_dirs || *old >= MetadataVersion::DIRECTORIES) {
+            cluster.config.metadata_version = old;
+            faults.extend([
+                ask(1, upgrade(METADATA_VERSION, MetadataVersion::NEWEST.0)),
+                ask(2, upgrade(ELR_VERSION, 1)),
+            ]);
+        }
+        if self.moves_replicas && has_several_dirs {
+            let to = |log_dir| AdminAction::MoveReplica {
+                of: topics[0].name.clone(),
+                broker: self.number.min(cluster.brokers),
+                log_dir,
+            };
+            faults.extend([ask(0, to(2)), ask(1, to(1))]);
+        }
+    }
+}
