@@ -919,7 +919,9 @@ mod tests {
             number += 1;
             let value = match key.kind {
                 Kind::Bool => (key.default == "false").to_string(),
-                Kind::Int { max, .. } if max < number => max.to_string(),
+                // Two features have only the levels 0 and 1.
+Kind::Int { max: 1, .. } if key.default == "1" => "0".to_owned(),
+Kind::Int { max, .. } if max < number => max.to_string(),
                 Kind::Int { min, .. } if min > number => (min + number).to_string(),
                 Kind::Int { .. } | Kind::Millis { .. } | Kind::Seconds { .. } => number.to_string(),
                 Kind::Ratio => "0.75".to_owned(),
