@@ -24,7 +24,7 @@ use crate::defect::Defect;
 use crate::protocol::produce::{
     PartitionData, PartitionResponse, ProduceRequest, ProduceResponse, TopicData, TopicResponse,
 };
-use crate::protocol::rpc::{Completion, LinkState, Reply, RpcClient, RpcConfig, RpcError};
+use crate::protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError};
 use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, millis_of};
 use crate::world::{Endpoint, Event, HostPort, Time, World};
 
@@ -85,6 +85,8 @@ pub struct Producer {
     waiting: VecDeque<Waiting>,
     /// Produce requests without their response, oldest first.
     in_flight: VecDeque<(u64, Few<InFlightBatch>)>,
+    /// Where the last request for each broker went.
+    used_peers: BTreeMap<BrokerId, PeerId>,
     next_request: u64,
     next_record: u64,
     /// Records without a report.
@@ -152,6 +154,7 @@ impl Producer {
             config,
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
+            used_peers: BTreeMap::new(),
             next_request: 0,
             next_record: 0,
             pending: 0,
@@ -565,6 +568,12 @@ impl Producer {
                 return false;
             }
         }
+        // Kafka's client has one connection to a broker. If the broker's address changes, no request may overtake those on the old one.
+        let used = self.used_peers.entry(leader).or_insert(peer);
+        if *used != peer && self.rpc.in_flight(*used) > 0 {
+            return false;
+        }
+        *used = peer;
         if self.rpc.in_flight(peer) >= self.config.max_in_flight_requests_per_connection {
             return false;
         }
@@ -578,6 +587,8 @@ impl Producer {
         let timeout = self.config.request_timeout;
         let is_version_1 = self.coordination.as_ref().is_some_and(|coordination| !coordination.is_version_2());
         let version = if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
+        // Kafka 4.0 knows topics by name only.
+        let version = self.rpc.usable_version::<ProduceRequest>(peer, version);
         match self.config.acks {
             Acks::One | Acks::All => {
                 self.rpc.send(now, peer, version, &request, timeout, Tag::Produce(tag), net);
@@ -590,7 +601,7 @@ impl Producer {
             Acks::Zero => {
                 let mut completed = Vec::new();
                 let tag = Tag::Produce(tag);
-                self.rpc.send_oneway(now, peer, PRODUCE_VERSION, &request, timeout, tag, net, &mut completed);
+                self.rpc.send_oneway(now, peer, version, &request, timeout, tag, net, &mut completed);
                 self.complete(now, &mut completed);
             }
         }
