@@ -107,10 +107,11 @@ impl Broker {
         let address = |host: &str, port: u16| format!("PLAINTEXT://{host}:{port}");
         let controllers = self.options.controllers.iter().map(|(id, at)| format!("{id}@{}:{}", at.host, at.port));
         let dirs = self.options.log_dirs.iter().map(|dir| self.world.disk().volume(dir).path);
+        let is_combined = self.options.controllers.iter().any(|(id, _)| *id == self.env.id);
         let mut identity = vec![
             ("node.id", self.env.id.to_string()),
             ("broker.id", self.env.id.to_string()),
-            ("process.roles", "broker".to_owned()),
+            ("process.roles", if is_combined { "broker,controller" } else { "broker" }.to_owned()),
             ("listeners", address(&self.options.listen.host, self.options.listen.port)),
             ("controller.quorum.voters", controllers.collect::<Vec<_>>().join(",")),
             ("log.dirs", dirs.collect::<Vec<_>>().join(",")),

@@ -408,8 +408,8 @@ impl Nemesis {
         self.restarts.retain(|other| other != machine);
         self.cluster.recorder.state().push(self.cluster.testbed.now(), machine, TraceKind::Started);
         self.cluster.testbed.start(machine);
-        if let Some(controller) = self.controller_in(machine) {
-            self.boot(controller);
+        if let Some(controller) = self.controller_in(machine).cloned() {
+            self.boot(&controller);
         }
     }
 
