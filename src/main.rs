@@ -65,14 +65,19 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
     }
     "controller": {
         "active-controller-crash",
+        "combined-nodes",
         "isolated-active-controller",
         "late-registration",
         "late-registration-fenced",
         "no-controller-majority",
+        "replace-controllers",
         "response-before-fsync",
         "restless-quorum",
         "return-through-snapshot",
         "rolling-restart",
+        "rolling-upgrade",
+        "upgrade-not-finalized",
+        "voter-with-empty-disk",
     }
     "disks": {
         "bit-rot-blocks-follower",
@@ -213,9 +218,11 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "cancelled-move",
         "dead-destination",
         "eligible-but-moved",
+        "empty-broker-same-id",
         "every-broker-replaced",
         "forgotten-throttle",
         "leader-moves-away",
+        "move-between-disks",
         "way-back-never-ends",
     }
     "rebalances": {
@@ -272,7 +279,9 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
     }
     "transactions": {
         "abandoned-transaction",
+        "cost-of-transactions",
         "exactly-once",
+        "exactly-once-min-isr-1",
         "exactly-once-with-crashes",
         "fenced-predecessor",
         "forgotten-after-commit",

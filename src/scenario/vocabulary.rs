@@ -10,6 +10,8 @@ pub const TOP_KEYS: &[&str] = &[
 pub const CLUSTER_KEYS: &[&str] = &[
     "brokers",
     "controllers",
+    "observers",
+    "combined",
     "log-dirs",
     "latency",
     "jitter",
@@ -246,6 +248,7 @@ pub const METRICS: &[Metric] = &[
     metric_of("unawaited-sync", MetricKind::Violation),
     metric_of("refused-join", MetricKind::Violation),
     metric_of("expired-in-rebalance", MetricKind::Violation),
+    metric_of("stuck-transaction", MetricKind::Violation),
     metric_of("producer-forgotten", MetricKind::Violation),
     metric_of("producer-sequence", MetricKind::Violation),
     metric_of("sequence-order", MetricKind::Violation),

@@ -53,10 +53,10 @@ fn a_crash_of_the_leader_duplicates_a_record() {
 #[test]
 #[should_panic(expected = "the shop hangs")]
 fn a_power_loss_of_the_leader_blocks_the_producer_forever() {
-    leader_fails("power-loss", FOREVER, ">= 0").verify(every_order_arrives).run();
+    leader_fails("power-loss", FOREVER, "<= 1").verify(every_order_arrives).run();
 }
 
 #[test]
 fn a_timeout_around_each_call_ends_the_wait() {
-    leader_fails("power-loss", Duration::from_secs(5), ">= 0").verify(every_order_arrives).run();
+    leader_fails("power-loss", Duration::from_secs(5), "<= 1").verify(every_order_arrives).run();
 }

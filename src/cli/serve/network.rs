@@ -161,6 +161,10 @@ impl Accepted {
     }
 
     fn pass<'a>(&'a self, link: &'a Link, direction: Direction, bytes: usize) -> Option<Passing<'a>> {
+        // No fault comes between the two halves of a combined node.
+        if link.0 == link.1 {
+            return None;
+        }
         let mut faults = lock(&self.network.faults);
         let delay = faults.delay(link, (self.api_key.load(Ordering::Relaxed), direction), bytes);
         if delay == Some(Duration::ZERO) && !faults.is_cut(link) {

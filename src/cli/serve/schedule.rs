@@ -11,6 +11,7 @@ use super::super::complain;
 use super::ServeArgs;
 use super::cluster::Cluster;
 use super::control::{Order, Reply, Verb};
+use super::layout::Layout;
 use super::network::NetworkFaults;
 use super::verdict::Leadership;
 use crate::coordinator;
@@ -47,12 +48,18 @@ struct Entry {
 }
 
 impl Schedule {
-    /// Reads the file of `--faults`, if there is one.
-    pub fn load(args: &ServeArgs) -> Result<Schedule, ScenarioError> {
+    /// Reads the file of `--faults`, if there is one. The outer error is about the data directory.
+    pub fn load(args: &ServeArgs) -> anyhow::Result<Result<Schedule, ScenarioError>> {
+        let Some(path) = &args.faults else { return Ok(Ok(Schedule::default())) };
+        let layout = Layout::of(args)?;
+        let highest = layout.brokers.keys().next_back().map_or(0, |id| id.0.unsigned_abs());
+        Ok(scenario::load_faults(path, (highest, layout.controllers.len() as u32), check).map(Schedule::of))
+    }
+
+    fn of(faults: Vec<Fault>) -> Schedule {
         let mut schedule = Schedule::default();
-        let Some(path) = &args.faults else { return Ok(schedule) };
         let mut rng = Rng::seed_from_u64(std::process::id().into());
-        for fault in scenario::load_faults(path, (args.brokers.into(), args.controllers.into()), check)? {
+        for fault in faults {
             let mut fault = fault.drawn(&mut rng);
             let mut note = |target: &mut Target| {
                 if let Target::Client(_) = target {
@@ -70,7 +77,7 @@ impl Schedule {
                 has_ended: false,
             });
         }
-        Ok(schedule)
+        schedule
     }
 
     pub fn is_over(&self) -> bool {
@@ -126,7 +133,7 @@ impl Schedule {
     fn aim(&mut self, index: usize, at: Duration, cluster: &Cluster) {
         let fault = &self.entries[index].fault;
         let resolve = |target: &Target| {
-            let machines = self.resolve(target, cluster);
+            let machines = cluster.machines(self.resolve(target, cluster));
             if machines.is_empty() {
                 complain(&format!("fault at {:.1} s: nobody is `{target}` now", at.as_secs_f64()));
             }
@@ -325,7 +332,7 @@ impl Machines for Hands<'_> {
     }
 
     fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect) {
-        let rule = messages.rule(effect, &|target| self.schedule.resolve(target, self.cluster));
+        let rule = messages.rule(effect, &|target| self.cluster.machines(self.schedule.resolve(target, self.cluster)));
         self.cluster.network.faults(|faults| faults.rules.insert(fault, rule));
     }
 

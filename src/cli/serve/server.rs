@@ -43,7 +43,8 @@ impl Server {
     pub fn start(options: &[&str]) -> Server {
         let options = Options::try_parse_from(["--temporary"].iter().chain(options));
         let args = in_new_directory(&options.unwrap_or_else(|error| panic!("{error}")).serve);
-        let schedule = Schedule::load(&args).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100)));
+        let schedule = Schedule::load(&args).unwrap_or_else(|error| panic!("{error:#}"));
+        let schedule = schedule.unwrap_or_else(|error| panic!("\n{}", error.render(false, 100)));
         let data_dir = args.data_dir.clone();
         let (told, addresses) = mpsc::channel();
         let (stop, stopped) = oneshot::channel();

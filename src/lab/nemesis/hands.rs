@@ -32,13 +32,22 @@ impl Machines for Nemesis {
     }
 
     fn shut_down(&mut self, machine: &str) {
+        if self.is_in_broker(machine) {
+            return;
+        }
         self.cluster.testbed.terminate(machine);
         self.shutting_down.push(machine.to_owned());
     }
 
     fn start_after_shutdown(&mut self, machine: &str) {
-        self.shutting_down.retain(|other| other != machine);
-        self.restarts.push(machine.to_owned());
+        if self.is_in_broker(machine) {
+            return;
+        }
+        let is_stopping = self.shutting_down.extract_if(.., |other| other == machine).count() > 0;
+        // Otherwise another fault has started it again.
+        if is_stopping || !self.cluster.testbed.is_running(machine) {
+            self.restarts.push(machine.to_owned());
+        }
         self.boot_after_shutdown();
     }
 

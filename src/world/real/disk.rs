@@ -41,11 +41,17 @@ impl RealDisk {
 
     /// See [`Disk::open`](super::super::Disk::open).
     pub fn open(&self, path: &str) -> io::Result<RealFile> {
-        self.open_with(&mut OpenOptions::new(), self.resolve(path)?)
+        match self.open_with(OpenOptions::new().write(true), self.resolve(path)?) {
+            // Kafka makes the snapshots of its metadata read-only.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                self.open_with(&mut OpenOptions::new(), self.resolve(path)?)
+            }
+            opened => opened,
+        }
     }
 
     fn open_with(&self, options: &mut OpenOptions, path: PathBuf) -> io::Result<RealFile> {
-        let file = options.read(true).write(true).open(&path)?;
+        let file = options.read(true).open(&path)?;
         Ok(RealFile { inode: file.metadata()?.ino(), file, path, medium: self.medium.clone() })
     }
 
@@ -53,7 +59,7 @@ impl RealDisk {
     pub fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.resolve_entry(path)?;
         self.medium.strike(Operation::Write { bytes: 0 }, &path)?;
-        let file = self.open_with(OpenOptions::new().create(true).truncate(true), path)?;
+        let file = self.open_with(OpenOptions::new().write(true).create(true).truncate(true), path)?;
         file.changes_from(0);
         Ok(file)
     }

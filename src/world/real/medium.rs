@@ -11,6 +11,8 @@ use crate::world::sim::{DiskFault, DiskScope};
 
 pub struct Medium {
     root: PathBuf,
+    /// The directories below the root that belong to this machine.
+    log_dirs: Vec<PathBuf>,
     condition: Mutex<Condition>,
 }
 
@@ -23,8 +25,8 @@ pub(super) struct Condition {
 }
 
 impl Medium {
-    pub fn new(root: PathBuf) -> Arc<Medium> {
-        Arc::new(Medium { root, condition: Mutex::default() })
+    pub fn new(root: PathBuf, log_dirs: Vec<PathBuf>) -> Arc<Medium> {
+        Arc::new(Medium { root, log_dirs, condition: Mutex::default() })
     }
 
     pub fn root(&self) -> &Path {
@@ -58,7 +60,7 @@ impl Medium {
     /// Truncates every file to what was synced. No process may be using the medium.
     pub fn lose_power(&self) -> io::Result<()> {
         let durable_bytes = std::mem::take(&mut self.condition().durable_bytes);
-        for (path, file) in files(&self.root) {
+        for (path, file) in self.files() {
             if let Some(bytes) = durable_bytes.get(&file.ino()).filter(|bytes| **bytes < file.len()) {
                 fs::File::options().write(true).open(path)?.set_len(*bytes)?;
             }
@@ -88,13 +90,18 @@ impl Medium {
         result
     }
 
-    /// Scenarios call the first log directory `data`.
+    /// A file of faults knows only one log directory, `data`.
     fn name_of(&self, path: &Path) -> String {
-        format!("data/{}", path.strip_prefix(&self.root).unwrap_or(path).display())
+        let below = self.log_dirs.iter().find_map(|log_dir| path.strip_prefix(log_dir).ok());
+        format!("data/{}", below.unwrap_or(path).display())
+    }
+
+    fn files(&self) -> BTreeMap<PathBuf, fs::Metadata> {
+        self.log_dirs.iter().flat_map(|log_dir| files(log_dir)).collect()
     }
 
     fn used_bytes(&self, counts: &Counts<'_>) -> u64 {
-        files(&self.root).iter().filter(|(path, _)| counts(&self.name_of(path))).map(|(_, file)| file.len()).sum()
+        self.files().iter().filter(|(path, _)| counts(&self.name_of(path))).map(|(_, file)| file.len()).sum()
     }
 }
 

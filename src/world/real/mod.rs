@@ -51,7 +51,7 @@ impl RealWorld {
     /// A world whose disk is `data_dir`, which is created if need be. An error is that of creating it, or of reading
     /// the operating system's randomness.
     pub fn new(data_dir: PathBuf) -> io::Result<RealWorld> {
-        RealWorld::on(Medium::new(data_dir))
+        RealWorld::on(Medium::new(data_dir, Vec::new()))
     }
 
     /// The same on a medium that the caller keeps, in order to break it.
