@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::pool::{self, Task};
 use super::{Exit, RunArgs, RunFormat, complain, print, stdout_look, stop_on_signal};
+use crate::lab::outcome::RunOutcome;
 use crate::lab::real::{Software, missing, play};
 use crate::lab::run::run_one;
 use crate::report::{Detail, Report, RunReport, Verdict, human, junit};
@@ -230,13 +231,14 @@ fn play_all(
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let simulated = RunReport::of(scenario, variant, &run_one(scenario, variant, seed));
+        let outcome = run_one(scenario, variant, seed);
+        let simulated = RunReport::of(scenario, variant, &outcome);
         let needs_time = longest_ms.filter(|longest| simulated.sim_ms > *longest);
         let missing = missing(software, scenario, variant)
             .or_else(|| needs_time.map(|_| format!("{} of real time", seconds(simulated.sim_ms))));
         let real = match missing {
             Some(missing) => Err(missing),
-            None => Ok(play_one(software, (scenario, variant), seed, directory, &simulated)),
+            None => Ok(play_one(software, (scenario, variant), directory, (&outcome, &simulated))),
         };
         pairs.push(Pair { simulated, real });
     }
@@ -246,9 +248,8 @@ fn play_all(
 fn play_one(
     software: &Software,
     (scenario, variant): (&Scenario, usize),
-    seed: u64,
     directory: &Path,
-    simulated: &RunReport,
+    (simulation, simulated): (&RunOutcome, &RunReport),
 ) -> RunReport {
     let name = software.name();
     let title = match simulated.label.as_str() {
@@ -268,7 +269,7 @@ fn play_one(
     };
     // Processes get absolute paths.
     let files = std::path::absolute(&files).unwrap_or(files);
-    let outcome = play(software, (scenario, variant), seed, &files, phase);
+    let outcome = play(software, (scenario, variant), simulation, &files, phase);
     let report = RunReport::on_real_processes((scenario, variant), &outcome, simulated, name);
     // What the processes said may explain what is unexpected. Their data takes too much room.
     let removed = match report.verdict {

@@ -124,6 +124,7 @@ fn carry_out(verb: Verb) -> Result<(), Trouble> {
     match verb {
         Verb::Create { to, topic, partitions, replication_factor, config, if_not_exists } => {
             let topic = NewTopic {
+                assignments: Vec::new(),
                 name: topic,
                 // Kafka's "as the broker says".
                 partitions: partitions.unwrap_or(-1),

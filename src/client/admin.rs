@@ -8,7 +8,9 @@ use std::vec;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -60,6 +62,8 @@ pub struct NewTopic {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
+    /// The replicas of each partition, in place of the two numbers. If it is empty, the controller places them.
+    pub assignments: Vec<Vec<BrokerId>>,
     pub configs: BTreeMap<String, String>,
 }
 
@@ -211,10 +215,17 @@ impl Admin {
                 .with_value(Some(StrBytes::from_string(value.clone())))
         };
         let topic = |topic: &NewTopic| {
+            let assignment = |(index, replicas): (i32, &Vec<BrokerId>)| {
+                let brokers = replicas.iter().map(|broker| broker.0.into()).collect();
+                CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(brokers)
+            };
+            let (partitions, replicas) =
+                if topic.assignments.is_empty() { (topic.partitions, topic.replication_factor) } else { (-1, -1) };
             CreatableTopic::default()
+                .with_assignments((0..).zip(&topic.assignments).map(assignment).collect())
                 .with_name(TopicName(StrBytes::from_string(topic.name.clone())))
-                .with_num_partitions(topic.partitions)
-                .with_replication_factor(topic.replication_factor)
+                .with_num_partitions(partitions)
+                .with_replication_factor(replicas)
                 .with_configs(topic.configs.iter().map(config).collect())
         };
         let request = CreateTopicsRequest::default()

@@ -357,6 +357,16 @@ impl<'a> Judge<'a> {
         self.replay.partitions.iter().filter(move |(key, _)| of_topic(key)).map(|(_, partition)| partition)
     }
 
+    /// Whether a partition was added to a recreated topic with a lower leader epoch than its namesake had. Clients forget an epoch
+    /// only in the response that brings the new topic id, so they treat this one as stale (`Metadata.updateLatestMetadata`).
+    fn is_behind_predecessor(&self, key: &str) -> bool {
+        let (Some(name), Some(own)) = (TopicPartition::parse(key), self.partition(key)) else { return false };
+        let known = |of: TopicPartition| self.replay.partitions.get(&of);
+        let first = known(TopicPartition::new(&name.topic, 0).of_nth(name.nth));
+        first.is_some_and(|first| first.created_at < own.created_at)
+            && known(name.plain()).is_some_and(|before| own.leader_epoch < before.leader_epoch)
+    }
+
     /// Rules on a broken invariant.
     pub fn violation(&self, violation: &Violation) -> Ruling {
         Ruling::of(self.excuse_violation(violation), || self.site_of_violation(violation))
@@ -392,6 +402,7 @@ impl<'a> Judge<'a> {
         }
         match violation.name {
             "send-stuck" if partition.deleted_at.is_some() => return Some(Cause::TopicDeleted),
+            "send-stuck" if self.is_behind_predecessor(&violation.partition) => return Some(Cause::TopicRecreated),
             "liveness" => return self.excuse_missing(partition),
             "unreadable" => return self.excuse_unreadable(&violation.partition, partition),
             "stuck-consumer" => {
@@ -645,6 +656,10 @@ impl Partition {
     fn went_with_topic(&self, acknowledged: &Acknowledged) -> bool {
         let Some(deleted_at) = self.deleted_at else { return false };
         let Some(ack) = self.ack(acknowledged) else { return deleted_at <= acknowledged.acked_at };
+        // The topic may have been deleted before the leadership could move.
+        if ack.required_acks == 1 && !self.was_committed(ack) {
+            return true;
+        }
         // What is left of the log is decided when a leader takes over.
         let Some(leader) = &self.leader else { return true };
         ack.batch.is_some_and(|batch| {

@@ -273,7 +273,7 @@ pub fn program_from<P: Process + 'static>(
 /// What an administrative client is asked to do.
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
-    CreateTopics(Vec<Topic>),
+    CreateTopics(Vec<NewTopic>),
     /// An action of a scenario, with what it refers to.
     Act(AdminAction, AdminContext),
 }
@@ -322,8 +322,7 @@ impl Process for AdminProcess {
         let now = self.world.now();
         match &self.request {
             AdminRequest::CreateTopics(topics) => {
-                let topics: Vec<NewTopic> = topics.iter().map(new_topic).collect();
-                self.admin.create_topics(now, &topics, net);
+                self.admin.create_topics(now, topics, net);
             }
             AdminRequest::Act(action, context) => action.send(&mut self.admin, now, context, net),
         }
@@ -349,8 +348,9 @@ impl Process for AdminProcess {
     }
 }
 
-fn new_topic(topic: &Topic) -> NewTopic {
+pub(super) fn new_topic(topic: &Topic, testbed: &dyn Testbed) -> NewTopic {
     NewTopic {
+        assignments: testbed.assignments(topic),
         name: topic.name.clone(),
         partitions: topic.partitions,
         replication_factor: topic.replication_factor,

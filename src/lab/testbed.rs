@@ -4,6 +4,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::protocol::BrokerId;
+use crate::scenario::Topic;
 use crate::trace::Phase;
 use crate::world::sim::{
     DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, ProcessFuture, RuleId, Simulation, Survivors,
@@ -57,6 +59,11 @@ pub trait Testbed {
     /// The simulated world, for what only that has: bit rot, clocks that break, and a digest.
     fn simulation(&self) -> Option<&Simulation> {
         None
+    }
+
+    /// The replicas that each partition of a new topic must get. Empty: the controller decides.
+    fn assignments(&self, _topic: &Topic) -> Vec<Vec<BrokerId>> {
+        Vec::new()
     }
 
     /// How long faults have waited so far for servers that were starting. In a simulated world that takes no time.

@@ -48,6 +48,7 @@ fn a_topic_is_created_although_the_first_responses_are_lost() {
         Box::pin(async move {
             let mut admin = Admin::new(&world, "admin", vec![address(1), address(2)]);
             let topic = NewTopic {
+                assignments: Vec::new(),
                 name: "t".to_owned(),
                 partitions: 3,
                 replication_factor: 2,

@@ -39,10 +39,10 @@ use super::recorder::Recorder;
 use super::run::{Facts, Programs, blank_state, run_in_thread, supervise};
 use super::testbed::{Boot, Testbed};
 use crate::name::Name;
-use crate::observe::Observation;
-use crate::protocol::TopicPartition;
-use crate::scenario::{Scenario, Variant};
-use crate::trace::Phase;
+use crate::observe::{ControllerEvent, Observation};
+use crate::protocol::{BrokerId, TopicPartition};
+use crate::scenario::{Scenario, Topic, Variant};
+use crate::trace::{Phase, TraceKind};
 use crate::world::real::{RealEndpoint, RealWorld};
 use crate::world::sim::{
     DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture, RuleId, Survivors,
@@ -62,18 +62,20 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 pub fn play(
     software: &Software,
     (scenario, variant): (&Scenario, usize),
-    seed: u64,
+    simulated: &RunOutcome,
     directory: &Path,
     say: impl Fn(Phase) + Send + 'static,
 ) -> RunOutcome {
     let mut state = blank_state(&scenario.variants[variant]);
     state.ghost.is_outside = true;
+    let (seed, placement) = (simulated.seed, placement(simulated));
     let (software, directory) = (software.clone(), directory.to_owned());
     run_in_thread(state, (scenario, variant), seed, move |variant, duration, recorder| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let run = async {
             let processes =
-                Processes::start(&software, variant, seed, directory, recorder.clone(), Box::new(say)).await?;
+                Processes::start(&software, variant, seed, placement, directory, recorder.clone(), Box::new(say))
+                    .await?;
             let configs = processes.configs.clone();
             let cluster = Cluster::new(processes.clone(), recorder, variant, configs);
             let run = pin!(supervise(cluster, variant.clone(), duration, Programs::default()));
@@ -89,6 +91,25 @@ pub fn play(
     })
 }
 
+type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
+
+/// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of `broker(1)`
+/// would not hit the role that the scenario means.
+fn placement(simulated: &RunOutcome) -> Placement {
+    let mut placement = Placement::new();
+    for event in &simulated.trace {
+        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+            partition,
+            replicas,
+            ..
+        })) = &event.what
+        {
+            placement.entry(*partition).or_insert_with(|| replicas.clone());
+        }
+    }
+    placement
+}
+
 /// Real processes on this machine. Clients run in this one.
 struct Processes {
     world: RealWorld,
@@ -98,6 +119,7 @@ struct Processes {
     servers: RefCell<servers::Servers>,
     clients: RefCell<BTreeMap<String, Client>>,
     network: Rc<network::Network>,
+    placement: Placement,
     watch: RefCell<watch::Watch>,
     recorder: Recorder,
     /// Those whose logs are watched.
@@ -140,6 +162,7 @@ impl Processes {
         software: &Software,
         variant: &Variant,
         seed: u64,
+        placement: Placement,
         directory: PathBuf,
         recorder: Recorder,
         say: Box<dyn Fn(Phase)>,
@@ -161,6 +184,7 @@ impl Processes {
             servers: RefCell::new(servers),
             clients: RefCell::default(),
             network,
+            placement,
             watch: RefCell::new(watch),
             recorder,
             topics: variant.topics.iter().map(|topic| topic.name.clone()).collect(),
@@ -352,6 +376,11 @@ impl Testbed for Processes {
 
     fn on_hit(&self, notify: Rc<dyn Fn()>) {
         self.network.tap(|tap| tap.on_hit(notify));
+    }
+
+    fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {
+        let replicas = |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
+        (0..topic.partitions).filter_map(replicas).collect()
     }
 
     fn time_to_start(&self) -> Duration {

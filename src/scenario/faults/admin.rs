@@ -400,6 +400,7 @@ impl AdminAction {
                 let known =
                     topics.iter().find(|known| known.name == *topic).expect("checked when the scenario was read");
                 let new = NewTopic {
+                    assignments: Vec::new(),
                     name: topic.clone(),
                     partitions: partitions.unwrap_or(known.partitions),
                     replication_factor: replication_factor.unwrap_or(known.replication_factor),
