@@ -11,6 +11,7 @@ use crate::config::{Acks, Isolation, OffsetReset};
 use crate::history::HistoryEvent;
 use crate::name::Name;
 use crate::observe::{GroupEvent, Observation};
+use crate::protocol::TopicPartition;
 use crate::scenario::{CommitStyle, SeekTo, Variant, Workload};
 use crate::trace::{TraceEvent, TraceKind};
 use crate::world::Time;
@@ -206,7 +207,9 @@ impl Clients {
     pub fn excuse_move(&self, process: i64, partition: &str, (from, to): (u64, u64)) -> Option<Cause> {
         let consumer = self.consumer(process)?;
         let moved = self.rebalances.get(&process).into_iter().flatten();
-        let is_between = |(at, key): &(u64, Name)| from < *at && *at <= to && key.as_str() == partition;
+        // Members own partitions by name, whichever topic has that name.
+        let plain = |name: &str| TopicPartition::parse(name).map(TopicPartition::plain);
+        let is_between = |(at, key): &(u64, Name)| from < *at && *at <= to && plain(key) == plain(partition);
         if consumer.group.is_some() && moved.clone().any(is_between) {
             return Some(Cause::Rebalanced);
         }
@@ -233,7 +236,7 @@ impl Clients {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::{Offset, TopicPartition};
+    use crate::protocol::Offset;
 
     #[test]
     fn what_a_group_writes_twice_is_excused_once_its_offsets_have_expired_in_between() {
