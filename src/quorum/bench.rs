@@ -270,21 +270,23 @@ impl Bench {
         assert_eq!(voter.log[..common], self.committed[..common], "voter {id} committed something else");
         if length > self.committed.len() {
             self.committed = voter.log[..length].to_vec();
+            let voters = voters_of(&voter.log, &voter.initial).voters;
+            assert!(self.holders(&voters) > voters.len() / 2, "voter {id} committed without a majority");
         }
-        // A change that is not committed counts already, so the majority may be one of its voters.
+        // Two of four voters commit while a third is being removed, and that removal may be truncated. Every majority of the
+        // four still has one of the two.
+        let voters = voters_of(&self.committed, &voter.initial).voters;
+        assert!(self.holders(&voters) * 2 >= voters.len(), "a majority of the disks lacks what is committed");
+    }
+
+    /// How many of these voters have written all that is committed.
+    fn holders(&self, voters: &[protocol::Voter]) -> usize {
         let disks =
             || self.voters.values().map(|v| (&v.node, &v.log)).chain(self.lost.iter().map(|(node, log)| (node, log)));
-        let is_on_majority = |log: &Vec<Record>| {
-            let voters = voters_of(log, &voter.initial).voters;
-            let holds = |v: &&protocol::Voter| {
-                disks().any(|(node, log)| v.key().names(node.key()) && log.starts_with(&self.committed))
-            };
-            voters.iter().filter(holds).count() > voters.len() / 2
+        let holds = |voter: &&protocol::Voter| {
+            disks().any(|(node, log)| voter.key().names(node.key()) && log.starts_with(&self.committed))
         };
-        let mut logs = [&self.committed]
-            .into_iter()
-            .chain(disks().map(|(_, log)| log).filter(|log| log.starts_with(&self.committed)));
-        assert!(logs.any(is_on_majority), "no majority of the disks has what is committed");
+        voters.iter().filter(holds).count()
     }
 
     /// Hands a message over. One to a voter that is down fails.

@@ -297,7 +297,11 @@ fn fault() -> Value {
         let foreign = keys.iter().filter(|key| !is_its_own(key));
         let mut properties: Map<String, Value> = foreign.map(|key| ((*key).to_owned(), json!(false))).collect();
         if entry.is_of_admin() {
-            properties.insert("target".to_owned(), json!({"pattern": "^[a-zA-Z0-9._-]+$"}));
+            let pattern = match action.rsplit('-').next() {
+                Some(role @ ("broker" | "controller")) => format!(r"^{role}\([0-9]+\)$"),
+                _ => "^[a-zA-Z0-9._-]+$".to_owned(),
+            };
+            properties.entry("target").or_insert(json!({"pattern": pattern}));
         }
         let then = json!({"required": needed, "properties": properties});
         json!({"if": {"properties": {"do": {"const": action}}, "required": ["do"]}, "then": then})
