@@ -107,6 +107,7 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
     "elections": {
         "deposed-leader",
         "elected-outside-isr",
+        "elr-enabled-while-down",
         "garbage-collection",
         "lagging-isr-member",
         "missed-replacement",

@@ -274,7 +274,8 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
     let note = match skipped - read_by_others {
         0 => "Other consumers read them, so Kafka has not lost them.".to_owned(),
         unread => format!(
-            "Nobody else read {}, so Kafka may have lost them instead. To find out, add what a consumer reads from the \
+            "This happens when a consumer commits before it processes, and then crashes. But nobody else read {}, so Kafka may have \
+             lost them instead. To find out, add what a consumer reads from the \
              beginning.",
             if unread == *skipped { "them".to_owned() } else { format!("{unread} of them") }
         ),

@@ -158,7 +158,9 @@ fn tell(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
 fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
     let out = args.out.as_ref().unwrap_or(&args.directories[0]);
     let (campaign, blocks) = join_all(args, shards)?;
-    let discovery = Discovery::of(blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
+    let earlier = campaign.steering.as_ref().map(|steering| steering.store.coverage.clone()).unwrap_or_default();
+    let discovery =
+        Discovery::of(&earlier, blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
     let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 

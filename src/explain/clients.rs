@@ -213,9 +213,12 @@ impl Facts<'_> {
                 None,
             ),
             (ABANDONED, ..) => (
-                "The coordinator aborts an open transaction after transaction.timeout.ms, or when a producer with the same \
-                 transactional.id starts."
-                    .to_owned(),
+                format!(
+                    "The coordinator aborts an open transaction after transaction.timeout.ms, or when a producer with the same \
+                     transactional.id starts. Until then, read_committed consumers wait at its first record. `faultline explain` \
+                     with `--transaction {}` tells who waited, and how long.",
+                    self.case.transactional_ids.get(&producer).map_or("ID", String::as_str)
+                ),
                 None,
             ),
             ("PRODUCER_FENCED", ..) => (
@@ -239,6 +242,9 @@ impl Facts<'_> {
                     .to_owned(),
                 None,
             ),
+            ("TimeoutException", _, None) if self.has_stale_addresses(&producer, failed) => {
+                (format!("{}{expired}", super::trouble::STALE_ADDRESSES), None)
+            }
             (_, _, Some(refusal)) => (format!("The leader refused the records with {refusal}.{expired}"), longer),
             (_, Some(leader), None) if !leaderless && !was_sent && reaches_others => (
                 format!(

@@ -36,7 +36,7 @@ use crate::check::{self, Anomalies};
 use crate::history::HistoryEvent;
 use crate::judge::{Judge, Ruling};
 use crate::lab::outcome::{RunOutcome, Violation};
-use crate::scenario::{Variant, Workload};
+use crate::scenario::{Action, Variant, Workload};
 use crate::trace::{self, Phase, TraceEvent, TraceKind};
 use crate::world::Time;
 use records::Records;
@@ -49,6 +49,7 @@ pub struct Case<'a> {
     settings: Settings,
     /// What each fault of the schedule does: `power-loss leader(orders-0)`.
     faults: Vec<String>,
+    actions: Vec<Action>,
     /// The `transactional.id` of each client that writes in transactions.
     transactional_ids: BTreeMap<String, String>,
     /// Consumers with `isolation.level=read_committed`, and their topics.
@@ -65,6 +66,7 @@ impl<'a> Case<'a> {
             violations: &outcome.violations,
             settings: Settings::of(variant),
             faults: variant.faults.iter().map(|fault| text(&fault.text.0, &fault.text.1)).collect(),
+            actions: variant.faults.iter().map(|fault| fault.action.clone()).collect(),
             transactional_ids: of_clients(variant, Workload::transactional_id),
             committed_readers: of_clients(variant, |client| client.reads_committed().map(str::to_owned)),
             judge: Judge::of(variant, outcome),

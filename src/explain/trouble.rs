@@ -12,14 +12,20 @@ use super::{Explanation, Facts, Remedy, SameFate, Setting, ruled};
 use crate::check::{self, Stretch};
 use crate::judge::Ruling;
 use crate::lab::outcome::Violation;
-use crate::observe::{BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use crate::observe::{
+    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
+};
 use crate::protocol::{BrokerId, ErrorCode, LeaderEpoch, TopicPartition};
+use crate::scenario::{Action, ProcessAction};
 use crate::trace::{self, Phase, TraceKind, broker_of, machine_of};
 
 /// Violations that are about the members of a group.
 const OF_GROUPS: [&str; 2] = ["owned-twice", "offset-rewind"];
 /// Events told of what led to a violation.
 const LEADING_MAX: usize = 12;
+
+pub(super) const STALE_ADDRESSES: &str = "The producer tried the old addresses of the brokers. It returns to \
+    bootstrap.servers after metadata.recovery.rebootstrap.trigger.ms, and only with metadata.recovery.strategy=rebootstrap.";
 
 impl Facts<'_> {
     /// Each kind of violation of each partition, the first of it.
@@ -133,7 +139,7 @@ impl Facts<'_> {
         if by_producer && let TraceKind::BatchSent { broker, attempt, .. } = &trace[sent].what {
             moments.push(Ranked::new(sent, 0, format!("sent to broker-{broker} (attempt {attempt})")));
         }
-        moments.push(Ranked::new(from, 0, "was the last to hear of success before it"));
+        moments.push(Ranked::new(from, 0, "got the last acknowledgement before the pause"));
         moments.push(Ranked::new(to, 0, "got the first acknowledgement after it"));
         let leaderless = trace[from..to].iter().find_map(|event| match &event.what {
             TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
@@ -166,6 +172,13 @@ impl Facts<'_> {
             _ if !failed_dirs.is_empty() => format!(
                 "A log directory of {} failed with an I/O error (a full disk is one), and a broker stops when it has no other.",
                 machines(&failed_dirs)
+            ),
+            _ if by_producer && self.has_stale_addresses(&trace[to].machine, to - 1) => STALE_ADDRESSES.to_owned(),
+            (None, _) if elected && let Some(at) = self.controller_elected(from, to) => format!(
+                "Only the active controller elects leaders, and it needs a majority of the controllers. They elected a new one at \
+                 {}, which then waited broker.session.timeout.ms={} for the silent broker.",
+                seconds(self.moment(at, String::new()).ns),
+                self.case.settings.broker_session_timeout_ms
             ),
             (Some(candidates), _) => format!(
                 "Only {candidates} had all committed records, and {} down. unclean.leader.election.enable=true would have \
@@ -244,6 +257,25 @@ impl Facts<'_> {
             remedies: if by_producer && starves && laggard.is_none() { vec![reconnect_later()] } else { Vec::new() },
             ..Explanation::default()
         }
+    }
+
+    /// The last election among the controllers between two events.
+    fn controller_elected(&self, from: usize, to: usize) -> Option<usize> {
+        let is_it = |at: &usize| {
+            matches!(self.case.trace[*at].what, TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })))
+        };
+        (from..to).rfind(is_it)
+    }
+
+    /// Whether brokers changed their addresses before event `at`, and no broker has acknowledged anything to this producer since.
+    pub(super) fn has_stale_addresses(&self, producer: &str, at: usize) -> bool {
+        let moves = Action::Process(ProcessAction::ChangeAddress);
+        let last = self.case.trace[..=at].iter().rev().find_map(|event| match &event.what {
+            TraceKind::FaultStarted { index, .. } if self.case.actions.get(*index) == Some(&moves) => Some(true),
+            TraceKind::Acked { .. } if *event.machine == *producer => Some(false),
+            _ => None,
+        });
+        last == Some(true)
     }
 
     /// Brokers whose log directory failed between two events, or before them without a start since.

@@ -205,13 +205,16 @@ impl Report {
 
     /// What the runs reached, and whether more of them would reach more, by the same estimate.
     fn reach(&self) -> String {
-        let Some(Discovery { points, reached_once, never_reached, .. }) = &self.coverage else { return String::new() };
+        let Some(Discovery { points, new_points, reached_once, never_reached, .. }) = &self.coverage else {
+            return String::new();
+        };
         let never: usize = never_reached.values().map(Vec::len).sum();
         let outlook = match self.seeds_run.checked_div(*reached_once) {
-            Some(runs) => format!("About one more run in {} would reach a new point.", runs.max(1)),
+            Some(0 | 1) => "Almost every further run would reach a new point.".to_owned(),
+            Some(runs) => format!("About one in {runs} further runs would reach a new point."),
             None => "More seeds will hardly reach another point.".to_owned(),
         };
-        format!("Coverage: {points} points were reached, {never} were not.\n{outlook}\n")
+        format!("Coverage: {points} points were reached, {new_points} of them new, and {never} never.\n{outlook}\n")
     }
 
     pub fn text(&self) -> String {

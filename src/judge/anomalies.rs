@@ -167,7 +167,10 @@ impl Judge<'_> {
     /// Whether a leader may have missed sequences of a producer without a bug.
     pub(super) fn may_miss_sequences(&self, key: &str) -> bool {
         self.partition(key).is_some_and(|partition| {
-            partition.gap().is_some() || partition.has_restarted() || partition.may_have_forgotten_producers()
+            let may =
+                partition.gap().is_some() || partition.has_restarted() || partition.may_have_forgotten_producers();
+            // If a bug has lost records, the missing sequences are part of that bug.
+            may && partition.losses.iter().all(|loss| loss.cause.is_some() || loss.end <= partition.deleted_to())
         })
     }
 

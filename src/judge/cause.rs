@@ -31,6 +31,9 @@ pub enum Cause {
     /// `min.insync.replicas` changed while the ISR was empty, so the controller forgot who was eligible to lead, and who led
     /// last (`ReplicationControlManager.replayClearTopicElrs`). From then on only an unclean election finds a leader.
     ElrCleared,
+    /// Eligible leader replicas were switched on while nobody led, so the controller knows no last leader when the ISR becomes
+    /// empty (`PartitionChangeBuilder.maybeUpdateLastKnownLeader`).
+    ElrEnabledLate,
     /// A replica that was moved to another broker is still eligible to lead, so the controller waits for it and does not elect
     /// the last leader (`PartitionChangeBuilder.maybePopulateTargetElr`).
     EligibleButMoved,
@@ -130,6 +133,7 @@ impl Cause {
             Cause::UntrustedDisk => "a disk that does not keep its data",
             Cause::NotHeardOfLoss | Cause::MissedDeposition => "a leader that has not heard of its successor",
             Cause::ElrCleared => "a change of min.insync.replicas while nobody led",
+            Cause::ElrEnabledLate => "eligible leader replicas switched on while nobody led",
             Cause::EligibleButMoved => "a reassignment below min.insync.replicas",
             Cause::NoOffsetsTopic => "offsets.topic.replication.factor",
             Cause::Expired => "retention or DeleteRecords",
@@ -184,6 +188,9 @@ impl Cause {
             }
             Cause::ElrCleared => {
                 "min.insync.replicas changed while nobody led, so the controller forgot which replicas may lead"
+            }
+            Cause::ElrEnabledLate => {
+                "the controller removed the last replica from the ISR, and had not noted who led last"
             }
             Cause::EligibleButMoved => {
                 "only a broker that no longer has a replica is eligible to lead, and nobody else is elected"

@@ -229,9 +229,9 @@ impl<'a> Judge<'a> {
             // Without a leader those that may lead are waited for.
             None => {
                 let mut candidates = partition.isr.iter().chain(&partition.eligible).peekable();
-                let is_forgotten = partition.is_elr_cleared && candidates.peek().is_none();
+                let forgotten = partition.last_leader_unknown.filter(|_| candidates.peek().is_none());
                 let excuse = candidates.find_map(|candidate| self.excuse_absent(candidate));
-                let excuse = excuse.or(is_forgotten.then_some(Cause::ElrCleared));
+                let excuse = excuse.or(forgotten);
                 let has_moved = |machine: &String| !partition.assigned.contains(machine);
                 // The last one is the last leader.
                 let eligible = partition.eligible.split_last().map_or(&[][..], |(_, eligible)| eligible);

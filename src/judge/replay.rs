@@ -116,8 +116,8 @@ pub(super) struct Partition {
     pub isr: Vec<String>,
     /// Who may lead if nobody in sync can: the ELR, and the last leader while there is none (KIP-966).
     pub eligible: Vec<String>,
-    /// The controller forgot them while nobody led.
-    pub is_elr_cleared: bool,
+    /// Why the controller does not know the last leader, while nobody leads.
+    pub last_leader_unknown: Option<Cause>,
     /// Who led while everything was read once more; `None` before.
     pub final_leaders: Option<Vec<String>>,
     /// The brokers that should hold it.
@@ -202,7 +202,7 @@ impl Default for Partition {
             unclaimed_at: None,
             isr: Vec::new(),
             eligible: Vec::new(),
-            is_elr_cleared: false,
+            last_leader_unknown: None,
             final_leaders: None,
             assigned: Vec::new(),
             replicas: BTreeMap::new(),
@@ -423,7 +423,11 @@ impl Replay {
                 partition.assigned = replicas.iter().copied().map(machine_of).collect();
                 partition.proposals.changed(at, *leader_epoch, isr);
                 partition.eligible = elr.iter().chain(last_known_leader).copied().map(machine_of).collect();
-                partition.is_elr_cleared &= *leader == BrokerId::NONE;
+                // Only without eligible leader replicas does a partition without a leader keep its ISR.
+                if partition.leader.is_none() && !partition.isr.is_empty() && isr.is_empty() {
+                    partition.last_leader_unknown = Some(Cause::ElrEnabledLate);
+                }
+                partition.last_leader_unknown.take_if(|_| *leader != BrokerId::NONE);
                 partition.changed(at, *leader, *leader_epoch, isr, &self.disks);
                 if unclean {
                     partition.unclean_at.get_or_insert(at);
@@ -433,7 +437,7 @@ impl Replay {
             Observation::Controller(ControllerEvent::ElrCleared { partition }) => {
                 let partition = self.partition(partition);
                 partition.eligible.clear();
-                partition.is_elr_cleared = partition.leader.is_none();
+                partition.last_leader_unknown = partition.leader.is_none().then_some(Cause::ElrCleared);
             }
             Observation::Group(_, GroupEvent::Unclaimed { partition, .. }) => {
                 self.partition(partition).unclaimed_at.get_or_insert(at);

@@ -529,7 +529,9 @@ impl ConsumeProcess {
         // A broker would tell of the last stable offset, and hide what an endless transaction holds back.
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
-            has_transactions.then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
+            // Seen from outside, all replicas have a record a moment before their leader knows it.
+            (has_transactions || state.ghost.is_outside)
+                .then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
         let reader = ConsumeProcess::new(world, Name::of(name), partitions, config, bootstrap, recorder);

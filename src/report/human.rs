@@ -174,7 +174,10 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
 /// The account of the run that needs attention most, as far as there is room for it. Whether there is more to tell.
 fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a RunReport>, look: Look) -> bool {
     let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
-    let Some(worst) = with_account.iter().rev().max_by_key(|run| (run.verdict, run.destroyed(), run.counts.failed))
+    let Some(worst) = with_account
+        .iter()
+        .rev()
+        .max_by_key(|run| (run.verdict, run.destroyed(), run.groups.map(|groups| groups.skipped), run.counts.failed))
     else {
         return false;
     };

@@ -253,7 +253,7 @@ impl RunReport {
         let harm = [
             (self.destroyed(), lost),
             (self.counts.sent_and_missing, "missing, expected"),
-            (self.counts.failed, "not sent"),
+            (self.counts.failed, "failed"),
             (groups.skipped, if is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
             (duplicated, if is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
             (self.out_of_order, "out of order"),

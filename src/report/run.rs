@@ -162,6 +162,11 @@ impl RunReport {
             if has_harmed_clients {
                 self.accounts.extend(explain::noticed(&facts).into_iter().map(Account::of));
             }
+            // Records that were deleted on purpose matter less than those that a group skipped.
+            let has_skipped = self.groups.is_some_and(|groups| groups.skipped > 0);
+            if has_lost && self.destroyed() == 0 && has_skipped && !self.accounts.is_empty() {
+                self.accounts.rotate_left(1);
+            }
         }
     }
 

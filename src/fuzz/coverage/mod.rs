@@ -95,8 +95,10 @@ impl Coverage {
 /// What a report says about the coverage of one campaign.
 #[derive(Clone, Debug, Serialize)]
 pub struct Discovery {
+    /// With those of earlier campaigns, as all figures here.
     pub points: usize,
-    /// Points that only one run reached.
+    pub new_points: usize,
+    /// New points that only one run reached.
     pub reached_once: u64,
     pub never_reached: BTreeMap<String, Vec<String>>,
     /// Runs and the points that they reached, after 1, 2, 4, … blocks and at the end.
@@ -105,8 +107,9 @@ pub struct Discovery {
 
 impl Discovery {
     /// `blocks`: the runs of each block and what they reached, in the order of their seeds.
-    pub fn of<'a>(blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
-        let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, Coverage::default(), Vec::new());
+    pub fn of<'a>(earlier: &Coverage, blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
+        let known = earlier.iter().count();
+        let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, earlier.clone(), Vec::new());
         for (number, (more, coverage)) in (1_usize..).zip(blocks) {
             runs += more;
             all.add(coverage);
@@ -114,8 +117,12 @@ impl Discovery {
                 curve.push((runs, all.iter().count()));
             }
         }
-        let reached_once = all.iter().filter(|(.., reached)| reached.runs == 1).count() as u64;
-        Discovery { points: all.iter().count(), reached_once, never_reached: all.never_reached(), curve }
+        let is_new =
+            |situation: &str, name: &str| earlier.0.get(situation).is_none_or(|names| !names.contains_key(name));
+        let reached_once =
+            all.iter().filter(|(of, name, reached)| reached.runs == 1 && is_new(of, name)).count() as u64;
+        let points = all.iter().count();
+        Discovery { points, new_points: points - known, reached_once, never_reached: all.never_reached(), curve }
     }
 }
 
@@ -218,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_report_names_what_was_never_reached() {
-        let discovery = Discovery::of([(100, &store().coverage)].into_iter());
+        let discovery = Discovery::of(&Coverage::default(), [(100, &store().coverage)].into_iter());
         assert_eq!((discovery.points, discovery.reached_once, discovery.curve), (4, 2, vec![(100, 4)]));
         assert_eq!(discovery.never_reached["leader: alone in the ISR"], ["crash"]);
         assert_eq!(discovery.never_reached[DECISION].len(), Defect::ALL.len() - 2);
