@@ -10,7 +10,7 @@ use faultline::fuzz::campaign::{self, try_seed};
 use faultline::fuzz::found::{self, Origin};
 use faultline::fuzz::generate::{scenario, scenarios, variation};
 use faultline::fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
-use faultline::fuzz::table::{self, Kept, Record, Search};
+use faultline::fuzz::table::{self, CampaignResult, Kept, Search};
 use faultline::judge::examine;
 use faultline::lab::run::run_one;
 use faultline::report::{RunReport, Verdict};
@@ -190,7 +190,7 @@ fn a_search_for_defects_goes_on_where_it_stopped() {
     let search = Search { profile: Some(Profile::Replication), first_seed: 1, seeds: 1, jobs: 2, shrinking };
     let find = |kept: Kept, stop_after: usize| {
         let (stop, turns) = (AtomicBool::new(false), AtomicUsize::new(0));
-        let count = |_: &Kept, _: &[Record]| {
+        let count = |_: &Kept, _: &[CampaignResult]| {
             stop.store(turns.fetch_add(1, Ordering::Relaxed) + 1 >= stop_after, Ordering::Relaxed);
         };
         table::search(&defects, &search, kept, &stop, count)

@@ -82,7 +82,7 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
 /// Idempotence holds as long as both sides know the producer's epoch and sequences.
 fn allow_lost_sequences(context: &Context, table: &mut Table) {
     if context.sequences_restated {
-        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and sends anew what is in \
+        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what is in \
                       flight, in the log or not (KIP-360, KAFKA-14034)";
         for name in ["duplicate", "nonmonotonic-send", "int-nonmonotonic-send"] {
             table.allow(name, reason);

@@ -31,7 +31,7 @@ pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
     pauses
 }
 
-/// One key: what is pending, and since when nothing succeeded.
+/// One key: its pending operations, and since when nothing succeeded.
 #[derive(Default)]
 struct Partition<'a> {
     pending: FxHashSet<&'a serde_json::Value>,

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use super::Anomalies;
 use super::evidence::{CommittedTooFar, Evidence};
-use super::facts::{Facts, KeyId, Record};
+use super::facts::{Facts, KeyId, SeenRecord};
 use super::order::VersionOrders;
 use crate::history::HistoryEvent;
 
@@ -18,7 +18,7 @@ const SKIPPED_VALUES_MAX: usize = 16;
 /// What happens to a group: members are handed records, and see commits. Handing comes first in a tie: an
 /// operation may commit what it polled.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Step {
+enum GroupProgress {
     Handed(KeyId, i64),
     Committed(KeyId, i64),
 }
@@ -31,17 +31,17 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
     }
     let groups = groups(facts);
     let group_of = |event: &HistoryEvent| groups.get(&event.process).copied();
-    let mut steps: Vec<(usize, Step, usize)> = Vec::new();
+    let mut steps: Vec<(usize, GroupProgress, usize)> = Vec::new();
     for (at, op) in facts.ops.iter().enumerate() {
         for records in facts.polls(op).chunk_by(|a, b| a.key == b.key) {
-            let offset = |record: &Record| record.offset.or_else(|| orders.last_offset(record));
+            let offset = |record: &SeenRecord| record.offset.or_else(|| orders.last_offset(record));
             if let Some(highest) = records.iter().filter_map(offset).max() {
-                steps.push((op.began(), Step::Handed(records[0].key, highest), at));
+                steps.push((op.began(), GroupProgress::Handed(records[0].key, highest), at));
             }
         }
         for (key, offset) in op.event.committed.iter().flatten() {
             if let Some(key) = facts.key_id(key) {
-                steps.push((op.position, Step::Committed(key, *offset), at));
+                steps.push((op.position, GroupProgress::Committed(key, *offset), at));
             }
         }
     }
@@ -51,11 +51,11 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
         let event = facts.ops[at].event;
         let group = group_of(event);
         match step {
-            Step::Handed(key, offset) => {
+            GroupProgress::Handed(key, offset) => {
                 let highest = handed.entry((group, key)).or_insert(offset);
                 *highest = offset.max(*highest);
             }
-            Step::Committed(key, committed) => {
+            GroupProgress::Committed(key, committed) => {
                 let handed = handed.get(&(group, key)).copied();
                 let from = handed.map_or(i64::MIN, |offset| offset.saturating_add(1));
                 let passed = orders.key(key).between(from, committed);

@@ -78,7 +78,7 @@ fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomali
 }
 
 /// `tombstone-missed`: a process read a value, read on beyond the tombstone that is the latest of its record key, and
-/// never read that: it takes the deleted key for alive.
+/// never read that: it keeps the deleted key.
 fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomalies) {
     /// What a process read last of a record key.
     struct Seen {

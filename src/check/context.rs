@@ -54,7 +54,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// The context of a saved history. What its configuration does not say is taken as Kafka's default
+    /// The context of a saved history. A missing setting is treated as Kafka's default
     /// (acks=all, idempotence), as transactions read committed, and as nothing having happened that a
     /// client cannot see, except a leader change.
     pub fn of_history(config: &HistoryConfig, history: &[HistoryEvent]) -> Context {

@@ -22,7 +22,7 @@ pub struct OpId(pub u32);
 
 /// A value at an offset, as one operation saw or placed it.
 #[derive(Clone, Copy, Debug)]
-pub struct Record {
+pub struct SeenRecord {
     pub key: KeyId,
     pub value: ValueId,
     pub offset: Option<i64>,
@@ -75,8 +75,8 @@ pub struct Facts<'a> {
     pub ops: Vec<Op<'a>>,
     /// Per operation: it happened for certain (see checkers.md, "must have committed").
     committed: Vec<bool>,
-    sends: Vec<Record>,
-    polls: Vec<Record>,
+    sends: Vec<SeenRecord>,
+    polls: Vec<SeenRecord>,
     key_ids: FxHashMap<&'a str, KeyId>,
     value_ids: FxHashMap<(KeyId, &'a serde_json::Value), ValueId>,
 }
@@ -159,11 +159,11 @@ impl<'a> Facts<'a> {
         (0..self.ops.len() as u32).map(OpId)
     }
 
-    pub fn sends(&self, op: &Op<'a>) -> &[Record] {
+    pub fn sends(&self, op: &Op<'a>) -> &[SeenRecord] {
         &self.sends[op.sends.clone()]
     }
 
-    pub fn polls(&self, op: &Op<'a>) -> &[Record] {
+    pub fn polls(&self, op: &Op<'a>) -> &[SeenRecord] {
         &self.polls[op.polls.clone()]
     }
 
@@ -174,7 +174,7 @@ impl<'a> Facts<'a> {
 
     /// `read`: what ok operations have read at offsets that info operations got.
     fn must_have_committed(&self, op: &Op<'a>, read: &FxHashSet<(ValueId, i64)>) -> bool {
-        let was_read = |record: &Record| match record.offset {
+        let was_read = |record: &SeenRecord| match record.offset {
             Some(offset) => read.contains(&(record.value, offset)),
             None => self.value(record.value).reader.is_some(),
         };
@@ -189,7 +189,7 @@ impl<'a> Facts<'a> {
     /// shows that the first one was committed.
     fn read_at_offsets_in_doubt(&self) -> FxHashSet<(ValueId, i64)> {
         let of = |kind| self.ops.iter().filter(move |op| op.event.kind == kind);
-        let place = |record: &Record| Some((record.value, record.offset?));
+        let place = |record: &SeenRecord| Some((record.value, record.offset?));
         let in_doubt: FxHashSet<_> =
             of(EventType::Info).flat_map(|op| self.sends(op).iter().filter_map(place)).collect();
         if in_doubt.is_empty() {
@@ -257,7 +257,7 @@ impl<'a> Facts<'a> {
             match micro_op {
                 MicroOp::Send { key, value, offset, record_key, tombstone } => {
                     let key = self.intern_key(key);
-                    let record = Record { key, value: self.intern_value(key, value), offset: *offset };
+                    let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
                     let facts = &mut self.values[record.value.0 as usize];
                     facts.sent_at.get_or_insert(position);
                     facts.record_key = record_key.as_deref();
@@ -269,7 +269,7 @@ impl<'a> Facts<'a> {
                     for (key, pairs) in records {
                         let key = self.intern_key(key);
                         for (offset, value) in pairs {
-                            let record = Record { key, value: self.intern_value(key, value), offset: *offset };
+                            let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
                             self.add_reader(record.value, id, event.kind);
                             self.polls.push(record);
                         }
@@ -351,7 +351,7 @@ fn is_transactional(event: &HistoryEvent) -> bool {
     }
 }
 
-fn group_by_key(records: &mut [Record]) {
+fn group_by_key(records: &mut [SeenRecord]) {
     if records.windows(2).any(|pair| pair[0].key > pair[1].key) {
         records.sort_by_key(|record| record.key);
     }

@@ -1,4 +1,4 @@
-//! The graph of dependencies in one stretch of operations: what is on a common cycle with what
+//! The graph of dependencies in one stretch of operations: the operations that share a cycle
 //! ([`Window::components`]), and the shortest cycle through given edges ([`Window::shortest_cycle`]).
 //!
 //! Process order and real time are quadratic in the operations if every pair gets an edge. Here each order

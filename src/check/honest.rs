@@ -1,5 +1,5 @@
 //! An honest log for property tests: producers with several sends in flight, consumers that assign or
-//! subscribe, transactions read committed, rebalances, unknown outcomes. What its clients do is drawn by
+//! subscribe, transactions read committed, rebalances, unknown outcomes. The actions of its clients are drawn by
 //! proptest; the history that comes out has no anomaly, or only what a rebalance explains.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -46,7 +46,7 @@ pub enum Action {
     Crash { client: usize },
 }
 
-/// Which part of the history is told, and how.
+/// Which part of the history is reported, and how.
 #[derive(Clone, Copy, Debug)]
 pub struct Telling {
     /// With invocations; otherwise completions only.

@@ -68,7 +68,7 @@ pub struct Lag {
 }
 
 /// How often records were consumed, by groups (members together) and by processes that subscribe outside of a
-/// named group. Who assigns partitions to himself may read again as he likes.
+/// named group. A consumer that assigns its own partitions may reread freely.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct Consumed {
     /// Times -> records of which one consumer had so many ok deliveries.

@@ -1,7 +1,7 @@
 //! The version order of every key: which values are known at which offset, and the dense index of each
 //! offset. Offsets that nobody saw are holes, not errors: control records and compaction take offsets.
 
-use super::facts::{Facts, KeyId, Record, ValueId};
+use super::facts::{Facts, KeyId, SeenRecord, ValueId};
 use crate::history::EventType;
 
 /// The order of one key.
@@ -64,7 +64,7 @@ impl VersionOrders {
     /// completion, failed ones too: a consumer must never be handed bad data.
     pub fn of(facts: &Facts<'_>) -> VersionOrders {
         let mut entries: Vec<Vec<(i64, ValueId)>> = vec![Vec::new(); facts.keys.len()];
-        let mut add = |record: &Record| {
+        let mut add = |record: &SeenRecord| {
             if let Some(offset) = record.offset {
                 entries[record.key.0 as usize].push((offset, record.value));
             }
@@ -99,7 +99,7 @@ impl VersionOrders {
 
     /// Index distance from `a` to `b`, records of one key: `b` follows `a` directly at 1. Taken as 1 where
     /// an index is unknown.
-    pub fn distance(&self, a: &Record, b: &Record) -> i64 {
+    pub fn distance(&self, a: &SeenRecord, b: &SeenRecord) -> i64 {
         match (self.index(a), self.index(b)) {
             (Some(a), Some(b)) => b as i64 - a as i64,
             (Some(_), None) | (None, Some(_)) | (None, None) => 1,
@@ -107,7 +107,7 @@ impl VersionOrders {
     }
 
     /// The values between two records of one key, at most `values_max`.
-    pub fn skipped(&self, a: &Record, b: &Record, values_max: usize) -> Vec<ValueId> {
+    pub fn skipped(&self, a: &SeenRecord, b: &SeenRecord, values_max: usize) -> Vec<ValueId> {
         let (Some(from), Some(to)) = (self.index(a), self.index(b)) else { return Vec::new() };
         let order = self.key(a.key);
         let between = order.offsets.get(from + 1..to).unwrap_or_default();
@@ -115,7 +115,7 @@ impl VersionOrders {
     }
 
     /// A record's own offset decides, if the order has the record there; otherwise its value's last index.
-    fn index(&self, record: &Record) -> Option<usize> {
+    fn index(&self, record: &SeenRecord) -> Option<usize> {
         let span = self.span(record.value)?;
         if span.first == span.last {
             return Some(span.first);
@@ -126,7 +126,7 @@ impl VersionOrders {
     }
 
     /// The last offset at which a record's value is known.
-    pub fn last_offset(&self, record: &Record) -> Option<i64> {
+    pub fn last_offset(&self, record: &SeenRecord) -> Option<i64> {
         self.offset_at(record.key, self.span(record.value)?.last)
     }
 

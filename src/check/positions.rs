@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use super::Anomalies;
 use super::evidence::{Evidence, Jump};
-use super::facts::{Facts, KeyId, Op, OpId, Record};
+use super::facts::{Facts, KeyId, Op, OpId, SeenRecord};
 use super::order::VersionOrders;
 use crate::history::{EventType, Function};
 
@@ -25,7 +25,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
 }
 
 /// Where each process stands: key -> the last record and the operation that it came from.
-type Positions = FxHashMap<i64, BTreeMap<KeyId, (Record, OpId)>>;
+type Positions = FxHashMap<i64, BTreeMap<KeyId, (SeenRecord, OpId)>>;
 
 struct Detector<'f, 'a> {
     facts: &'f Facts<'a>,
@@ -130,10 +130,10 @@ impl Detector<'_, '_> {
         }
     }
 
-    fn evidence(&self, a: &Record, a_op: &Op<'_>, b: &Record, b_op: &Op<'_>, distance: i64) -> Evidence {
+    fn evidence(&self, a: &SeenRecord, a_op: &Op<'_>, b: &SeenRecord, b_op: &Op<'_>, distance: i64) -> Evidence {
         let mut operations = vec![a_op.event.index, b_op.event.index];
         operations.dedup();
-        let value = |record: &Record| self.facts.value(record.value).value.clone();
+        let value = |record: &SeenRecord| self.facts.value(record.value).value.clone();
         let skipped = self.orders.skipped(a, b, SKIPPED_VALUES_MAX);
         Evidence::Jump(Jump {
             key: self.facts.key(a.key).to_owned(),
@@ -147,7 +147,7 @@ impl Detector<'_, '_> {
     }
 }
 
-fn ends(records: &[Record]) -> (&Record, &Record) {
+fn ends(records: &[SeenRecord]) -> (&SeenRecord, &SeenRecord) {
     (&records[0], &records[records.len() - 1])
 }
 

@@ -63,13 +63,13 @@ pub struct FuzzArgs {
     /// Switch on a known defect; may be given several times. See `faultline defects`.
     #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
     defects: Vec<Defect>,
-    /// The first seed. Seeds from 2^48 on are variations of the scenario that the rest of their bits means.
+    /// The first seed. Seeds of 2^48 and above are variations of another seed's scenario.
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// Runs at the same time [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Stop after so many distinct failures [default: 10; 1 with --defect]
+    /// Stop after this many distinct failures [default: 10; 1 with --defect]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     failures: Option<u64>,
     /// Do not shrink failures. Their scenarios are written as they were drawn, and only if --out is given.
@@ -242,7 +242,7 @@ fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result
     Ok(report)
 }
 
-/// Writes a found scenario; what is there already under the name is not overwritten.
+/// Writes a found scenario. An existing file of that name is not overwritten.
 fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
     let stem = file.name.trim_end_matches(".toml");
@@ -302,7 +302,7 @@ fn what_is_kept(path: &Path, search: &table::Search) -> anyhow::Result<table::Ke
         text => text.with_context(|| path.display().to_string())?,
     };
     table::Kept::parse(&text, search).map_err(|(line, error)| {
-        let place = format!("{}, line {line} (delete the file to start anew)", path.display());
+        let place = format!("{}, line {line} (delete the file to start over)", path.display());
         anyhow::Error::new(error).context(place)
     })
 }

@@ -27,7 +27,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
 use super::backoff::ExponentialBackoff;
-use super::delete_records::{RecordsToDelete, Step};
+use super::delete_records::{CallProgress, RecordsToDelete};
 use super::error::{ClientError, ErrorName};
 use super::metadata::{METADATA_VERSION, NodeChoice, choose_node};
 use super::voters::VoterToChange;
@@ -530,16 +530,16 @@ impl Admin {
             pending.is_in_flight = false;
             let step = match (&mut pending.call, completion.result) {
                 (Call::DeleteRecords(records), result) => records.take_response(result),
-                (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(Step::Again),
-                (call, result) => judge(call, result).map_or(Step::Again, Step::End),
+                (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(CallProgress::Again),
+                (call, result) => judge(call, result).map_or(CallProgress::Again, CallProgress::End),
             };
             match step {
-                Step::Next => {}
-                Step::End(outcome) => {
+                CallProgress::Next => {}
+                CallProgress::End(outcome) => {
                     let id = self.pending.remove(index).id;
                     self.results.push(AdminResult { id, outcome });
                 }
-                Step::Again => {
+                CallProgress::Again => {
                     pending.retry_at = now + self.retry_backoff.after(pending.attempts, &mut self.rng);
                     pending.attempts += 1;
                 }

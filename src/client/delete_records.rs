@@ -24,7 +24,7 @@ pub(super) struct RecordsToDelete {
 }
 
 /// What a response leads to.
-pub(super) enum Step {
+pub(super) enum CallProgress {
     /// The next request, at once.
     Next,
     /// The same request, after the backoff.
@@ -77,25 +77,25 @@ impl RecordsToDelete {
     }
 
     /// The response to what was asked last.
-    pub(super) fn take_response(&mut self, response: Result<Reply, RpcError>) -> Step {
+    pub(super) fn take_response(&mut self, response: Result<Reply, RpcError>) -> CallProgress {
         let was_lookup = self.leaders.is_empty();
         let is_understood = match response {
             Ok(reply) if was_lookup => reply.decode::<MetadataRequest>().map(|found| self.note_leaders(&found)).is_ok(),
             Ok(reply) => self.note_deleted(&reply),
             Err(RpcError::UnsupportedVersion) => {
-                return Step::End(Err(ClientError::Broker(ErrorCode::UnsupportedVersion)));
+                return CallProgress::End(Err(ClientError::Broker(ErrorCode::UnsupportedVersion)));
             }
             Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => false,
         };
         if self.outstanding().next().is_none() {
             let results = std::mem::take(&mut self.results);
-            return Step::End(Ok(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
+            return CallProgress::End(Ok(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
         }
         if !is_understood {
             // It may lead no more.
             self.leaders.clear();
         }
-        if self.leaders.is_empty() { Step::Again } else { Step::Next }
+        if self.leaders.is_empty() { CallProgress::Again } else { CallProgress::Next }
     }
 
     fn note_leaders(&mut self, found: &MetadataResponse) {

@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::admin::{AdminOutcome, AdminRequestId, REQUEST_TIMEOUT, done};
-use super::delete_records::Step;
+use super::delete_records::CallProgress;
 use crate::protocol::rpc::{PeerId, Reply, RpcClient};
 use crate::protocol::{BrokerId, ErrorCode, Voter};
 use crate::world::{Endpoint, HostPort, Time};
@@ -61,7 +61,7 @@ impl VoterToChange {
     }
 
     /// `None`: the request is to be sent again.
-    pub fn take_response(&mut self, reply: &Reply) -> Option<Step> {
+    pub fn take_response(&mut self, reply: &Reply) -> Option<CallProgress> {
         let error = match (self.directory, &self.endpoint) {
             (None, _) => return self.find_directory(reply),
             (Some(_), Some(_)) => reply.decode::<AddRaftVoterRequest>().ok()?.error_code,
@@ -69,16 +69,18 @@ impl VoterToChange {
         };
         match ErrorCode::try_from_code(error) {
             // That was not so when we looked, so an earlier attempt has succeeded.
-            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => Some(Step::End(Ok(AdminOutcome::Done))),
-            _ => done(error, None).map(Step::End),
+            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => {
+                Some(CallProgress::End(Ok(AdminOutcome::Done)))
+            }
+            _ => done(error, None).map(CallProgress::End),
         }
     }
 
-    fn find_directory(&mut self, reply: &Reply) -> Option<Step> {
+    fn find_directory(&mut self, reply: &Reply) -> Option<CallProgress> {
         let response = reply.decode::<DescribeQuorumRequest>().ok()?;
         let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
         let voters = &quorum.current_voters;
-        let rejected = |error, why: &str| Some(Step::End(Ok(AdminOutcome::Rejected(error, why.to_owned()))));
+        let rejected = |error, why: &str| Some(CallProgress::End(Ok(AdminOutcome::Rejected(error, why.to_owned()))));
         if voters.iter().any(|voter| voter.replica_directory_id.is_nil()) {
             return rejected(ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
         }
@@ -97,6 +99,6 @@ impl VoterToChange {
             }
         };
         self.directory = Some(replica.replica_directory_id);
-        Some(Step::Next)
+        Some(CallProgress::Next)
     }
 }

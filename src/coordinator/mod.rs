@@ -17,7 +17,7 @@ mod transactions;
 use bytes::Bytes;
 
 pub use self::groups::{
-    GroupCoordinator, GroupMetadataValue, GroupNews, GroupRequest, MemberMetadata, OffsetAndMetadata, Record,
+    GroupCoordinator, GroupMetadataValue, GroupNews, GroupRecord, GroupRequest, MemberMetadata, OffsetAndMetadata,
     RequestContext, Response, TOPIC, TopicMetadata, by_partition, transactional_commit_failed,
 };
 use self::records::{Stored, decode_records, encode_records};

@@ -80,7 +80,7 @@ pub(super) trait CoordinatorShard: Sized {
     fn around_append(
         &mut self,
         _moment: Self::Moment<'_>,
-        step: Step<'_, Self>,
+        step: PendingWrite<'_, Self>,
         append: impl FnOnce(&mut Self, &[Self::Record]) -> Result<Offset, ErrorCode>,
     ) -> Result<Offset, ErrorCode> {
         append(self, step.records)
@@ -124,7 +124,7 @@ impl<S: CoordinatorShard> Default for Outcome<S> {
 }
 
 /// An [`Outcome`] whose records are about to be appended.
-pub(super) struct Step<'a, S: CoordinatorShard> {
+pub(super) struct PendingWrite<'a, S: CoordinatorShard> {
     pub records: &'a [S::Record],
     pub becomes: Option<S::Becomes>,
     pub then: &'a S::Then,
@@ -361,7 +361,7 @@ impl<S: CoordinatorShard> Context<S> {
                 }
                 Ok(*last_written)
             };
-            let step = Step { records: &records, becomes, then: &then };
+            let step = PendingWrite { records: &records, becomes, then: &then };
             let appended = self.shard.around_append(moment, step, append);
             match (appended, self.shard.patience(&then)) {
                 (Ok(_), None) => {}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use super::loss::Record;
+use super::loss::NamedRecord;
 use super::{Case, Explanation, Facts, Moment, Remedy, SameFate, Setting};
 use crate::check::{AbortedRead, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen};
 use crate::history::{EventType, MicroOp};
@@ -41,7 +41,7 @@ pub(super) const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
 /// Something a checker found of one record.
 struct Found {
     kind: &'static str,
-    record: Record,
+    record: NamedRecord,
     /// Where it is said to be: in the acknowledgement, or where it was read.
     offset: Option<i64>,
 }
@@ -168,7 +168,7 @@ impl Facts<'_> {
     /// The cases of an anomaly that are more than the loss of a record. Cycles and transactions have no story of a record:
     /// their evidence is all there is.
     fn explain_anomalies(&self, kind: &str, cases: &[Evidence]) -> Vec<Explanation> {
-        let record = |key: &str, value: &Json| Record { partition: key.to_owned(), value: value.clone() };
+        let record = |key: &str, value: &Json| NamedRecord { partition: key.to_owned(), value: value.clone() };
         let explain = |case: &Evidence| {
             let ruling = self.case.judge.anomaly(kind, case);
             match case {
@@ -225,7 +225,7 @@ impl Facts<'_> {
                 let MicroOp::Send { key, value, offset, record_key: _, tombstone: _ } = op else { continue };
                 let name = (key.to_string(), value.to_string());
                 let is_back = read_back.as_ref().is_none_or(|back| back.contains(&name));
-                let record = Record { partition: key.to_string(), value: value.clone() };
+                let record = NamedRecord { partition: key.to_string(), value: value.clone() };
                 match event.kind {
                     EventType::Ok if lost_writes.contains(&name) => {
                         lost.push(Found { kind: "lost-write", record, offset: *offset });
@@ -294,7 +294,7 @@ impl Facts<'_> {
                 continue;
             }
             let kind = found.iter().find(|f| f.record.value == *value).map_or(KEPT, |f| f.kind);
-            let record = Record { partition: partition.to_owned(), value: value.clone() };
+            let record = NamedRecord { partition: partition.to_owned(), value: value.clone() };
             explanations.extend(self.explain_record(kind, &record, None));
         }
         let of_these =

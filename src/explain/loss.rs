@@ -21,7 +21,7 @@ pub const MOMENTS_MAX: usize = 20;
 
 /// One record, as a checker or the user names it.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Record {
+pub struct NamedRecord {
     pub partition: String,
     pub value: Json,
 }
@@ -91,7 +91,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Why an acknowledged record is gone, or one without an acknowledgement is missing.
-    fn ruling_on_loss(&self, record: &Record, sending: &Sending, acks: &str) -> Ruling {
+    fn ruling_on_loss(&self, record: &NamedRecord, sending: &Sending, acks: &str) -> Ruling {
         match (sending.is_acknowledged, acks) {
             (true, _) => self.case.judge.lost(&record.partition, sending.offset, &record.value),
             (false, "0") => Ruling::Expected(Cause::NothingPromised),
@@ -101,8 +101,8 @@ impl<'a> Facts<'a> {
 
     /// What became of `record`. `ruling`: on what was found of it, if that is more than its loss. `None` if the trace does
     /// not know it.
-    pub fn explain_record(&self, kind: &str, record: &Record, ruling: Option<Ruling>) -> Option<Explanation> {
-        let Record { partition, value } = record;
+    pub fn explain_record(&self, kind: &str, record: &NamedRecord, ruling: Option<Ruling>) -> Option<Explanation> {
+        let NamedRecord { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
         let producer = self.case.trace[sending.sent].machine.as_ref();
         let (topic, acks) = (self.topic(partition), self.acks_of(producer));
@@ -156,8 +156,8 @@ impl<'a> Facts<'a> {
         })
     }
 
-    fn summary(&self, record: &Record, sending: &Sending, life: &Life, offset: Offset) -> String {
-        let Record { partition, value } = record;
+    fn summary(&self, record: &NamedRecord, sending: &Sending, life: &Life, offset: Offset) -> String {
+        let NamedRecord { partition, value } = record;
         let producer = &self.case.trace[sending.sent].machine;
         let outcome = match sending.outcome.map(|at| (at, &self.case.trace[at].what)) {
             Some((at, TraceKind::Acked { .. })) => {
@@ -227,7 +227,7 @@ impl<'a> Facts<'a> {
 
     /// How the producer's attempts went, from the send on.
     /// `it`: what to call the record after the first time.
-    pub fn attempts(&self, record: &Record, it: &str, sending: &Sending, moments: &mut Vec<Ranked>) {
+    pub fn attempts(&self, record: &NamedRecord, it: &str, sending: &Sending, moments: &mut Vec<Ranked>) {
         let attempts = self.records.attempts(&record.partition, sending);
         if attempts.is_empty() {
             moments.push(Ranked::new(sending.sent, 0, format!("sent {}", record.value)));
@@ -252,7 +252,7 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn timeline(&self, record: &Record, sending: &Sending, life: &Life, offset: Offset) -> Vec<Moment> {
+    fn timeline(&self, record: &NamedRecord, sending: &Sending, life: &Life, offset: Offset) -> Vec<Moment> {
         let mut moments = Vec::new();
         let sealed = life.fate.at().unwrap_or(usize::MAX);
         self.attempts(record, "it", sending, &mut moments);
@@ -362,8 +362,14 @@ impl<'a> Facts<'a> {
         slice
     }
 
-    fn never_appended(&self, kind: &str, record: &Record, sending: &Sending, ruling: Option<Ruling>) -> Explanation {
-        let Record { partition, value } = record;
+    fn never_appended(
+        &self,
+        kind: &str,
+        record: &NamedRecord,
+        sending: &Sending,
+        ruling: Option<Ruling>,
+    ) -> Explanation {
+        let NamedRecord { partition, value } = record;
         let mut moments = Vec::new();
         self.attempts(record, "it", sending, &mut moments);
         let attempts = self.records.attempts(partition, sending);

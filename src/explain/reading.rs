@@ -1,6 +1,6 @@
 //! Consumers that skipped records or went back: what moved the position, or what was cut from under it.
 
-use super::loss::{Ranked, Record};
+use super::loss::{NamedRecord, Ranked};
 use super::prose::count;
 use super::replay::Replay;
 use super::{Explanation, Facts, Remedy, Setting, ruled};
@@ -46,7 +46,7 @@ impl Facts<'_> {
             return Some(explanation);
         }
         // No reset: what it had read was cut off, and other records took its place.
-        let record = Record { partition: partition.clone(), value: a.clone() };
+        let record = NamedRecord { partition: partition.clone(), value: a.clone() };
         let mut explanation = self.explain_record(kind, &record, Some(ruling))?;
         explanation.summary = format!("{summary} {}", explanation.summary);
         let read = |at: usize, text: String| {

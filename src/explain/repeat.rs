@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use super::loss::{MOMENTS_MAX, Ranked, Record};
+use super::loss::{MOMENTS_MAX, NamedRecord, Ranked};
 use super::records::{Append, Sending};
 use super::{Explanation, Facts, Remedy, Setting, ruled};
 use crate::judge::{Cause, Ruling};
@@ -19,8 +19,8 @@ fn set(key: &'static str, value: &str, why: &str) -> Remedy {
 
 impl Facts<'_> {
     /// One value at several offsets: the retry that a lost response caused.
-    pub fn explain_duplicate(&self, record: &Record, offsets: &[i64], ruling: Ruling) -> Option<Explanation> {
-        let Record { partition, value } = record;
+    pub fn explain_duplicate(&self, record: &NamedRecord, offsets: &[i64], ruling: Ruling) -> Option<Explanation> {
+        let NamedRecord { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
         let appends = self.records.appends(partition, sending);
         let ((first, first_at), (second, second_at)) = two(&appends, offsets)?;
@@ -80,7 +80,7 @@ impl Facts<'_> {
         b: &Json,
         ruling: Ruling,
     ) -> Option<Explanation> {
-        let record = |value: &Json| Record { partition: partition.to_owned(), value: value.clone() };
+        let record = |value: &Json| NamedRecord { partition: partition.to_owned(), value: value.clone() };
         let (earlier, later) = (record(a), record(b));
         let (a_sending, b_sending) = (self.records.sending(partition, a)?, self.records.sending(partition, b)?);
         let (a_append, a_at) = self.append_of(partition, a_sending)?;
@@ -149,7 +149,7 @@ impl Facts<'_> {
             .collect();
         appends.sort_by_key(|(append, _)| append.at);
         let [(_, first), (second, other), ..] = appends.as_slice() else { return None };
-        let record = Record { partition: partition.to_owned(), value: (*first).clone() };
+        let record = NamedRecord { partition: partition.to_owned(), value: (*first).clone() };
         let mut explanation = self.explain_record("inconsistent-offsets", &record, Some(ruling))?;
         explanation.offset = Some(offset);
         let epoch = second.batch.leader_epoch;
@@ -166,8 +166,8 @@ impl Facts<'_> {
     }
 
     /// A record that was read although its producer learned that it failed.
-    pub fn explain_aborted_read(&self, record: &Record, ruling: Ruling) -> Option<Explanation> {
-        let Record { partition, value } = record;
+    pub fn explain_aborted_read(&self, record: &NamedRecord, ruling: Ruling) -> Option<Explanation> {
+        let NamedRecord { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
         let (append, offset) = self.append_of(partition, sending)?;
         let mut moments = Vec::new();
@@ -202,8 +202,8 @@ impl Facts<'_> {
     }
 
     /// A value that nobody sent.
-    pub fn explain_phantom(&self, record: &Record, ruling: Ruling) -> Option<Explanation> {
-        let Record { partition, value } = record;
+    pub fn explain_phantom(&self, record: &NamedRecord, ruling: Ruling) -> Option<Explanation> {
+        let NamedRecord { partition, value } = record;
         let read = self.records.read(partition, value)?;
         let mut moments = Vec::new();
         self.read_moment(record, &mut moments);
@@ -293,7 +293,7 @@ impl Facts<'_> {
     }
 
     /// Who read it first.
-    pub fn read_moment(&self, record: &Record, moments: &mut Vec<Ranked>) {
+    pub fn read_moment(&self, record: &NamedRecord, moments: &mut Vec<Ranked>) {
         let Some(read) = self.records.read(&record.partition, &record.value) else { return };
         let at_ns = self.case.history[read.event].time;
         let at = self.case.trace.partition_point(|event| event.at.as_nanos() <= at_ns).saturating_sub(1);

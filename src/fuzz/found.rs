@@ -53,7 +53,7 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     File { name: format!("{stem}.toml"), text, verdict: report.verdict }
 }
 
-/// Gives the only variant its expectations, and judges it with them: what was found is expected to be found.
+/// Gives the only variant its expectations, and judges it with them: the finding must occur again.
 fn expect(scenario: &mut Scenario, rules: &BTreeSet<String>) -> RunReport {
     let some = |metric: &String| Expectation { metric: metric.clone(), compare: Comparison::Gt, value: 0 };
     scenario.variants[0].expect = rules.iter().map(some).collect();

@@ -1,7 +1,7 @@
 //! Looking for a known defect: which runs can show it, which failures are its doing, and where else to look.
 //!
-//! A run in which no decision comes to a defect is the same without it, byte for byte ([`RunOutcome::asked`]): what fails
-//! there says nothing of the defect, and neither does what fails alike without it. Where decisions come to it is where it
+//! A run in which no decision reaches a defect is the same without it, byte for byte ([`RunOutcome::asked`]). A failure
+//! there says nothing of the defect, and neither does one that also occurs without it. Where decisions reach it is where it
 //! may show; seeds that do are rare for what is hard to find, and each of them is gone round by variations
 //! ([`generate::variation`]), the more the rarer they are.
 //!

@@ -4,11 +4,11 @@
 //! run without any defect first, which tells which defects its decisions came to ([`RunOutcome::asked`]). Switched on, any
 //! other defect would give the same run, byte for byte: it costs what that did, and found nothing. Only the rest is run.
 //!
-//! Of seeds that come to a defect which is hard to find, variations are tried too ([`hunt`]): what is rare is near to what
+//! Of seeds that reach a defect which is hard to find, variations are tried too ([`hunt`]). A rare failure lies near the runs that
 //! came close to it.
 //!
-//! Sweeps take turns, some seeds at a time, one per core: what is easy to find is in the table early. How far they have come
-//! is kept in a file of its own next to the report ([`Kept`]), so that a search that was ended goes on where it stopped.
+//! Sweeps take turns, some seeds at a time, one per core, so easy findings are in the table early. How far they have come
+//! is kept in a file of its own next to the report ([`Kept`]), so that a search that was ended continues where it stopped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
@@ -119,7 +119,7 @@ fn home(defect: Defect) -> Profile {
 
 /// One campaign, complete.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Record {
+pub struct CampaignResult {
     pub defect: String,
     /// From 0 on.
     pub campaign: u64,
@@ -149,7 +149,7 @@ pub struct Hit {
     is_certified: bool,
 }
 
-impl Record {
+impl CampaignResult {
     /// Whether it answers what this search asks.
     fn is_of(&self, search: &Search) -> bool {
         Defect::named(&self.defect).is_some_and(|defect| search.profile_of(defect).name() == self.profile)
@@ -159,7 +159,7 @@ impl Record {
 
     /// For the progress on stderr.
     pub fn line(&self) -> String {
-        let Record { defect, campaign, hit, seeds, .. } = self;
+        let CampaignResult { defect, campaign, hit, seeds, .. } = self;
         match hit {
             Some(Hit { seeds, cpu_ms, signature, faults, shrinking_ms, .. }) => format!(
                 "{defect}, campaign {campaign}: {seeds} seeds, {:.1} CPU s, {faults} faults after {:.1} s: {signature}",
@@ -208,10 +208,10 @@ struct Tried {
     variations: u64,
 }
 
-/// What a search has come to: what is in the file next to the report, a line each.
+/// The progress of a search: the lines of the file next to the report.
 #[derive(Clone, Debug, Default)]
 pub struct Kept {
-    records: Vec<Record>,
+    records: Vec<CampaignResult>,
     sweeps: Vec<Sweep>,
     /// Of searches from other seeds on, or of another length.
     others: Vec<Line>,
@@ -220,14 +220,15 @@ pub struct Kept {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Line {
-    Campaign(Record),
+    Campaign(CampaignResult),
     Sweep(Sweep),
 }
 
 impl Line {
     /// Whether what it tells is of scenarios that are still drawn like this.
     fn is_current(&self) -> bool {
-        let (Line::Campaign(Record { profile, generator, .. }) | Line::Sweep(Sweep { profile, generator, .. })) = self;
+        let (Line::Campaign(CampaignResult { profile, generator, .. }) | Line::Sweep(Sweep { profile, generator, .. })) =
+            self;
         Profile::named(profile).is_some_and(|profile| *generator == fingerprint(profile))
     }
 }
@@ -267,7 +268,7 @@ impl Kept {
         self.records.iter().any(|record| record.defect == defect.name() && record.campaign == campaign)
     }
 
-    fn note(&mut self, sweep: &Sweep, records: &[Record]) {
+    fn note(&mut self, sweep: &Sweep, records: &[CampaignResult]) {
         self.records.extend_from_slice(records);
         self.records.sort_by(|a, b| (&a.defect, a.campaign).cmp(&(&b.defect, b.campaign)));
         self.sweeps.retain(|known| (&known.profile, known.campaign) != (&sweep.profile, sweep.campaign));
@@ -283,7 +284,7 @@ pub fn search(
     search: &Search,
     mut kept: Kept,
     stop: &AtomicBool,
-    done: impl Fn(&Kept, &[Record]) + Sync,
+    done: impl Fn(&Kept, &[CampaignResult]) + Sync,
 ) -> Kept {
     kept.sweeps.iter_mut().for_each(Sweep::try_failing_again);
     done(&kept, &[]);
@@ -357,7 +358,7 @@ impl Sweep {
 
     /// One turn, a block of seeds and the variations that follow from it: the campaigns that are over with it.
     #[allow(clippy::disallowed_types, reason = "what a search takes is real time")]
-    fn go_on(&mut self, search: &Search, stop: &AtomicBool) -> Vec<Record> {
+    fn go_on(&mut self, search: &Search, stop: &AtomicBool) -> Vec<CampaignResult> {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
         let first_seed = search.first_seed + self.campaign * SEEDS_APART;
         let clock = std::time::Instant::now();
@@ -378,8 +379,8 @@ impl Sweep {
         self.tried.is_multiple_of(hunt::BLOCK) && self.open.values().any(|tried| !tried.came.is_empty())
     }
 
-    fn record(&self, search: &Search, defect: String, asked: u64, hit: Option<Hit>) -> Record {
-        Record {
+    fn record(&self, search: &Search, defect: String, asked: u64, hit: Option<Hit>) -> CampaignResult {
+        CampaignResult {
             defect,
             campaign: self.campaign,
             hit,
@@ -392,7 +393,7 @@ impl Sweep {
     }
 
     /// One seed without any defect, and with each that it makes a difference for.
-    fn try_seed(&mut self, search: &Search, profile: Profile, seed: u64) -> Vec<Record> {
+    fn try_seed(&mut self, search: &Search, profile: Profile, seed: u64) -> Vec<CampaignResult> {
         let without = Trial::of(profile, Defects::NONE, seed);
         self.tried += 1;
         self.note_failing(seed, &without);
@@ -405,7 +406,7 @@ impl Sweep {
                 tried.came.push(seed);
                 let with = Trial::of(profile, Defects::NONE.with(defect), seed);
                 tried.cpu_us += with.cpu_us;
-                // What fails without the defect too says nothing of it.
+                // A run that also fails without the defect says nothing of it.
                 let failure = with.failure.filter(|failure| !without.fails_like(failure));
                 found = failure.map(|failure| (with.scenario, failure));
             } else {
@@ -417,7 +418,7 @@ impl Sweep {
     }
 
     /// The variations of a block, for each defect that is open after it.
-    fn try_variations(&mut self, search: &Search, profile: Profile, stop: &AtomicBool) -> Vec<Record> {
+    fn try_variations(&mut self, search: &Search, profile: Profile, stop: &AtomicBool) -> Vec<CampaignResult> {
         let mut records = Vec::new();
         for name in self.open.keys().cloned().collect::<Vec<_>>() {
             let mut tried = self.open[&name].clone();
@@ -455,7 +456,7 @@ impl Sweep {
         name: String,
         tried: Tried,
         found: Option<(Scenario, Failure)>,
-    ) -> Option<Record> {
+    ) -> Option<CampaignResult> {
         let seeds = self.tried + tried.variations;
         let Some((scenario, failure)) = found else {
             if seeds >= search.seeds {
@@ -484,7 +485,7 @@ impl Sweep {
 }
 
 /// What the campaigns for one defect came to, by number.
-fn hits(defect: Defect, records: &[Record]) -> BTreeMap<u64, Option<&Hit>> {
+fn hits(defect: Defect, records: &[CampaignResult]) -> BTreeMap<u64, Option<&Hit>> {
     let own = records.iter().filter(|record| record.defect == defect.name());
     own.map(|record| (record.campaign, record.hit.as_ref())).collect()
 }
@@ -513,7 +514,7 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
          counts with what it took, as the same run would have been made again. Of what has not shown after {} seeds, \
          variations of the seeds that come to it are tried too, as many as seeds; they count as seeds. \"Came to\" are the seeds among those tried whose \
          decisions did. Faults are what is left of the schedule; a certificate is complete if the run passes \
-         without any one of them. What fails without the defect too does not count. The rule is that of the first campaign that found it.\n",
+         without any one of them. A run that also fails without the defect does not count. The rule is that of the first campaign that found it.\n",
         search.first_seed,
         search.jobs,
         seconds(wall_ms) / 60.0,
@@ -552,7 +553,7 @@ fn without(sweeps: &[Sweep]) -> String {
 }
 
 /// What is asked of shrinking, and whether it holds.
-fn summary(records: &[&Record], defects: usize) -> String {
+fn summary(records: &[&CampaignResult], defects: usize) -> String {
     let hits: Vec<&Hit> = records.iter().filter_map(|record| record.hit.as_ref()).collect();
     let medians = (median(hits.iter().map(|hit| hit.faults)), median(hits.iter().map(|hit| hit.shrinking_ms)));
     let (Some(faults), Some(shrinking_ms)) = medians else { return String::new() };
@@ -580,7 +581,7 @@ fn summary(records: &[&Record], defects: usize) -> String {
     text
 }
 
-fn line(defect: Defect, records: &[Record], search: &Search) -> String {
+fn line(defect: Defect, records: &[CampaignResult], search: &Search) -> String {
     let (name, profile, seeds_max) = (defect.name(), search.profile_of(defect).name(), search.seeds);
     let hits = hits(defect, records);
     let found: Vec<&Hit> = hits.values().filter_map(|hit| *hit).collect();

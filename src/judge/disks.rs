@@ -18,7 +18,7 @@ struct Disk {
     spoiled_at: Time,
     /// A clean shutdown's marker that was deleted may be back after a power loss.
     keeps_marker: bool,
-    /// What is gone may have lain between what is not. What has changed has not: a CRC covers it.
+    /// Lost data may lie between intact data. Changed data cannot, because a CRC covers it.
     has_holes: bool,
 }
 

@@ -1,8 +1,8 @@
-//! Groups that went back to the classic protocol, and were not shared out anew.
+//! Groups that went back to the classic protocol, and did not rebalance.
 //!
 //! The last member of the new protocol is gone, and its coordinator makes a classic group of what stays
 //! (`GroupMetadataManager.convertToClassicGroup`). That the group rebalances is in the coordinator's memory only: the
-//! record that it writes is one of a generation, and whoever loads it takes the group for stable (`ClassicGroup`'s
+//! record that it writes is one of a generation, and the next coordinator treats the group as stable (`ClassicGroup`'s
 //! constructor, `onLoaded`), with members that are in this very generation and have what they had. What the member that is
 //! gone had is nobody's until somebody joins for another reason.
 

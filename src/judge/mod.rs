@@ -242,9 +242,9 @@ impl<'a> Judge<'a> {
     }
 
     /// Why a partition could not be read to its end, if that is legitimate. With fewer replicas in sync than
-    /// `min.insync.replicas` the high watermark stands still until the others are back (KIP-966). Whoever led while it was
+    /// `min.insync.replicas` the high watermark stands still until the others are back (KIP-966). The leader while it was
     /// read may have served the reader a batch that it cannot get past: a consumer stays where it has met one until it is
-    /// told to go on (`CompletedFetch.fetchRecords`), whoever leads then.
+    /// moved by a seek (`CompletedFetch.fetchRecords`), even under a new leader.
     fn excuse_unreadable(&self, key: &str, partition: &Partition) -> Option<Cause> {
         if let Some(excuse) = self.excuse_standstill(topic_of(key), partition) {
             return Some(excuse);
@@ -328,7 +328,7 @@ impl<'a> Judge<'a> {
         self.replay.awaiting_clock.contains(group).then_some(Cause::CoordinatorClockBehind)
     }
 
-    /// Why a group may begin anew, or go back: what `__consumer_offsets` held is lost, or was not what its coordinator read
+    /// Why a group may start over, or go back: what `__consumer_offsets` held is lost, or was not what its coordinator read
     /// when it took over.
     fn excuse_forgetful_coordinator(&self, by: Time) -> Option<Cause> {
         let has_misread = |partition: &Partition| partition.led_spoiled_at.is_some_and(|since| since <= by);

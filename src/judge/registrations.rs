@@ -44,7 +44,7 @@ impl Registrations {
         registration.was_locked_out |= registration.is_locked_out();
     }
 
-    /// The controller fenced or unfenced a broker, or registered it anew. Whether it did the latter.
+    /// The controller fenced or unfenced a broker, or registered it again. Whether it did the latter.
     pub fn fenced(&mut self, broker: BrokerId, epoch: BrokerEpoch, fenced: bool) -> bool {
         let registration = self.of(&machine_of(broker));
         let before = registration.held.replace((epoch, fenced));

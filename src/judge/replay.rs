@@ -558,7 +558,7 @@ impl Replay {
     }
 
     /// A machine with an empty disk holds nothing from that moment; of one log directory among several it is heard when
-    /// the replica begins anew.
+    /// the replica starts over.
     fn replace_disks(&mut self, action: &Action, machines: &[String]) {
         let Action::Disk { what: DiskAction::Replace, on: DiskScope { log_dir: None, .. } } = action else { return };
         self.replaced_disks.extend(machines.iter().cloned());
@@ -800,7 +800,7 @@ impl Partition {
         self.deaf = self.elections.iter().any(has_led).then(|| machine.to_owned());
     }
 
-    /// From where on whoever has taken over from `leader` lacks what that commits up to `end`: the first of `news`, or what
+    /// The offset from which the successor of `leader` lacks what `leader` commits up to `end`: the first of `news`, or what
     /// `leader` has deleted itself.
     fn lacked_by_successor(&self, leader: &Replica, news: &[BatchInfo], end: Offset) -> Option<Offset> {
         let is_deposed = |led: &LeaderEpoch| leader.epoch.is_some_and(|epoch| epoch < *led);

@@ -1,4 +1,4 @@
-//! Consumers that were told OFFSET_OUT_OF_RANGE with a position that was right, and began anew by `auto.offset.reset`.
+//! Consumers that received OFFSET_OUT_OF_RANGE at a valid position, and then applied `auto.offset.reset`.
 
 use super::Cause;
 use crate::client::ResetReason;

@@ -299,7 +299,7 @@ fn a_follower_that_is_cut_below_where_its_log_begins_never_gets_what_lies_below(
     assert_eq!(elected.lost(0), Some(Cause::BegunAnew));
     assert_eq!(elected.lost(1), None, "it has that");
     assert_eq!(begins_at(0).elects(2, 1, &[2, 3]).breaks("leader-completeness"), None, "nothing was to begin behind");
-    // What lies above where it began anew was to be fetched.
+    // It had to fetch the records above its new log start.
     let cut = begins_at(5).cuts(2, 1, TruncationReason::DivergingEpoch);
     assert_eq!(cut.elects(2, 1, &[2, 3]).breaks("leader-completeness"), None);
 }
@@ -488,7 +488,7 @@ fn a_disk_that_lies_excuses_what_was_flushed_to_it_and_to_no_other() {
     assert_eq!(flushed_and_lost(healthy(-1).spoils(1, full)).lost(1), None, "a disk that says no has not lied");
 }
 
-/// As [`flushed_and_lost`], but for what is lost: the file in which its log began.
+/// As [`flushed_and_lost`], except that it loses the first file of its log.
 fn first_file_lost(told: Told) -> Told {
     let told = told.flushes(1, 2).changes(1, 0, &[1], false).stops(1, true);
     let loaded = Observation::Log(
@@ -573,7 +573,7 @@ fn a_reader_may_be_stuck_on_what_a_rotten_leader_of_the_final_read_served() {
 }
 
 impl Told {
-    /// The controller registers the broker anew, or unfences it.
+    /// The controller registers the broker again, or unfences it.
     fn registers(self, broker: i32, epoch: i64, fenced: bool) -> Told {
         let (broker, broker_epoch) = (BrokerId(broker), BrokerEpoch(epoch));
         self.observed("controller", Observation::Controller(ControllerEvent::Fenced { broker, broker_epoch, fenced }))
@@ -621,7 +621,7 @@ fn a_late_registration_locks_out_a_broker_that_is_fenced_and_no_other() {
     assert_eq!(stuck(locked_out(), &[1, 2]), Some(Cause::LockedOut));
     assert_eq!(stuck(locked_out(), &[1, 2, 3]), None, "broker 3 has no reason to stay away");
     let again = registered().registers(1, 8, true).push("broker-1", TraceKind::Started);
-    assert_eq!(without(again.registers(1, 9, true).hears_of_registration(1, 9)), None, "it has started anew");
+    assert_eq!(without(again.registers(1, 9, true).hears_of_registration(1, 9)), None, "it has restarted");
 }
 
 #[test]
@@ -631,7 +631,7 @@ fn a_returning_static_leader_may_overlook_a_partition_that_is_new() {
     let began = || created(starts(Told::default(), "static-1", 0));
     assert_eq!(starts(began(), "static-1", 1).breaks("stuck-group"), Some(Cause::ReturningLeader));
     assert_eq!(began().breaks("stuck-group"), None, "it has not come back");
-    assert_eq!(starts(began(), "consumer-1", 1).breaks("stuck-group"), None, "whoever is not static joins anew");
+    assert_eq!(starts(began(), "consumer-1", 1).breaks("stuck-group"), None, "a dynamic member joins again");
     // It was back before, but not in its group.
     let back = |joins_first: bool| {
         let joins = |told: Told| told.push("static-1", TraceKind::Joined { generation: 2 });
@@ -892,7 +892,7 @@ fn a_replica_that_lost_power_may_join_the_isr_for_what_it_had() {
     assert_eq!(joins(left().flushes(3, 2).stops(3, true)), None, "it has what it had");
     let back = || left().registers(3, 1, false).stops(3, true).loads(3, &[batch(0)]);
     assert_eq!(joins(back()), Some(Cause::InSyncReplicaLostPower), "the controller has not heard of it");
-    assert_eq!(joins(back().registers(3, 7, true)), None, "its broker has registered anew");
+    assert_eq!(joins(back().registers(3, 7, true)), None, "its broker has registered again");
 }
 
 #[test]
@@ -989,7 +989,7 @@ fn a_leader_with_more_than_one_that_could_not_read_its_log_lacks_nothing() {
     assert_eq!(follows(healthy(-1).spoils(1, ROT)), Some(Cause::UntrustedDisk), "its snapshots know what it lost");
     assert_eq!(follows(healthy(-1)), None);
     let cut = unread(healthy(-1).spoils(1, ROT)).truncates(2, 1).elects(2, 3, &[2]);
-    assert_eq!(cut.breaks("leader-completeness"), None, "it lacks what broker 1 committed anew");
+    assert_eq!(cut.breaks("leader-completeness"), None, "it lacks what broker 1 committed again");
 }
 
 #[test]

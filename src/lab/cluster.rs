@@ -17,7 +17,7 @@ use crate::scenario::{AdminAction, AdminContext, Topic, Variant};
 use crate::world::sim::{ProcessFuture, Simulation};
 use crate::world::{self, Endpoint, Event, HostPort, Process, Time, World, go_on};
 
-use super::recorder::{Recorder, State};
+use super::recorder::{Recorder, RunState};
 use super::testbed::Testbed;
 use crate::trace::machine_of;
 
@@ -170,7 +170,7 @@ impl Cluster {
     }
 
     /// The machine of the active controller, if there is one.
-    pub fn active_controller(&self, state: &State) -> Option<String> {
+    pub fn active_controller(&self, state: &RunState) -> Option<String> {
         match self.controllers.as_slice() {
             [only] => Some(only.clone()),
             _ => state.ghost.quorum.leader.map(|leader| leader.to_string()),

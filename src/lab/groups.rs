@@ -99,7 +99,7 @@ struct Joined {
 
 /// What the applications of a group can be held to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Promise {
+pub struct DeliveryGuarantee {
     /// A poll's records are processed before `max.poll.interval.ms` is over: the group settles.
     pub keeps_up: bool,
     /// Everything from the beginning on is read, and nothing committed before it was processed.
@@ -163,7 +163,7 @@ struct Group {
     joined: BTreeMap<String, Joined>,
     ids_by_topic: BTreeMap<TopicName, MemberIds>,
     /// What all of its members promise.
-    promise: Option<Promise>,
+    promise: Option<DeliveryGuarantee>,
     /// Static members that rebalance cooperatively; and into which generation those came back that were away.
     keep_places: BTreeSet<String>,
     came_back: BTreeMap<String, i32>,
@@ -214,7 +214,7 @@ impl Groups {
         &mut self,
         (group, member): (&str, &str),
         partitions: &[TopicPartition],
-        promise: Promise,
+        promise: DeliveryGuarantee,
         keeps_place: bool,
     ) {
         let group = self.groups.entry(group.to_owned()).or_default();
@@ -229,7 +229,7 @@ impl Groups {
         }
         group.present.insert(member.to_owned(), partitions.to_vec());
         let others = group.promise.unwrap_or(promise);
-        group.promise = Some(Promise {
+        group.promise = Some(DeliveryGuarantee {
             keeps_up: others.keeps_up && promise.keeps_up,
             is_at_least_once: others.is_at_least_once && promise.is_at_least_once,
             reaches_end: others.reaches_end && promise.reaches_end,
@@ -497,7 +497,9 @@ impl Groups {
     /// died, and the time to join. Only for one whose messages went astray the others wait until `max.poll.interval.ms`.
     pub fn judge_waiting(&self, at: Time, trace: &[TraceEvent], ghost: &mut Ghost) {
         for (id, group) in &self.groups {
-            let Some(Promise { patience, longest_join, keeps_up: true, .. }) = group.promise else { continue };
+            let Some(DeliveryGuarantee { patience, longest_join, keeps_up: true, .. }) = group.promise else {
+                continue;
+            };
             let aftermath = longest_join + Duration::from_secs(30);
             for (partition, from, to) in &group.long_unowned {
                 let calm = |by| to.since(*from).saturating_sub(disturbed_within(trace, (*from, *to), by, aftermath));
@@ -620,7 +622,7 @@ impl Groups {
         }
     }
 
-    /// The workloads are over: what has no owner now is not counted any further.
+    /// The workloads are over, so a partition without an owner is not counted any further.
     pub fn end(&mut self, at: Time) {
         self.has_ended = true;
         for owners in self.groups.values_mut().flat_map(|group| group.owners.values_mut()) {
@@ -762,7 +764,7 @@ mod tests {
 
     fn announced() -> (Groups, Ghost) {
         let mut groups = Groups { offsets_retention: Duration::from_secs(60), ..Groups::default() };
-        let promise = Promise {
+        let promise = DeliveryGuarantee {
             keeps_up: true,
             is_at_least_once: true,
             reaches_end: true,
@@ -916,7 +918,7 @@ mod tests {
     fn what_a_static_member_had_yet_to_hand_over_when_it_ended_may_stay_without_an_owner() {
         for (keeps_place, later, unsettled) in [(true, None, 0), (false, None, 1), (true, Some(3), 1)] {
             let mut groups = Groups::default();
-            let promise = Promise {
+            let promise = DeliveryGuarantee {
                 keeps_up: true,
                 is_at_least_once: true,
                 reaches_end: true,

@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use serde_json::Value as Json;
 
-use super::groups::Promise;
+use super::groups::DeliveryGuarantee;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, Writer};
 use super::workload::{into_value, payload, sample_of, sample_value};
@@ -42,7 +42,7 @@ pub struct MemberSpec {
 }
 
 impl MemberSpec {
-    fn promise(&self) -> Promise {
+    fn promise(&self) -> DeliveryGuarantee {
         let Membership { commit, ending, seek, poison, workers, output, .. } = &self.membership;
         let most = self.membership.processing + self.membership.processing_spread;
         let batch = most.saturating_mul(u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX));
@@ -61,7 +61,7 @@ impl MemberSpec {
         // It says nothing when it stops (`AbstractCoordinator.shouldSendLeaveGroupRequest`).
         let is_static = self.config.group_instance_id.is_some();
         let stays_paused = self.membership.pause.is_some_and(|pause| pause.lasts > Duration::from_secs(300));
-        Promise {
+        DeliveryGuarantee {
             keeps_up: !stays_paused
                 && !self.loses_idle_connections
                 && batch < self.config.max_poll_interval

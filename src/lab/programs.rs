@@ -26,7 +26,7 @@ use crate::protocol::{Offset, TopicPartition};
 use crate::world::sim::{Life, Tap};
 use crate::world::{ConnId, Time};
 
-/// By the name of the workload whose place it takes: what begins a program's life, given the brokers' addresses.
+/// By the name of the workload whose place it takes: the function that starts a program, given the brokers' addresses.
 pub type Programs = BTreeMap<String, Arc<Program>>;
 
 pub type Program = dyn Fn(Vec<String>) -> Life + Send + Sync;

@@ -35,7 +35,7 @@ const RECORDS_RESERVED_MAX: usize = 100_000;
 /// Shared between the supervisor, the workloads and the product's observers.
 #[derive(Clone)]
 pub struct Recorder {
-    state: Rc<RefCell<State>>,
+    state: Rc<RefCell<RunState>>,
     changed: Rc<Notify>,
 }
 
@@ -47,7 +47,7 @@ pub struct Tally {
 }
 
 #[derive(Default)]
-pub struct State {
+pub struct RunState {
     pub history: Vec<HistoryEvent>,
     pub trace: Vec<TraceEvent>,
     pub ghost: Ghost,
@@ -95,12 +95,12 @@ pub struct GroupPoll<'a> {
 pub struct ProcessId(pub i64);
 
 impl Recorder {
-    pub fn new(state: State) -> Recorder {
+    pub fn new(state: RunState) -> Recorder {
         Recorder { state: Rc::new(RefCell::new(state)), changed: Rc::new(Notify::new()) }
     }
 
-    /// The state; what is changed through it wakes the supervisor only with [`Recorder::notify`].
-    pub fn state(&self) -> RefMut<'_, State> {
+    /// The state. A change to it wakes the supervisor only with [`Recorder::notify`].
+    pub fn state(&self) -> RefMut<'_, RunState> {
         self.state.borrow_mut()
     }
 
@@ -126,7 +126,7 @@ impl Recorder {
                 return;
             }
             let matters = match &observation {
-                // What is recorded for every record.
+                // What is recorded forevery record.
                 Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
                     *as_leader && !state.ignores_progress
                 }
@@ -204,15 +204,15 @@ impl Sent {
     }
 }
 
-impl State {
+impl RunState {
     /// `min_insync_replicas`: by topic, what its leader must hold to. `records`: how many will be sent, at most; room for what
     /// is recorded of them is reserved, because what grows by doubling copies everything into fresh memory time and again.
-    pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> State {
+    pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
-        let mut state = State {
+        let mut state = RunState {
             history: Vec::with_capacity(records * HISTORY_PER_RECORD + OTHER_EVENTS),
             trace: Vec::with_capacity(records * TRACE_PER_RECORD + OTHER_EVENTS),
-            ..State::default()
+            ..RunState::default()
         };
         state.ghost.min_insync_replicas = min_insync_replicas;
         state

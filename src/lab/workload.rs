@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::outcome::EXITED;
-use super::recorder::{ProcessId, Recorder, Sent, State};
+use super::recorder::{ProcessId, Recorder, RunState, Sent};
 use super::topics::Topics;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
@@ -131,7 +131,7 @@ impl ProduceSpec {
     /// What the producer's rules say of records that it gave up at one moment. It retries until `delivery.timeout.ms` is over
     /// (KIP-91), or waits for metadata and memory until `max.block.ms` is. A batch is as old as its first record. And an
     /// idempotent producer never sends a sequence that its leader has to refuse.
-    fn note_early_ends(&self, state: &mut State, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
+    fn note_early_ends(&self, state: &mut RunState, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
         const RETRIES_MAX: u32 = i32::MAX.unsigned_abs();
         let ProducerConfig { acks, retries, delivery_timeout, max_block, .. } = self.config;
         if acks == Acks::Zero {
@@ -371,7 +371,7 @@ impl Process for ProduceProcess {
 
 /// Notes for which topic of its name a batch is sent, and that its records go there now.
 #[cold]
-fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &mut Outstanding, state: &mut State) {
+fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &mut Outstanding, state: &mut RunState) {
     match attempt {
         Attempt::Sent { partition, topic_id, ids, maybe_appended, .. } => {
             *partition = state.topics.with_id(*partition, *topic_id);
@@ -394,7 +394,7 @@ pub(super) fn trace_of(
     attempt: Attempt,
     is_idempotent: bool,
     value_of: impl Fn(RecordId) -> Option<u64>,
-    state: &mut State,
+    state: &mut RunState,
 ) -> TraceKind {
     match attempt {
         Attempt::Sent { partition, crc, ids, number, broker, restated, topic_id: _, maybe_appended: _ } => {
@@ -445,7 +445,7 @@ pub(super) fn sample_of(record: &ConsumerRecord) -> Option<u64> {
     Some(serde_json::from_slice::<Sample>(record.value.as_ref()?).ok()?.value)
 }
 
-/// A tombstone has no value: what tells it from others in the history travels in a header.
+/// A tombstone has no value, so its identity in the history travels in a header.
 const NUMBER_HEADER: &str = "value";
 
 fn number_header(value: Bytes) -> RecordHeader {

@@ -16,14 +16,14 @@ use crate::world::{HostPort, Rng, Time};
 
 /// A record of the log. The first one of an epoch has the value 0.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Record {
+pub struct BenchRecord {
     pub epoch: i32,
     pub value: u32,
     /// It is a VotersRecord.
     pub voters: Option<Vec<protocol::Voter>>,
 }
 
-impl Debug for Record {
+impl Debug for BenchRecord {
     fn fmt(&self, f: &mut Formatter<'_>) -> FmtResult {
         let Some(voters) = &self.voters else { return write!(f, "{}:{}", self.epoch, self.value) };
         // `3'` has its second disk, and `3@1` its second address.
@@ -42,14 +42,14 @@ pub enum Content {
     Nothing,
     Records {
         from: usize,
-        records: Vec<Record>,
+        records: Vec<BenchRecord>,
         high_watermark: Offset,
     },
     Diverging(LogEnd),
     /// What comes next is in this snapshot only.
     SeeSnapshot(LogEnd),
     /// All that the snapshot stands for.
-    Snapshot(Vec<Record>),
+    Snapshot(Vec<BenchRecord>),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -90,19 +90,19 @@ pub struct Voter {
     pub quorum: Option<Quorum>,
     pub stored: Option<ElectionState>,
     /// With what its snapshot stands for.
-    pub log: Vec<Record>,
+    pub log: Vec<BenchRecord>,
     /// So many records are only in the snapshot.
     pub snapshot: usize,
 }
 
-fn voters_of(log: &[Record], initial: &[protocol::Voter]) -> VoterSet {
+fn voters_of(log: &[BenchRecord], initial: &[protocol::Voter]) -> VoterSet {
     let last =
         log.iter().enumerate().rev().find_map(|(offset, record)| Some((Offset(offset as i64), record.voters.clone()?)));
     let (offset, voters) = last.unzip();
     VoterSet { voters: voters.unwrap_or_else(|| initial.to_vec()), offset }
 }
 
-pub fn end_of(log: &[Record]) -> LogEnd {
+pub fn end_of(log: &[BenchRecord]) -> LogEnd {
     LogEnd { epoch: LeaderEpoch(log.last().map_or(0, |last| last.epoch)), offset: Offset(log.len() as i64) }
 }
 
@@ -111,11 +111,11 @@ pub struct Bench {
     pub voters: BTreeMap<BrokerId, Voter>,
     pub network: Vec<Message>,
     pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
-    pub committed: Vec<Record>,
+    pub committed: Vec<BenchRecord>,
     /// How the changes of voters ended.
     pub results: Vec<Result<(), Rejection>>,
     /// Disks that were replaced, with what they had.
-    lost: Vec<(protocol::Voter, Vec<Record>)>,
+    lost: Vec<(protocol::Voter, Vec<BenchRecord>)>,
     neglect: Neglect,
     seed: u64,
 }
@@ -211,7 +211,7 @@ impl Bench {
     pub fn append(&mut self, now: Time, id: BrokerId, value: u32) {
         let voter = self.voters.get_mut(&id).expect("a voter");
         if let Some(quorum) = voter.quorum.as_mut().filter(|quorum| quorum.is_leader()) {
-            voter.log.push(Record { epoch: quorum.epoch().0, value, voters: None });
+            voter.log.push(BenchRecord { epoch: quorum.epoch().0, value, voters: None });
             quorum.appended(end_of(&voter.log));
             self.settle(now, id);
         }
@@ -238,7 +238,7 @@ impl Bench {
             } else {
                 break;
             };
-            voter.log.push(Record { epoch: quorum.epoch().0, value: 0, voters });
+            voter.log.push(BenchRecord { epoch: quorum.epoch().0, value: 0, voters });
             quorum.set_voters(now, voters_of(&voter.log, &voter.initial));
             quorum.appended(end_of(&voter.log));
             outgoing.extend(quorum.poll(now, end_of(&voter.log)));
@@ -326,7 +326,7 @@ impl Bench {
 }
 
 /// `snapshot`: so many records of the log are only in the snapshot.
-fn serve(now: Time, quorum: &mut Quorum, (log, snapshot): (&[Record], usize), request: &Request) -> Payload {
+fn serve(now: Time, quorum: &mut Quorum, (log, snapshot): (&[BenchRecord], usize), request: &Request) -> Payload {
     let mut response = quorum.receive(now, request, end_of(log));
     let in_snapshot = end_of(&log[..snapshot]);
     if let (RequestBody::FetchSnapshot { snapshot: wanted, .. }, None) = (&request.body, response.error) {
@@ -357,7 +357,7 @@ fn serve(now: Time, quorum: &mut Quorum, (log, snapshot): (&[Record], usize), re
 }
 
 /// Returns the leader's high watermark.
-fn apply(log: &mut Vec<Record>, content: Content) -> Offset {
+fn apply(log: &mut Vec<BenchRecord>, content: Content) -> Offset {
     match content {
         Content::Nothing | Content::SeeSnapshot(_) => Offset(-1),
         Content::Snapshot(records) => {

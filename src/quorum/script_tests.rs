@@ -181,6 +181,6 @@ fn describe(payload: &Payload) -> String {
 
 #[test]
 fn a_log_is_more_up_to_date_by_its_last_epoch_first() {
-    let record = |epoch| super::bench::Record { epoch, value: 0, voters: None };
+    let record = |epoch| super::bench::BenchRecord { epoch, value: 0, voters: None };
     assert!(end_of(&[record(2)]) > end_of(&[record(1), record(1)]));
 }

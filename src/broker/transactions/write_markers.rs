@@ -36,10 +36,10 @@ struct Written {
     producer_id: i64,
     topic: TopicName,
     index: i32,
-    state: State,
+    state: MarkerState,
 }
 
-enum State {
+enum MarkerState {
     /// Until everything below that offset is committed.
     Waits(Key, Offset),
     Done(Option<ErrorCode>),
@@ -48,34 +48,34 @@ enum State {
 impl DelayedMarkers {
     pub fn keys(&self) -> impl Iterator<Item = Key> {
         self.written.iter().filter_map(|written| match written.state {
-            State::Waits(key, _) => Some(key),
-            State::Done(_) => None,
+            MarkerState::Waits(key, _) => Some(key),
+            MarkerState::Done(_) => None,
         })
     }
 
     /// Settles what can be settled; true once nothing is pending.
     pub fn is_complete(&mut self, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
         for written in &mut self.written {
-            let State::Waits(key, required) = written.state else { continue };
+            let MarkerState::Waits(key, required) = written.state else { continue };
             let acknowledgement = match partitions.get(&key) {
                 Some(hosted) => hosted.partition.acknowledgement(required),
                 None => Acknowledgement::Failed(not_here(offline, key, ErrorCode::UnknownTopicOrPartition)),
             };
             match acknowledgement {
                 Acknowledgement::Waiting => {}
-                Acknowledgement::Done => written.state = State::Done(None),
-                Acknowledgement::Failed(error) => written.state = State::Done(Some(error)),
+                Acknowledgement::Done => written.state = MarkerState::Done(None),
+                Acknowledgement::Failed(error) => written.state = MarkerState::Done(Some(error)),
             }
         }
-        self.written.iter().all(|written| matches!(written.state, State::Done(_)))
+        self.written.iter().all(|written| matches!(written.state, MarkerState::Done(_)))
     }
 
     fn response(self) -> WriteTxnMarkersResponse {
         let mut response = WriteTxnMarkersResponse::default();
         for Written { producer_id, topic, index, state } in self.written {
             let error = match state {
-                State::Done(error) => error,
-                State::Waits(..) => Some(ErrorCode::RequestTimedOut),
+                MarkerState::Done(error) => error,
+                MarkerState::Waits(..) => Some(ErrorCode::RequestTimedOut),
             };
             let partition = WritableTxnMarkerPartitionResult::default()
                 .with_partition_index(index)
@@ -108,8 +108,8 @@ impl Broker {
                 for &index in partitions {
                     let id = self.env.image.topic_ids.get(topic.as_str()).copied();
                     let state = match self.write_marker(now, marker, id.map(|id| (id, index))) {
-                        Ok((key, end)) => State::Waits(key, end),
-                        Err(error) => State::Done(Some(error)),
+                        Ok((key, end)) => MarkerState::Waits(key, end),
+                        Err(error) => MarkerState::Done(Some(error)),
                     };
                     written.push(Written { producer_id: marker.producer_id, topic: topic.clone(), index, state });
                 }

@@ -31,7 +31,7 @@ const LEAVE_STATIC_EPOCH: i32 = -2;
 
 /// `MemberState`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum ModernState {
     Unsubscribed,
     /// To join, or about to hear that it has.
     Joining,
@@ -84,7 +84,7 @@ struct Sent {
 }
 
 pub(super) struct Modern {
-    state: State,
+    state: ModernState,
     /// What the coordinator assigned last; none after joining.
     target: Option<LocalAssignment>,
     /// What was taken up last.
@@ -105,7 +105,7 @@ pub(super) struct Modern {
 impl Modern {
     pub fn new() -> Modern {
         Modern {
-            state: State::Unsubscribed,
+            state: ModernState::Unsubscribed,
             target: None,
             current: None,
             reconciliation: None,
@@ -131,14 +131,18 @@ impl Modern {
 
     /// `shouldHeartbeatNow`
     fn is_due_at_once(&self) -> bool {
-        matches!(self.state, State::Joining | State::Acknowledging)
+        matches!(self.state, ModernState::Joining | ModernState::Acknowledging)
     }
 
     /// `shouldSkipHeartbeat`
     fn is_silent(&self) -> bool {
         match self.state {
-            State::Unsubscribed | State::Fenced | State::Stale | State::Fatal | State::Left => true,
-            State::Joining | State::Reconciling | State::Acknowledging | State::Stable => false,
+            ModernState::Unsubscribed
+            | ModernState::Fenced
+            | ModernState::Stale
+            | ModernState::Fatal
+            | ModernState::Left => true,
+            ModernState::Joining | ModernState::Reconciling | ModernState::Acknowledging | ModernState::Stable => false,
         }
     }
 
@@ -163,12 +167,16 @@ impl Modern {
         // Nothing to take up may be a response too: to one that has just joined, or to one that has heard otherwise before.
         let is_reconciled = self.current == self.target;
         match self.state {
-            State::Joining | State::Reconciling if is_reconciled => self.state = State::Stable,
-            State::Acknowledging | State::Stable if is_reconciled => {}
-            State::Joining | State::Reconciling | State::Acknowledging | State::Stable => {
-                self.state = State::Reconciling;
+            ModernState::Joining | ModernState::Reconciling if is_reconciled => self.state = ModernState::Stable,
+            ModernState::Acknowledging | ModernState::Stable if is_reconciled => {}
+            ModernState::Joining | ModernState::Reconciling | ModernState::Acknowledging | ModernState::Stable => {
+                self.state = ModernState::Reconciling;
             }
-            State::Unsubscribed | State::Fenced | State::Stale | State::Fatal | State::Left => {}
+            ModernState::Unsubscribed
+            | ModernState::Fenced
+            | ModernState::Stale
+            | ModernState::Fatal
+            | ModernState::Left => {}
         }
     }
 }
@@ -180,13 +188,17 @@ impl Group {
 
     /// The application's part, called by poll.
     pub(super) fn poll_modern(&mut self, now: Time, net: &mut Endpoint, view: &mut View<'_>) {
-        if self.modern().state == State::Unsubscribed && self.is_subscribed() {
-            self.modern().state = State::Joining;
+        if self.modern().state == ModernState::Unsubscribed && self.is_subscribed() {
+            self.modern().state = ModernState::Joining;
         }
         match self.modern().state {
-            State::Fenced | State::Stale | State::Fatal => self.give_up_lost(now, view),
-            State::Reconciling => self.reconcile(now, net, view),
-            State::Unsubscribed | State::Joining | State::Acknowledging | State::Stable | State::Left => {}
+            ModernState::Fenced | ModernState::Stale | ModernState::Fatal => self.give_up_lost(now, view),
+            ModernState::Reconciling => self.reconcile(now, net, view),
+            ModernState::Unsubscribed
+            | ModernState::Joining
+            | ModernState::Acknowledging
+            | ModernState::Stable
+            | ModernState::Left => {}
         }
     }
 
@@ -203,7 +215,7 @@ impl Group {
         let modern = self.modern();
         modern.is_telling_loss = false;
         modern.forget_assignments();
-        modern.state = if modern.state == State::Fatal { State::Left } else { State::Joining };
+        modern.state = if modern.state == ModernState::Fatal { ModernState::Left } else { ModernState::Joining };
         modern.heartbeat_at = now;
         self.wake_by(now);
     }
@@ -247,7 +259,7 @@ impl Group {
         }
         if modern.current.as_ref().is_some_and(|current| current.partitions == to.partitions) {
             modern.current = Some(to);
-            modern.state = State::Acknowledging;
+            modern.state = ModernState::Acknowledging;
             return self.wake_by(now);
         }
         let mut assigned = Vec::new();
@@ -296,7 +308,7 @@ impl Group {
         self.auto_commit_at = now + self.config.auto_commit_interval;
         let modern = self.modern();
         modern.current = Some(to);
-        modern.state = State::Acknowledging;
+        modern.state = ModernState::Acknowledging;
         self.wake_by(now);
     }
 
@@ -304,7 +316,7 @@ impl Group {
     pub(super) fn drive_modern(&mut self, now: Time, net: &mut Endpoint, view: &mut View<'_>) {
         self.drive_modern_heartbeat(now, net);
         let modern = self.modern();
-        let is_idle = modern.state == State::Reconciling && modern.reconciliation.is_none();
+        let is_idle = modern.state == ModernState::Reconciling && modern.reconciliation.is_none();
         if is_idle && !self.config.enable_auto_commit {
             self.begin_reconciliation(now, view);
         }
@@ -336,8 +348,8 @@ impl Group {
         assert!(!modern.is_in_flight, "a member has one heartbeat in flight");
         modern.is_in_flight = true;
         modern.heartbeat_at = now + modern.heartbeat_interval;
-        if modern.state == State::Acknowledging {
-            modern.state = if modern.current == modern.target { State::Stable } else { State::Reconciling };
+        if modern.state == ModernState::Acknowledging {
+            modern.state = if modern.current == modern.target { ModernState::Stable } else { ModernState::Reconciling };
         }
         let timeout = self.config.request_timeout;
         let call = Call::ModernHeartbeat(self.life);
@@ -356,7 +368,7 @@ impl Group {
         let assignor = self.config.group_remote_assignor.assignor();
         let topics = self.topics.clone();
         let modern = self.modern();
-        let is_full = modern.state == State::Joining;
+        let is_full = modern.state == ModernState::Joining;
         if is_full || !modern.sent.has_rebalance_timeout {
             request.rebalance_timeout_ms = rebalance_timeout_ms;
         }
@@ -399,7 +411,7 @@ impl Group {
             Some(ErrorCode::CoordinatorLoadInProgress) => self.retry_heartbeat(now),
             Some(ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId) => self.fence(now),
             Some(fatal) => {
-                self.end_membership(State::Fatal);
+                self.end_membership(ModernState::Fatal);
                 self.fail(fatal);
                 self.wake_by(now);
             }
@@ -435,11 +447,11 @@ impl Group {
 
     /// Out of the group (`transitionToFenced`).
     fn fence(&mut self, now: Time) {
-        self.end_membership(State::Fenced);
+        self.end_membership(ModernState::Fenced);
         self.wake_by(now);
     }
 
-    fn end_membership(&mut self, state: State) {
+    fn end_membership(&mut self, state: ModernState) {
         // What is in flight is about the life that has ended.
         self.life += 1;
         self.generation = -1;
@@ -454,7 +466,7 @@ impl Group {
     /// The application has not polled for `max.poll.interval.ms`: the partitions are for others.
     fn leave_as_stale(&mut self, now: Time, net: &mut Endpoint) {
         self.send_leave(now, net);
-        self.end_membership(State::Stale);
+        self.end_membership(ModernState::Stale);
     }
 
     /// A heartbeat with the epoch that says so. False if there is nothing to leave, or nobody to tell.
@@ -475,7 +487,7 @@ impl Group {
     pub(super) fn leave_modern(&mut self, now: Time, net: &mut Endpoint) {
         let is_told = self.send_leave(now, net);
         self.closing = self.closing.map(|_| if is_told { Closing::Left } else { Closing::Closed });
-        self.end_membership(State::Left);
+        self.end_membership(ModernState::Left);
     }
 }
 
@@ -491,49 +503,49 @@ mod tests {
         Assignment::default().with_topic_partitions(topics)
     }
 
-    fn member(state: State) -> Modern {
+    fn member(state: ModernState) -> Modern {
         Modern { state, ..Modern::new() }
     }
 
     /// Takes up what it is to have.
     fn take_up(member: &mut Modern) {
         member.current.clone_from(&member.target);
-        member.state = State::Acknowledging;
+        member.state = ModernState::Acknowledging;
     }
 
     #[test]
     fn an_assignment_is_taken_up_once() {
-        let mut member = member(State::Joining);
+        let mut member = member(ModernState::Joining);
         member.on_assignment(&assignment(&[0, 1]));
-        assert_eq!(member.state, State::Reconciling);
+        assert_eq!(member.state, ModernState::Reconciling);
         take_up(&mut member);
         member.on_assignment(&assignment(&[0, 1]));
-        assert_eq!(member.state, State::Acknowledging);
-        member.state = State::Stable;
+        assert_eq!(member.state, ModernState::Acknowledging);
+        member.state = ModernState::Stable;
         member.on_assignment(&assignment(&[0, 1]));
-        assert_eq!(member.state, State::Stable);
+        assert_eq!(member.state, ModernState::Stable);
         member.on_assignment(&assignment(&[0]));
-        assert_eq!(member.state, State::Reconciling);
+        assert_eq!(member.state, ModernState::Reconciling);
     }
 
     #[test]
     fn who_joins_and_is_given_nothing_acknowledges_that() {
-        let mut member = member(State::Joining);
+        let mut member = member(ModernState::Joining);
         member.on_assignment(&assignment(&[]));
-        assert_eq!(member.state, State::Reconciling);
+        assert_eq!(member.state, ModernState::Reconciling);
         take_up(&mut member);
         assert!(member.is_due_at_once());
     }
 
     #[test]
     fn what_was_taken_away_and_given_back_before_it_was_taken_up_is_acknowledged_again() {
-        let mut member = member(State::Joining);
+        let mut member = member(ModernState::Joining);
         member.on_assignment(&assignment(&[0]));
         take_up(&mut member);
-        member.state = State::Stable;
+        member.state = ModernState::Stable;
         member.on_assignment(&assignment(&[]));
         member.on_assignment(&assignment(&[0]));
-        assert_eq!(member.state, State::Reconciling);
+        assert_eq!(member.state, ModernState::Reconciling);
         let (current, target) = (member.current.expect("taken up"), member.target.expect("assigned"));
         assert_eq!(current.partitions, target.partitions);
         assert_ne!(current, target);
@@ -541,7 +553,9 @@ mod tests {
 
     #[test]
     fn who_is_out_of_the_group_takes_no_assignment() {
-        for state in [State::Fenced, State::Stale, State::Fatal, State::Left, State::Unsubscribed] {
+        for state in
+            [ModernState::Fenced, ModernState::Stale, ModernState::Fatal, ModernState::Left, ModernState::Unsubscribed]
+        {
             let mut member = member(state);
             member.on_assignment(&assignment(&[0]));
             assert_eq!(member.state, state);

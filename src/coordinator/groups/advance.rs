@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::consumer::{
     ConsumerGroup, LeftUnassigned, Member, Subscriber, Target, assign, preferred_assignor, reconcile,
 };
-use super::record::{ConsumerRecord, CurrentAssignment, Partitions, Record, TargetEpoch, TopicMetadata};
+use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, Partitions, TargetEpoch, TopicMetadata};
 use super::request::Refusal;
 use super::shard::Moment;
 use crate::config::GroupCoordinatorConfig;
@@ -18,7 +18,7 @@ use crate::protocol::ErrorCode;
 /// The member that a request is about, as it was, and the records that it takes to have it.
 pub(super) struct Found {
     pub member: Member,
-    pub records: Vec<Record>,
+    pub records: Vec<GroupRecord>,
 }
 
 impl Found {
@@ -48,7 +48,7 @@ pub(super) struct Update<'a> {
 
 /// What is to be written, and the member that it makes.
 pub(super) struct Advance {
-    pub records: Vec<Record>,
+    pub records: Vec<GroupRecord>,
     pub member: Member,
     /// The group epoch that the topics were looked at for, if they were.
     pub looked_up: Option<i32>,
@@ -164,7 +164,7 @@ fn new_target(
     members: &[&Member],
     member: &Member,
     topics: &BTreeMap<StrBytes, TopicMetadata>,
-    records: &mut Vec<Record>,
+    records: &mut Vec<GroupRecord>,
 ) -> Result<Partitions, Refusal> {
     let nothing = Partitions::new();
     let mut subscribers = Vec::with_capacity(members.len());

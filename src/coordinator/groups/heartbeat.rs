@@ -11,7 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::advance::{Advance, Found, Update, advance};
 use super::consumer::{ConsumerGroup, LEAVE_STATIC_EPOCH, Member};
-use super::record::{ConsumerRecord, CurrentAssignment, MemberState, Partitions, Record, TargetEpoch};
+use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch};
 use super::request::Refusal;
 use super::shard::{Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
@@ -237,7 +237,7 @@ fn must_revoke(member: &Member) -> bool {
 }
 
 /// The topics without the subscriptions of members that go, and the next group epoch.
-pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], moment: Moment<'_>) -> Vec<Record> {
+pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], moment: Moment<'_>) -> Vec<GroupRecord> {
     let mut records = Vec::new();
     records.extend(group.regex_tombstones_without(members));
     let topics = group.subscription_metadata(&group.members_with(None, members), moment);

@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::classic::{ClassicGroup, InitialDelay, Member, State};
+use super::classic::{ClassicGroup, ClassicGroupState, InitialDelay, Member};
 use super::shard::{Assignments, Group, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupNews, RequestContext, Response, Ticket};
@@ -99,16 +99,16 @@ impl Shard {
         if let Some(Group::Consumer(_)) = self.groups.get(group_id) {
             return self.sync_consumer_group(moment, request, ticket);
         }
-        let found = self.step(moment, group_id).filter(|step| step.group.state != State::Empty);
+        let found = self.step(moment, group_id).filter(|step| step.group.state != ClassicGroupState::Empty);
         let Some(mut step) = found else {
             return Err(ErrorCode::UnknownMemberId);
         };
         step.validate_sync(request)?;
         Ok(match step.group.state {
-            State::Empty => unreachable!("filtered out above"),
-            State::PreparingRebalance => return Err(ErrorCode::RebalanceInProgress),
-            State::CompletingRebalance => step.sync_while_completing(request, ticket),
-            State::Stable => {
+            ClassicGroupState::Empty => unreachable!("filtered out above"),
+            ClassicGroupState::PreparingRebalance => return Err(ErrorCode::RebalanceInProgress),
+            ClassicGroupState::CompletingRebalance => step.sync_while_completing(request, ticket),
+            ClassicGroupState::Stable => {
                 step.remove_pending_sync(&request.member_id);
                 let response = step.sync_response(&step.group.members[&request.member_id]);
                 step.respond(ticket, response);
@@ -133,13 +133,13 @@ impl Shard {
             return Err(ErrorCode::IllegalGeneration);
         }
         let error_code = match step.group.state {
-            State::Empty => ErrorCode::UnknownMemberId.code(),
-            State::PreparingRebalance => {
+            ClassicGroupState::Empty => ErrorCode::UnknownMemberId.code(),
+            ClassicGroupState::PreparingRebalance => {
                 step.reschedule_heartbeat(&request.member_id);
                 ErrorCode::RebalanceInProgress.code()
             }
             // The sync timer has a key of its own: a heartbeat does not stand for SyncGroup (KAFKA-12890).
-            State::CompletingRebalance | State::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 step.reschedule_heartbeat(&request.member_id);
                 let is_pending = step.group.pending_sync.contains(&request.member_id);
                 if is_pending && step.config.defects.has(Defect::HeartbeatCompletesSyncTimer) {
@@ -176,9 +176,14 @@ impl Shard {
             );
         }
         let outcome = match step.group.state {
-            State::Stable | State::CompletingRebalance if has_left => step.maybe_prepare_rebalance_or_complete_join(),
-            State::PreparingRebalance if has_left => step.maybe_complete_join_phase(),
-            State::Stable | State::CompletingRebalance | State::PreparingRebalance | State::Empty => Outcome::default(),
+            ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance if has_left => {
+                step.maybe_prepare_rebalance_or_complete_join()
+            }
+            ClassicGroupState::PreparingRebalance if has_left => step.maybe_complete_join_phase(),
+            ClassicGroupState::Stable
+            | ClassicGroupState::CompletingRebalance
+            | ClassicGroupState::PreparingRebalance
+            | ClassicGroupState::Empty => Outcome::default(),
         };
         let response = Response::Leave(LeaveGroupResponse::default().with_members(members));
         Ok(Outcome { then: Then::Response(ticket, response), ..outcome })
@@ -214,7 +219,7 @@ impl Shard {
     ) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         // Another member may have joined meanwhile.
-        if step.group.state != State::CompletingRebalance || step.group.generation != generation {
+        if step.group.state != ClassicGroupState::CompletingRebalance || step.group.generation != generation {
             return Outcome::default();
         }
         match result {
@@ -224,7 +229,7 @@ impl Shard {
                     member.withdrawn.clear();
                 }
                 step.propagate_assignment(None);
-                step.group.transition_to(State::Stable, moment.wall_ms);
+                step.group.transition_to(ClassicGroupState::Stable, moment.wall_ms);
                 Outcome::default()
             }
             Err(error) => {
@@ -386,12 +391,12 @@ impl GroupUpdate<'_> {
     fn accepts(&self, member: &StrBytes) -> bool {
         let group = &self.group;
         match group.state {
-            State::Empty => true,
-            State::PreparingRebalance => {
+            ClassicGroupState::Empty => true,
+            ClassicGroupState::PreparingRebalance => {
                 group.members.get(member).is_some_and(|member| member.awaiting_join.is_some())
                     || group.awaiting_join_count() < self.config.max_size
             }
-            State::CompletingRebalance | State::Stable => {
+            ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
                 group.members.contains_key(member) || group.members.len() < self.config.max_size
             }
         }
@@ -442,12 +447,12 @@ impl GroupUpdate<'_> {
         let is_unchanged = self.group.members[id].protocols == super::classic::protocols_of(request);
         let is_leader = self.group.is_leader(id);
         let is_repetition = match self.group.state {
-            State::PreparingRebalance => false,
+            ClassicGroupState::PreparingRebalance => false,
             // The response may have been lost.
-            State::CompletingRebalance => is_unchanged,
+            ClassicGroupState::CompletingRebalance => is_unchanged,
             // The leader rejoins to have partitions assigned again.
-            State::Stable => is_unchanged && !is_leader,
-            State::Empty => {
+            ClassicGroupState::Stable => is_unchanged && !is_leader,
+            ClassicGroupState::Empty => {
                 self.respond(ticket, join_error(id, ErrorCode::UnknownMemberId));
                 return Outcome::default();
             }
@@ -456,7 +461,7 @@ impl GroupUpdate<'_> {
             self.group.members.get_mut(id).expect("validated above").update(request, ticket);
             return self.maybe_prepare_rebalance_or_complete_join();
         }
-        let is_assigning = is_leader && self.group.state == State::CompletingRebalance;
+        let is_assigning = is_leader && self.group.state == ClassicGroupState::CompletingRebalance;
         let members = if is_assigning { self.group.join_response_members() } else { Vec::new() };
         let response = join_response(self.group, id.clone(), self.group.leader.clone()).with_members(members);
         self.respond(ticket, Response::Join(response));
@@ -474,7 +479,9 @@ impl GroupUpdate<'_> {
         assert!(!self.group.members.contains_key(&id), "a member joins for the first time once");
         let mut member = Member::new(id.clone(), context, request);
         member.awaiting_join = Some(ticket);
-        if self.group.state == State::PreparingRebalance && self.group.previous_state == Some(State::Empty) {
+        if self.group.state == ClassicGroupState::PreparingRebalance
+            && self.group.previous_state == Some(ClassicGroupState::Empty)
+        {
             self.group.is_new_member_added = true;
         }
         self.group.add(member);
@@ -505,11 +512,11 @@ impl GroupUpdate<'_> {
         self.reschedule_heartbeat(new);
         self.group.members.get_mut(new).expect("replaced just now").update(request, ticket);
         match self.group.state {
-            State::Stable if self.group.protocol_name.as_ref() != Some(&self.group.select_protocol()) => {
+            ClassicGroupState::Stable if self.group.protocol_name.as_ref() != Some(&self.group.select_protocol()) => {
                 self.maybe_prepare_rebalance_or_complete_join()
             }
             // It gets what it had: no rebalance.
-            State::Stable => {
+            ClassicGroupState::Stable => {
                 let replaced = StaticReplacement {
                     group: self.group.id.clone(),
                     instance: instance.clone(),
@@ -522,7 +529,7 @@ impl GroupUpdate<'_> {
                 let record = self.group.record(|member| member.assignment.clone());
                 Outcome { records: vec![record], then: Then::StaticMemberStored(replaced), ..Outcome::default() }
             }
-            State::CompletingRebalance if self.config.defects.has(Defect::StaticRejoinNoRebalance) => {
+            ClassicGroupState::CompletingRebalance if self.config.defects.has(Defect::StaticRejoinNoRebalance) => {
                 self.group.pending_sync.remove(old);
                 self.group.pending_sync.insert(new.clone());
                 let members = if self.group.is_leader(new) { self.group.join_response_members() } else { Vec::new() };
@@ -531,9 +538,9 @@ impl GroupUpdate<'_> {
                 Outcome::default()
             }
             // The leader may have its old id and assign to that (KAFKA-9801).
-            State::CompletingRebalance => self.prepare_rebalance(),
-            State::PreparingRebalance => self.maybe_complete_join_phase(),
-            State::Empty => unreachable!("an empty group has no static members"),
+            ClassicGroupState::CompletingRebalance => self.prepare_rebalance(),
+            ClassicGroupState::PreparingRebalance => self.maybe_complete_join_phase(),
+            ClassicGroupState::Empty => unreachable!("an empty group has no static members"),
         }
     }
 
@@ -559,12 +566,12 @@ impl GroupUpdate<'_> {
     }
 
     fn prepare_rebalance(&mut self) -> Outcome {
-        if self.group.state == State::CompletingRebalance {
+        if self.group.state == ClassicGroupState::CompletingRebalance {
             self.reset_and_propagate_assignment(ErrorCode::RebalanceInProgress);
         }
         self.cancel_sync();
-        let is_initial = self.group.state == State::Empty;
-        self.group.transition_to(State::PreparingRebalance, self.moment.wall_ms);
+        let is_initial = self.group.state == ClassicGroupState::Empty;
+        self.group.transition_to(ClassicGroupState::PreparingRebalance, self.moment.wall_ms);
         if !is_initial {
             return self.maybe_complete_join_else_schedule();
         }
@@ -623,7 +630,7 @@ impl GroupUpdate<'_> {
             return Outcome::default();
         }
         self.group.init_next_generation(self.moment.wall_ms);
-        if self.group.state == State::Empty {
+        if self.group.state == ClassicGroupState::Empty {
             let record = self.group.record(|_| Bytes::new());
             return Outcome { records: vec![record], ..Outcome::default() };
         }
@@ -721,13 +728,13 @@ impl GroupUpdate<'_> {
         } else if self.group.members.get(member).is_some_and(|member| !member.has_satisfied_heartbeat()) {
             self.fail_join(member, ErrorCode::UnknownMemberId);
             self.group.remove(member);
-            if matches!(self.group.state, State::Stable | State::CompletingRebalance) {
+            if matches!(self.group.state, ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance) {
                 return self.maybe_prepare_rebalance_or_complete_join();
             }
         } else {
             return Outcome::default();
         }
-        if self.group.state == State::PreparingRebalance && self.group.has_all_members_joined() {
+        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.has_all_members_joined() {
             return self.complete_join_phase();
         }
         Outcome::default()
@@ -735,7 +742,7 @@ impl GroupUpdate<'_> {
 
     /// Members that joined and do not sync hold up all others: they are out.
     fn expire_pending_sync(&mut self) -> Outcome {
-        let is_awaited = matches!(self.group.state, State::CompletingRebalance | State::Stable);
+        let is_awaited = matches!(self.group.state, ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable);
         if !is_awaited || self.group.pending_sync.is_empty() {
             return Outcome::default();
         }

@@ -16,12 +16,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::advance::{Found, Update, advance};
-use super::classic::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, State};
+use super::classic::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupState};
 use super::consumer::{ConsumerGroup, Member, each};
 use super::embedded::{decode_assignment, decode_subscription, encode_assignment, owned_partitions, version_of};
 use super::heartbeat::{not_a_consumer_group, records_without, refuse_if_full, static_member, unknown_member};
 use super::membership::JOIN_REQUIRES_MEMBER_ID;
-use super::record::{ClassicMemberMetadata, CurrentAssignment, MemberState, Partitions, Record};
+use super::record::{ClassicMemberMetadata, CurrentAssignment, GroupRecord, MemberState, Partitions};
 use super::request::Refusal;
 use super::shard::{Becomes, Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
@@ -36,18 +36,18 @@ impl Shard {
         moment: Moment<'_>,
         id: &StrBytes,
         joins: bool,
-        records: &mut Vec<Record>,
+        records: &mut Vec<GroupRecord>,
     ) -> Result<Option<ConsumerGroup>, Refusal> {
         match self.groups.get(id) {
             Some(Group::Consumer(_)) => Ok(None),
             None if joins => Ok(Some(ConsumerGroup::new(id.clone()))),
-            Some(Group::Classic(group)) if joins && group.state == State::Empty => {
-                records.push(Record::GroupMetadata { group: id.clone(), value: None });
+            Some(Group::Classic(group)) if joins && group.state == ClassicGroupState::Empty => {
+                records.push(GroupRecord::GroupMetadata { group: id.clone(), value: None });
                 Ok(Some(ConsumerGroup::new(id.clone())))
             }
             Some(Group::Classic(group)) if joins && self.may_upgrade(group) => {
                 let upgraded = upgraded(group, moment).ok_or_else(|| not_a_consumer_group(id))?;
-                records.push(Record::GroupMetadata { group: id.clone(), value: None });
+                records.push(GroupRecord::GroupMetadata { group: id.clone(), value: None });
                 records.extend(upgraded.records());
                 Ok(Some(upgraded))
             }
@@ -208,7 +208,7 @@ impl Shard {
         moment: Moment<'_>,
         group: &ConsumerGroup,
         joining: &Member,
-        records: &[Record],
+        records: &[GroupRecord],
     ) -> Option<Outcome> {
         let leaving = group.static_members.get(joining.metadata.instance_id.as_ref()?)?;
         if !is_last_of_new_protocol(group, leaving)

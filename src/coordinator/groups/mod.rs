@@ -32,7 +32,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use uuid::Uuid;
 
-pub use self::record::{GroupMetadataValue, MemberMetadata, OffsetAndMetadata, Record, TopicMetadata};
+pub use self::record::{GroupMetadataValue, GroupRecord, MemberMetadata, OffsetAndMetadata, TopicMetadata};
 pub use self::request::{GroupRequest, RequestContext, Response, transactional_commit_failed};
 use self::shard::{Moment, Shard};
 use self::topics::Topics;

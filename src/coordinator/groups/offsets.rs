@@ -22,8 +22,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::classic::State;
-use super::record::{OffsetAndMetadata, Record};
+use super::classic::ClassicGroupState;
+use super::record::{GroupRecord, OffsetAndMetadata};
 use super::shard::{Group, Moment, Outcome, Shard, offset_tombstone};
 use super::timers::TimerKey;
 use super::{Response, Ticket};
@@ -292,12 +292,12 @@ impl Shard {
         &self,
         (group, topic, partition): (&StrBytes, &StrBytes, i32),
         value: OffsetAndMetadata,
-        records: &mut Vec<Record>,
+        records: &mut Vec<GroupRecord>,
     ) -> i16 {
         if value.metadata.len() > self.config.offset_metadata_max_bytes {
             return ErrorCode::OffsetMetadataTooLarge.code();
         }
-        records.push(Record::OffsetCommit {
+        records.push(GroupRecord::OffsetCommit {
             group: group.clone(),
             topic: topic.clone(),
             partition,
@@ -343,7 +343,7 @@ impl Shard {
             }
         };
         // An administrator, or a consumer that is no member.
-        if generation < 0 && group.state == State::Empty {
+        if generation < 0 && group.state == ClassicGroupState::Empty {
             return Ok(());
         }
         if !is_member {
@@ -354,7 +354,7 @@ impl Shard {
             return Err(ErrorCode::IllegalGeneration);
         }
         // It knows the new generation, and commits what it had in the old one.
-        if group.state == State::CompletingRebalance && !is_transactional {
+        if group.state == ClassicGroupState::CompletingRebalance && !is_transactional {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
@@ -363,7 +363,7 @@ impl Shard {
     /// A commit is a sign of life (of members of the classic protocol).
     fn refresh_session(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
         let Some(Group::Classic(group)) = self.groups.get(group) else { return };
-        if !matches!(group.state, State::Stable | State::PreparingRebalance) {
+        if !matches!(group.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
             return;
         }
         if let Some(member) = group.members.get(member) {
@@ -436,7 +436,7 @@ impl Shard {
         let id = &request.group_id.0;
         let group = self.groups.get(id).ok_or(ErrorCode::GroupIdNotFound)?;
         if let Group::Classic(group) = group
-            && group.state != State::Empty
+            && group.state != ClassicGroupState::Empty
             && !group.uses_consumer_protocol()
         {
             return Err(ErrorCode::NonEmptyGroup);

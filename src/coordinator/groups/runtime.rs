@@ -6,11 +6,11 @@ use bytes::Bytes;
 use kafka_protocol::messages::JoinGroupResponse;
 use kafka_protocol::protocol::StrBytes;
 
-use super::record::{self, ConsumerRecord, Record};
+use super::record::{self, ConsumerRecord, GroupRecord};
 use super::shard::{Becomes, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupNews, GroupRequest, RequestContext, Response, Ticket};
-use crate::coordinator::runtime::{Context, CoordinatorShard, Producer, Step, TIMER_RETRY_BACKOFF};
+use crate::coordinator::runtime::{Context, CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
 use crate::coordinator::{self, CoordinatorLog, Stored, decode_records, encode_records, response_error};
 use crate::defect::Defect;
 use crate::log::batch::{BatchError, NO_PRODUCER_ID};
@@ -32,13 +32,13 @@ impl coordinator::runtime::Moment for Moment<'_> {
 
 impl CoordinatorShard for Shard {
     type Moment<'a> = Moment<'a>;
-    type Record = Record;
+    type Record = GroupRecord;
     type Response = Response;
     type Timer = TimerKey;
     type Then = Then;
     type Becomes = Becomes;
 
-    fn encode(records: &[Record], producer: Option<Producer>, wall_ms: i64) -> Bytes {
+    fn encode(records: &[GroupRecord], producer: Option<Producer>, wall_ms: i64) -> Bytes {
         encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
     }
 
@@ -66,7 +66,14 @@ impl CoordinatorShard for Shard {
         self.refuse_waiting_members();
     }
 
-    fn on_written(&mut self, offset: Offset, record: &Record, producer: Option<Producer>, replay: bool, wall_ms: i64) {
+    fn on_written(
+        &mut self,
+        offset: Offset,
+        record: &GroupRecord,
+        producer: Option<Producer>,
+        replay: bool,
+        wall_ms: i64,
+    ) {
         let producer_id = producer.map_or(NO_PRODUCER_ID, |producer| producer.id);
         match replay {
             true => self.replay(offset, producer_id, record.clone(), wall_ms),
@@ -90,10 +97,10 @@ impl CoordinatorShard for Shard {
     fn around_append(
         &mut self,
         moment: Moment<'_>,
-        step: Step<'_, Shard>,
-        append: impl FnOnce(&mut Shard, &[Record]) -> Result<Offset, ErrorCode>,
+        step: PendingWrite<'_, Shard>,
+        append: impl FnOnce(&mut Shard, &[GroupRecord]) -> Result<Offset, ErrorCode>,
     ) -> Result<Offset, ErrorCode> {
-        let Step { records, becomes, then } = step;
+        let PendingWrite { records, becomes, then } = step;
         let removed = self.removed_by(records);
         let promised = becomes.as_ref().map_or_else(Vec::new, |becomes| self.promised_by(&becomes.group));
         let appended = append(self, records);
@@ -185,10 +192,10 @@ impl CoordinatorShard for Shard {
 
 impl Shard {
     /// The groups that are to be removed, with their generations.
-    fn removed_by(&self, records: &[Record]) -> Vec<(StrBytes, i32)> {
+    fn removed_by(&self, records: &[GroupRecord]) -> Vec<(StrBytes, i32)> {
         let removed = records.iter().filter_map(|record| match record {
-            Record::GroupMetadata { group, value: None }
-            | Record::Consumer { group, record: ConsumerRecord::Group(None) } => Some(group),
+            GroupRecord::GroupMetadata { group, value: None }
+            | GroupRecord::Consumer { group, record: ConsumerRecord::Group(None) } => Some(group),
             _ => None,
         });
         removed.filter_map(|id| Some((id.clone(), self.groups.get(id)?.generation()))).collect()

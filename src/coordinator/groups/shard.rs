@@ -12,11 +12,11 @@ use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
 use kafka_protocol::protocol::StrBytes;
 
-use super::classic::{ClassicGroup, Member, State};
+use super::classic::{ClassicGroup, ClassicGroupState, Member};
 use super::consumer::ConsumerGroup;
 use super::membership::StaticReplacement;
 use super::offsets::Offsets;
-use super::record::{ConsumerRecord, Record};
+use super::record::{ConsumerRecord, GroupRecord};
 use super::timers::{TimerKey, Timers};
 use super::topics::Topics;
 use super::{GroupNews, Response, Ticket};
@@ -73,7 +73,7 @@ impl Group {
 
     fn is_empty(&self) -> bool {
         match self {
-            Group::Classic(group) => group.state == State::Empty,
+            Group::Classic(group) => group.state == ClassicGroupState::Empty,
             Group::Consumer(group) => group.members.is_empty(),
         }
     }
@@ -83,8 +83,8 @@ impl Group {
     fn is_rebalancing(&self) -> bool {
         match self {
             Group::Classic(group) => match group.state {
-                State::PreparingRebalance | State::CompletingRebalance => true,
-                State::Empty | State::Stable => false,
+                ClassicGroupState::PreparingRebalance | ClassicGroupState::CompletingRebalance => true,
+                ClassicGroupState::Empty | ClassicGroupState::Stable => false,
             },
             Group::Consumer(_) => false,
         }
@@ -112,9 +112,9 @@ impl Group {
     }
 
     /// The records that remove it, its offsets aside.
-    fn tombstones(&self, id: &StrBytes) -> Vec<Record> {
+    fn tombstones(&self, id: &StrBytes) -> Vec<GroupRecord> {
         match self {
-            Group::Classic(_) => vec![Record::GroupMetadata { group: id.clone(), value: None }],
+            Group::Classic(_) => vec![GroupRecord::GroupMetadata { group: id.clone(), value: None }],
             Group::Consumer(group) => group.tombstones(),
         }
     }
@@ -160,7 +160,7 @@ impl Outcome {
         Outcome { then: Then::Response(ticket, response), ..Outcome::default() }
     }
 
-    pub fn write(records: Vec<Record>, ticket: Ticket, response: Response) -> Outcome {
+    pub fn write(records: Vec<GroupRecord>, ticket: Ticket, response: Response) -> Outcome {
         Outcome { records, replay: true, then: Then::Response(ticket, response), ..Outcome::default() }
     }
 
@@ -193,9 +193,9 @@ impl Shard {
     }
 
     /// Takes a record at `offset` into the state. `producer_id`: of the transaction that it belongs to; -1: none.
-    pub fn replay(&mut self, offset: Offset, producer_id: i64, record: Record, wall_clock_ms: i64) {
+    pub fn replay(&mut self, offset: Offset, producer_id: i64, record: GroupRecord, wall_clock_ms: i64) {
         match record {
-            Record::OffsetCommit { group, topic, partition, value } => {
+            GroupRecord::OffsetCommit { group, topic, partition, value } => {
                 // A consumer that only stores offsets has a group without members: a simple group.
                 if value.is_some() && !self.groups.contains_key(&group) {
                     let simple = ClassicGroup::new(group.clone(), wall_clock_ms);
@@ -204,16 +204,16 @@ impl Shard {
                 }
                 self.offsets.put(offset, producer_id, (&group, &topic, partition), value);
             }
-            Record::GroupMetadata { group, value: None } => {
+            GroupRecord::GroupMetadata { group, value: None } => {
                 if let Some(Group::Classic(_)) = self.groups.get(&group) {
                     self.groups.remove(&group);
                 }
             }
-            Record::GroupMetadata { group, value: Some(value) } => {
+            GroupRecord::GroupMetadata { group, value: Some(value) } => {
                 let loaded = ClassicGroup::from_record(group.clone(), value, offset + 1);
                 self.groups.insert(group, Group::Classic(loaded));
             }
-            Record::Consumer { group, record } => self.replay_consumer(offset, group, record),
+            GroupRecord::Consumer { group, record } => self.replay_consumer(offset, group, record),
         }
     }
 
@@ -267,8 +267,8 @@ impl Shard {
     }
 
     /// A record of a group that is in memory already was appended at `offset`.
-    pub fn note_written(&mut self, offset: Offset, record: &Record) {
-        if let Record::GroupMetadata { group, value: Some(_) } = record
+    pub fn note_written(&mut self, offset: Offset, record: &GroupRecord) {
+        if let GroupRecord::GroupMetadata { group, value: Some(_) } = record
             && let Some(group) = self.groups.get_mut(group).and_then(Group::classic_mut)
         {
             group.visible_from = group.visible_from.min(offset + 1);
@@ -314,7 +314,7 @@ impl Shard {
     }
 
     /// The tombstones of what has expired (`cleanupGroupMetadata`, KIP-211).
-    fn expired_records(&self, wall_clock_ms: i64) -> Vec<Record> {
+    fn expired_records(&self, wall_clock_ms: i64) -> Vec<GroupRecord> {
         let retention = Duration::from_secs(60 * u64::from(self.config.offsets_retention_minutes));
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         let mut records = Vec::new();
@@ -327,9 +327,9 @@ impl Shard {
         records
     }
 
-    fn tell_expired(&mut self, tombstones: &[Record]) {
+    fn tell_expired(&mut self, tombstones: &[GroupRecord]) {
         for record in tombstones {
-            let Record::OffsetCommit { group, topic, partition, value: None } = record else { continue };
+            let GroupRecord::OffsetCommit { group, topic, partition, value: None } = record else { continue };
             let mut of_group = self.offsets.latest_of(group);
             let is_it = |(of, index, _): &(&StrBytes, i32, _)| *of == topic && index == partition;
             let Some((_, _, committed)) = of_group.find(is_it) else { continue };
@@ -351,7 +351,7 @@ impl Shard {
         group: &Group,
         now_ms: i64,
         retention_ms: i64,
-        records: &mut Vec<Record>,
+        records: &mut Vec<GroupRecord>,
     ) -> bool {
         let mut of_group = self.offsets.latest_of(id).peekable();
         let has_pending = self.offsets.has_pending(id);
@@ -364,7 +364,7 @@ impl Shard {
         let by_state = match group {
             _ if whatever_the_group_does => None,
             Group::Consumer(_) => None,
-            Group::Classic(group) if group.protocol_type.is_some() && group.state == State::Empty => {
+            Group::Classic(group) if group.protocol_type.is_some() && group.state == ClassicGroupState::Empty => {
                 group.state_timestamp_ms
             }
             Group::Classic(group) => {
@@ -372,7 +372,7 @@ impl Shard {
                 if group.protocol_type.is_some() && !is_consumer {
                     return false;
                 }
-                is_settled = group.protocol_type.is_none() || group.state == State::Stable;
+                is_settled = group.protocol_type.is_none() || group.state == ClassicGroupState::Stable;
                 None
             }
         };
@@ -405,7 +405,7 @@ impl Shard {
         let Some(Group::Classic(group)) = self.groups.get(id).filter(|group| group.visible_from() <= committed) else {
             return described.with_group_state(StrBytes::from_static_str("Dead"));
         };
-        let protocol = group.protocol_name.as_ref().filter(|_| group.state == State::Stable);
+        let protocol = group.protocol_name.as_ref().filter(|_| group.state == ClassicGroupState::Stable);
         described
             .with_group_state(StrBytes::from_static_str(group.state.name()))
             .with_protocol_type(group.protocol_type.clone().unwrap_or_default())
@@ -484,6 +484,6 @@ impl Shard {
     }
 }
 
-pub(super) fn offset_tombstone(group: &StrBytes, topic: &StrBytes, partition: i32) -> Record {
-    Record::OffsetCommit { group: group.clone(), topic: topic.clone(), partition, value: None }
+pub(super) fn offset_tombstone(group: &StrBytes, topic: &StrBytes, partition: i32) -> GroupRecord {
+    GroupRecord::OffsetCommit { group: group.clone(), topic: topic.clone(), partition, value: None }
 }

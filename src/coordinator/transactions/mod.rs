@@ -21,7 +21,7 @@ use regex::Regex;
 
 pub use self::shard::Moment;
 use self::shard::{Shard, check_producer};
-use self::state::State;
+use self::state::TxnLogState;
 pub use self::state::{BUMPS_EPOCH, TopicAndPartition};
 use super::runtime::Runtime;
 use super::{CoordinatorLog, Ticket};
@@ -285,7 +285,7 @@ impl TransactionCoordinator {
         let Ok(pattern) = pattern else {
             return response.with_error_code(ErrorCode::InvalidRegularExpression.code());
         };
-        let unknown = request.state_filters.iter().filter(|name| !State::is_name(name)).cloned().collect();
+        let unknown = request.state_filters.iter().filter(|name| !TxnLogState::is_name(name)).cloned().collect();
         let mut listed = Vec::new();
         for (id, transaction) in self.runtime.all().flat_map(|(_, context)| context.shard.transactions()) {
             let (producer_ids, states) = (&request.producer_id_filters, &request.state_filters);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 
-use super::state::{State, TopicAndPartition, Transaction};
+use super::state::{TopicAndPartition, Transaction, TxnLogState};
 use crate::log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
 use crate::protocol::primitives::{DecodeError, Reader, TaggedFields, put_compact_string, put_unsigned_varint};
 
@@ -17,7 +17,7 @@ const FLEXIBLE: i16 = 1;
 
 /// What became of a transactional id; `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Record {
+pub struct TransactionRecord {
     pub transactional_id: StrBytes,
     pub value: Option<Transaction>,
     /// `transaction.version` of the cluster.
@@ -29,7 +29,7 @@ fn put_string(out: &mut BytesMut, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-impl Record {
+impl TransactionRecord {
     pub fn key(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(KEY);
@@ -64,7 +64,7 @@ impl Record {
     }
 
     /// `None`: of a type that we do not know.
-    pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Record>, DecodeError> {
+    pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<TransactionRecord>, DecodeError> {
         let mut key = Reader::new(key);
         if key.i16()? != KEY {
             return Ok(None);
@@ -72,7 +72,7 @@ impl Record {
         let transactional_id = key.nullable_string()?.ok_or(DecodeError::Invalid("null string"))?;
         let transactional_id = StrBytes::from_string(transactional_id);
         let value = value.map(decode_value).transpose()?;
-        Ok(Some(Record { transactional_id, value, version: 0 }))
+        Ok(Some(TransactionRecord { transactional_id, value, version: 0 }))
     }
 }
 
@@ -86,8 +86,8 @@ fn put_partitions(out: &mut BytesMut, transaction: &Transaction, is_flexible: bo
         if is_flexible { put_unsigned_varint(out, length + 1) } else { out.put_u32(length) }
     };
     match transaction.state {
-        State::Empty if is_flexible => return put_unsigned_varint(out, 0),
-        State::Empty => return out.put_i32(-1),
+        TxnLogState::Empty if is_flexible => return put_unsigned_varint(out, 0),
+        TxnLogState::Empty => return out.put_i32(-1),
         _ => put_length(out, by_topic.len()),
     }
     for (topic, partitions) in by_topic {
@@ -112,7 +112,7 @@ fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
         _ => return Err(DecodeError::Invalid("version")),
     };
     let (producer_id, epoch, timeout_ms) = (reader.i64()?, reader.i16()?, reader.i32()?);
-    let state = State::of_id(reader.i8()?).ok_or(DecodeError::Invalid("transaction state"))?;
+    let state = TxnLogState::of_id(reader.i8()?).ok_or(DecodeError::Invalid("transaction state"))?;
     let of_topic = |reader: &mut Reader| -> Result<Vec<TopicAndPartition>, DecodeError> {
         let (topic, partitions) = match is_flexible {
             true => (reader.string()?, reader.array(Reader::i32)?),
@@ -169,15 +169,17 @@ mod tests {
         let transaction = Transaction {
             previous_producer_id: 6,
             epoch: 3,
-            state: State::Ongoing,
+            state: TxnLogState::Ongoing,
             partitions: [(text("a"), 0), (text("a"), 2), (text("b"), 1)].into(),
             start_ms: 50,
             client_version: 2,
             ..Transaction::new(7, 60_000, 99)
         };
         for version in [0, 2] {
-            let record = Record { transactional_id: text("payments"), value: Some(transaction.clone()), version };
-            let read = Record::decode(record.key(), record.value()).expect("our own record").expect("a known type");
+            let record =
+                TransactionRecord { transactional_id: text("payments"), value: Some(transaction.clone()), version };
+            let read =
+                TransactionRecord::decode(record.key(), record.value()).expect("our own record").expect("a known type");
             let mut expected = transaction.clone();
             if version == 0 {
                 (expected.previous_producer_id, expected.client_version) = (NO_PRODUCER_ID, 0);
@@ -189,7 +191,7 @@ mod tests {
     #[test]
     fn the_layout_is_kafkas() {
         let value = Some(Transaction { epoch: 0, ..Transaction::new(7, 5, 9) });
-        let record = Record { transactional_id: StrBytes::from_static_str("t"), value, version: 2 };
+        let record = TransactionRecord { transactional_id: StrBytes::from_static_str("t"), value, version: 2 };
         assert_eq!(&record.key()[..], b"\0\0\0\x01t");
         let expected =
             b"\0\x01\0\0\0\0\0\0\0\x07\0\0\0\0\0\x05\0\0\0\0\0\0\0\0\0\x09\xff\xff\xff\xff\xff\xff\xff\xff\0";

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
-use super::record::Record;
-use super::state::{BUMPS_EPOCH, State, TopicAndPartition, Transaction, is_exhausted};
+use super::record::TransactionRecord;
+use super::state::{BUMPS_EPOCH, TopicAndPartition, Transaction, TxnLogState, is_exhausted};
 use super::{EndedBy, Markers, TransactionNews, TransactionRequest, TransactionResponse, TransactionStep};
 use crate::config::TransactionCoordinatorConfig;
 use crate::coordinator::runtime::{self, CoordinatorShard};
@@ -161,7 +161,7 @@ impl Shard {
     /// A transaction, and the partitions that are still to get its marker: all of them before it ends.
     pub fn get_with_unmarked(&self, id: &StrBytes) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
         let Entry { transaction, unmarked, .. } = self.entries.get(id)?;
-        let is_ending = matches!(transaction.state, State::PrepareCommit | State::PrepareAbort);
+        let is_ending = matches!(transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
         Some((transaction, if is_ending { unmarked } else { &transaction.partitions }))
     }
 
@@ -169,8 +169,8 @@ impl Shard {
         self.news.push(TransactionNews { transactional_id: id.clone(), step });
     }
 
-    fn record(&self, id: &StrBytes, value: Option<Transaction>) -> Record {
-        Record { transactional_id: id.clone(), value, version: self.config.transaction_version }
+    fn record(&self, id: &StrBytes, value: Option<Transaction>) -> TransactionRecord {
+        TransactionRecord { transactional_id: id.clone(), value, version: self.config.transaction_version }
     }
 
     /// The id is busy until `next` is committed.
@@ -199,7 +199,7 @@ impl Shard {
                 }
                 let transaction = &entry.transaction;
                 check_producer(transaction, *producer)?;
-                if transaction.state == State::Ongoing && partitions.is_subset(&transaction.partitions) {
+                if transaction.state == TxnLogState::Ongoing && partitions.is_subset(&transaction.partitions) {
                     self.responses.push((ticket, Ok(*producer)));
                     return Ok(Outcome::default());
                 }
@@ -241,12 +241,12 @@ impl Shard {
             return Err(ErrorCode::ProducerFenced);
         }
         match transaction.state {
-            State::PrepareCommit | State::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
-            State::Ongoing => {
+            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
+            TxnLogState::Ongoing => {
                 let ending = Ending::Successor(ticket);
                 self.fence(moment, id, ending)
             }
-            State::Empty | State::CompleteCommit | State::CompleteAbort => {
+            TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => {
                 let is_current = expected.is_none_or(|(_, epoch)| epoch == transaction.epoch);
                 let next = if is_exhausted(transaction.epoch) && is_current {
                     let producer_id = (moment.new_producer_id)()?;
@@ -298,9 +298,9 @@ impl Shard {
         }
         if bumps_epoch {
             let is_valid = match transaction.state {
-                State::Ongoing | State::Empty => epoch == transaction.epoch,
-                State::PrepareCommit | State::PrepareAbort => is_repeated && !is_after_rotation,
-                State::CompleteCommit | State::CompleteAbort => is_repeated || epoch == transaction.epoch,
+                TxnLogState::Ongoing | TxnLogState::Empty => epoch == transaction.epoch,
+                TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => is_repeated && !is_after_rotation,
+                TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => is_repeated || epoch == transaction.epoch,
             };
             if transaction.producer_id != producer_id && !is_after_rotation {
                 return Err(ErrorCode::InvalidProducerIdMapping);
@@ -312,16 +312,19 @@ impl Shard {
         // Under version 2 an abort without a transaction is allowed: the producer cannot tell whether it has begun one.
         let may_abort_nothing = bumps_epoch && !is_commit && !is_repeated;
         match (transaction.state, is_commit) {
-            (State::Ongoing, _) => {}
-            (State::PrepareCommit, true) | (State::PrepareAbort, false) => {
+            (TxnLogState::Ongoing, _) => {}
+            (TxnLogState::PrepareCommit, true) | (TxnLogState::PrepareAbort, false) => {
                 return Err(ErrorCode::ConcurrentTransactions);
             }
-            (State::CompleteCommit, true) | (State::CompleteAbort, false) if is_repeated || !bumps_epoch => {
+            (TxnLogState::CompleteCommit, true) | (TxnLogState::CompleteAbort, false)
+                if is_repeated || !bumps_epoch =>
+            {
                 let response = if bumps_epoch { (transaction.producer_id, transaction.epoch) } else { NO_PRODUCER };
                 self.respond(ending, Ok(response));
                 return Ok(Outcome::default());
             }
-            (State::Empty | State::CompleteCommit | State::CompleteAbort, false) if may_abort_nothing => {}
+            (TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort, false)
+                if may_abort_nothing => {}
             _ => return Err(ErrorCode::InvalidTxnState),
         }
         let next_producer_id = match bumps_epoch && is_exhausted(transaction.epoch) {
@@ -356,7 +359,7 @@ impl Shard {
             coordinator: (self.partition, self.coordinator_epoch),
             transactional_id: id.clone(),
             producer: (transaction.producer_id, transaction.epoch),
-            is_commit: transaction.state == State::PrepareCommit,
+            is_commit: transaction.state == TxnLogState::PrepareCommit,
             transaction_version: transaction.client_version,
             partitions: transaction.partitions.iter().cloned().collect(),
         });
@@ -385,13 +388,13 @@ impl Shard {
     fn abort_timed_out(&mut self, moment: Moment<'_>) -> Outcome {
         let is_over = |entry: &Entry| {
             let Transaction { state, start_ms, timeout_ms, .. } = entry.transaction;
-            !entry.is_busy && state == State::Ongoing && start_ms + i64::from(timeout_ms) < moment.wall_ms
+            !entry.is_busy && state == TxnLogState::Ongoing && start_ms + i64::from(timeout_ms) < moment.wall_ms
         };
         let is_ahead = |id: &StrBytes| self.last_timed_out.as_ref().is_none_or(|last| id > last);
         let over = self.entries.iter().find(|(id, entry)| is_ahead(id) && is_over(entry)).map(|(id, _)| id.clone());
         self.last_timed_out.clone_from(&over);
         let aborted = over.and_then(|id| self.fence(moment, &id, Ending::Timeout).ok());
-        let open = self.entries.iter().filter(|(_, entry)| entry.transaction.state == State::Ongoing);
+        let open = self.entries.iter().filter(|(_, entry)| entry.transaction.state == TxnLogState::Ongoing);
         let is_any_open = open.clone().next().is_some();
         for (id, Entry { transaction, .. }) in open.filter(|(_, entry)| entry.transaction.start_ms > moment.wall_ms) {
             let step = TransactionStep::AwaitsClock { partitions: transaction.partitions.iter().cloned().collect() };
@@ -470,7 +473,7 @@ impl Shard {
                     NO_PRODUCER
                 };
                 self.respond(ending, Ok(response));
-                let is_commit = self.entries[&id].transaction.state == State::PrepareCommit;
+                let is_commit = self.entries[&id].transaction.state == TxnLogState::PrepareCommit;
                 self.tell(&id, TransactionStep::Decided { is_commit, by: ending.by() });
                 return self.write_markers(moment, &id);
             }
@@ -500,31 +503,33 @@ fn check_epoch(transaction: &Transaction, (producer_id, epoch): (i64, i16)) -> R
 pub(super) fn check_producer(transaction: &Transaction, producer: (i64, i16)) -> Result<(), ErrorCode> {
     check_epoch(transaction, producer)?;
     match transaction.state {
-        State::PrepareCommit | State::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
-        State::Empty | State::Ongoing | State::CompleteCommit | State::CompleteAbort => Ok(()),
+        TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
+        TxnLogState::Empty | TxnLogState::Ongoing | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => Ok(()),
     }
 }
 
 impl CoordinatorShard for Shard {
     type Moment<'a> = Moment<'a>;
-    type Record = Record;
+    type Record = TransactionRecord;
     type Response = TransactionResponse;
     type Timer = TimerKey;
     type Then = Then;
     type Becomes = ();
 
-    fn encode(records: &[Record], producer: Option<runtime::Producer>, wall_ms: i64) -> Bytes {
+    fn encode(records: &[TransactionRecord], producer: Option<runtime::Producer>, wall_ms: i64) -> Bytes {
         encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
     }
 
     fn load(&mut self, batches: &Bytes, from: Offset, _wall_ms: i64) -> Result<(), BatchError> {
         for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
             let Stored::Record { offset, key, value, .. } = stored else { continue };
-            match Record::decode(key, value) {
-                Ok(Some(Record { transactional_id, value: Some(transaction), .. })) => {
+            match TransactionRecord::decode(key, value) {
+                Ok(Some(TransactionRecord { transactional_id, value: Some(transaction), .. })) => {
                     self.entries.insert(transactional_id, Entry::new(transaction));
                 }
-                Ok(Some(Record { transactional_id, value: None, .. })) => drop(self.entries.remove(&transactional_id)),
+                Ok(Some(TransactionRecord { transactional_id, value: None, .. })) => {
+                    drop(self.entries.remove(&transactional_id))
+                }
                 Ok(None) => {}
                 Err(error) => {
                     tracing::warn!(%error, %offset, "a record of __transaction_state is not understood");
@@ -541,14 +546,15 @@ impl CoordinatorShard for Shard {
             self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
             self.timers.set(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
         }
-        let is_decided = |entry: &Entry| matches!(entry.transaction.state, State::PrepareCommit | State::PrepareAbort);
+        let is_decided =
+            |entry: &Entry| matches!(entry.transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
         let decided: Vec<_> = self.entries.iter().filter(|(_, e)| is_decided(e)).map(|(id, _)| id.clone()).collect();
         decided.iter().map(|id| self.write_markers(moment, id)).collect()
     }
 
     fn on_unloaded(&mut self) {}
 
-    fn on_written(&mut self, _: Offset, _: &Record, _: Option<runtime::Producer>, _: bool, _: i64) {}
+    fn on_written(&mut self, _: Offset, _: &TransactionRecord, _: Option<runtime::Producer>, _: bool, _: i64) {}
 
     fn on_transaction_ended(&mut self, _: Moment<'_>, _: Offset, _: i64, _: bool) {
         unreachable!("nobody writes to __transaction_state in a transaction");

@@ -13,7 +13,7 @@ pub const BUMPS_EPOCH: i16 = 2;
 /// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a transaction is in them only while
 /// Kafka has released its lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum State {
+pub enum TxnLogState {
     Empty,
     Ongoing,
     /// The outcome is decided, and markers are being written.
@@ -23,38 +23,38 @@ pub enum State {
     CompleteAbort,
 }
 
-impl State {
-    const ALL: [(State, &'static str); 6] = [
-        (State::Empty, "Empty"),
-        (State::Ongoing, "Ongoing"),
-        (State::PrepareCommit, "PrepareCommit"),
-        (State::PrepareAbort, "PrepareAbort"),
-        (State::CompleteCommit, "CompleteCommit"),
-        (State::CompleteAbort, "CompleteAbort"),
+impl TxnLogState {
+    const ALL: [(TxnLogState, &'static str); 6] = [
+        (TxnLogState::Empty, "Empty"),
+        (TxnLogState::Ongoing, "Ongoing"),
+        (TxnLogState::PrepareCommit, "PrepareCommit"),
+        (TxnLogState::PrepareAbort, "PrepareAbort"),
+        (TxnLogState::CompleteCommit, "CompleteCommit"),
+        (TxnLogState::CompleteAbort, "CompleteAbort"),
     ];
 
     pub fn id(self) -> i8 {
         self as i8
     }
 
-    pub fn of_id(id: i8) -> Option<State> {
-        State::ALL.get(usize::try_from(id).ok()?).map(|(state, _)| *state)
+    pub fn of_id(id: i8) -> Option<TxnLogState> {
+        TxnLogState::ALL.get(usize::try_from(id).ok()?).map(|(state, _)| *state)
     }
 
     pub fn name(self) -> &'static str {
-        State::ALL[self as usize].1
+        TxnLogState::ALL[self as usize].1
     }
 
     /// Whether Kafka has a state of this name.
     pub fn is_name(name: &str) -> bool {
-        State::ALL.iter().any(|(_, known)| *known == name) || matches!(name, "Dead" | "PrepareEpochFence")
+        TxnLogState::ALL.iter().any(|(_, known)| *known == name) || matches!(name, "Dead" | "PrepareEpochFence")
     }
 
     /// No transaction is open or about to end.
     pub fn is_idle(self) -> bool {
         match self {
-            State::Empty | State::CompleteCommit | State::CompleteAbort => true,
-            State::Ongoing | State::PrepareCommit | State::PrepareAbort => false,
+            TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => true,
+            TxnLogState::Ongoing | TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => false,
         }
     }
 }
@@ -74,7 +74,7 @@ pub struct Transaction {
     /// That before the last bump, so that a repeated request finds its response (KIP-360); not written.
     pub last_epoch: i16,
     pub timeout_ms: i32,
-    pub state: State,
+    pub state: TxnLogState,
     pub partitions: BTreeSet<TopicAndPartition>,
     /// -1: there was none yet.
     pub start_ms: i64,
@@ -97,7 +97,7 @@ impl Transaction {
             epoch: NO_PRODUCER_EPOCH,
             last_epoch: NO_PRODUCER_EPOCH,
             timeout_ms,
-            state: State::Empty,
+            state: TxnLogState::Empty,
             partitions: BTreeSet::new(),
             start_ms: -1,
             last_update_ms: now_ms,
@@ -106,7 +106,7 @@ impl Transaction {
     }
 
     /// The same in another state (`prepareTransitionTo`).
-    fn next(&self, state: State, now_ms: i64) -> Transaction {
+    fn next(&self, state: TxnLogState, now_ms: i64) -> Transaction {
         Transaction { state, previous_producer_id: self.producer_id, last_update_ms: now_ms, ..self.clone() }
     }
 
@@ -127,14 +127,14 @@ impl Transaction {
             Some(expected) if expected == self.last_epoch => (self.epoch, self.last_epoch),
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
-        let next = self.next(State::Empty, now_ms);
+        let next = self.next(TxnLogState::Empty, now_ms);
         Ok(Transaction { epoch, last_epoch, timeout_ms, partitions: BTreeSet::new(), start_ms: -1, ..next })
     }
 
     /// For a producer that begins when the epochs are used up (`prepareProducerIdRotation`).
     pub fn rotate(&self, producer_id: i64, timeout_ms: i32, keeps_last_epoch: bool, now_ms: i64) -> Transaction {
         let last_epoch = if keeps_last_epoch { self.epoch } else { NO_PRODUCER_EPOCH };
-        let next = self.next(State::Empty, now_ms);
+        let next = self.next(TxnLogState::Empty, now_ms);
         let partitions = BTreeSet::new();
         Transaction { producer_id, epoch: 0, last_epoch, timeout_ms, partitions, start_ms: -1, ..next }
     }
@@ -143,7 +143,7 @@ impl Transaction {
     pub fn add(&self, added: &BTreeSet<TopicAndPartition>, client_version: i16, now_ms: i64) -> Transaction {
         let start_ms = if self.state.is_idle() { now_ms } else { self.start_ms };
         let partitions = self.partitions.union(added).cloned().collect();
-        Transaction { partitions, start_ms, client_version, ..self.next(State::Ongoing, now_ms) }
+        Transaction { partitions, start_ms, client_version, ..self.next(TxnLogState::Ongoing, now_ms) }
     }
 
     /// The outcome is decided (`prepareAbortOrCommit`). `next_producer_id`: in case the epochs are used up.
@@ -154,7 +154,7 @@ impl Transaction {
         next_producer_id: Option<i64>,
         now_ms: i64,
     ) -> Transaction {
-        let next = self.next(if is_commit { State::PrepareCommit } else { State::PrepareAbort }, now_ms);
+        let next = self.next(if is_commit { TxnLogState::PrepareCommit } else { TxnLogState::PrepareAbort }, now_ms);
         let (epoch, last_epoch) = match client_version {
             BUMPS_EPOCH.. => (self.epoch.saturating_add(1), self.epoch),
             _ => (self.epoch, self.last_epoch),
@@ -167,8 +167,8 @@ impl Transaction {
 
     /// Every partition has its marker (`prepareComplete`).
     pub fn complete(&self, now_ms: i64) -> Transaction {
-        let is_commit = self.state == State::PrepareCommit;
-        let next = self.next(if is_commit { State::CompleteCommit } else { State::CompleteAbort }, now_ms);
+        let is_commit = self.state == TxnLogState::PrepareCommit;
+        let next = self.next(if is_commit { TxnLogState::CompleteCommit } else { TxnLogState::CompleteAbort }, now_ms);
         let (producer_id, epoch) = match self.next_producer_id {
             rotated if rotated != NO_PRODUCER_ID && self.client_version >= BUMPS_EPOCH => (rotated, 0),
             _ => (self.producer_id, self.epoch),

@@ -1,6 +1,6 @@
-//! A group that nobody is in for a while, and whose members then come back, while a clock jumps: what becomes of its
+//! A group that nobody is in for a while, and whose members then come back, while a clock jumps. The fate of its
 //! offsets depends on whether the coordinator looks at them before, while or after the group gathers (KIP-211,
-//! KAFKA-13636). Some runs go through that besides their faults; without it offsets are never old enough, for the
+//! KAFKA-13636). Some runs go through that in addition to their faults; without it offsets are never old enough, for the
 //! shortest that `offsets.retention.minutes` may be is longer than a run.
 
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
 }
 
 impl Absence {
-    /// Another one of the same kind: what decides are instants.
+    /// Another one of the same kind, because the timing decides.
     pub fn varied(&self) -> BoxedStrategy<Option<Absence>> {
         let absence = self.clone();
         let (before, after) = (0..1_500_u64, 0..1_000_u64);

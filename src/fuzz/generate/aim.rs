@@ -246,7 +246,7 @@ impl Spot<'_> {
         let drawn = (select(keys), direction, count, someone);
         drawn
             .prop_map(|(key, direction, count, someone)| {
-                // Whoever asks.
+                // Any sender.
                 let (from, to) = match direction {
                     Direction::Request => (someone, None),
                     Direction::Response => (None, someone),

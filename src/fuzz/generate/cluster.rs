@@ -2,7 +2,7 @@
 //!
 //! Timeouts are shorter than Kafka's defaults, so that within a run sessions end, replicas leave the ISR and come back;
 //! now and then they are the defaults. Where little comes in one fetch, and after a long way, a replica takes a while to
-//! catch up: what happens meanwhile is what most rules are about.
+//! catch up. Most rules are about that period.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
 }
 
 /// Where a round trip takes long, a quick cluster would fence healthy brokers and give up every request: sessions last
-/// several round trips, and a request may take two besides what its receiver makes it wait.
+/// several round trips, and a request may take two, plus its wait at the receiver.
 fn allow_for_the_way(config: &mut BrokerConfig, slowest: Duration) {
     config.broker_session_timeout =
         config.broker_session_timeout.max(config.broker_heartbeat_interval * 2 + slowest * 8);

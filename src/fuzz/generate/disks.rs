@@ -79,7 +79,7 @@ fn files(pattern: &str) -> DiskScope {
     DiskScope { log_dir: None, files: Some(Pattern::new(pattern).expect("patterns are written here")) }
 }
 
-/// Rot that a CRC covers, or that makes a batch or an index unreadable. What lies in front of the CRC in a batch is
+/// Rot that a CRC covers, or that makes a batch or an index unreadable. The fields in front of a batch's CRC are
 /// believed by everyone: no guard could tell what follows from it.
 fn rot(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     let log = files(&format!("{partition}/*.log"));

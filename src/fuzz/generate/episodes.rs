@@ -244,7 +244,7 @@ impl Stage {
             .boxed()
     }
 
-    /// The leader goes with what a follower that is behind has not got, and who leads instead, or whoever is in sync then,
+    /// The leader fails with records that a lagging follower lacks. The next leader, or a replica that is in sync then,
     /// is struck before it is back.
     fn succession(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, isr) = (self.leader(), Target::Isr(self.partition.clone()));

@@ -233,14 +233,14 @@ pub(super) enum Start {
         by: Duration,
     },
     On {
-        state: State,
+        state: AwaitedState,
         after: Duration,
     },
 }
 
 /// A state of the first partition that a fault waits for.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum State {
+pub(super) enum AwaitedState {
     Committed(u64),
     IsrBelow(u64),
     IsrBack,
@@ -261,11 +261,11 @@ fn start(shape: &Shape) -> BoxedStrategy<Start> {
         None => (1..=shape.brokers.min(2)).boxed(),
     };
     let state = prop_oneof![
-        3 => (1..400_u64).prop_map(State::Committed),
-        2 => (1..=2_u64).prop_map(State::IsrBelow),
-        1 => Just(State::IsrBack),
-        1 => broker.clone().prop_map(State::LeaderIs),
-        2 => broker.prop_map(State::LeaderIsNot),
+        3 => (1..400_u64).prop_map(AwaitedState::Committed),
+        2 => (1..=2_u64).prop_map(AwaitedState::IsrBelow),
+        1 => Just(AwaitedState::IsrBack),
+        1 => broker.clone().prop_map(AwaitedState::LeaderIs),
+        2 => broker.prop_map(AwaitedState::LeaderIsNot),
     ];
     let last_ms = pace.seconds() * 1_000 - 2_500;
     prop_oneof![
@@ -393,7 +393,7 @@ fn placed(mut fault: Fault, before: usize) -> Fault {
 struct Window {
     /// 1-based.
     fault: usize,
-    /// Who sends the message or is to get it, as far as the fault says so; who is stopped.
+    /// The sender or receiver of the message, if the fault names one, or the machine that is stopped.
     machine: Option<Target>,
     is_stopped: bool,
     by: Duration,
@@ -447,22 +447,22 @@ fn begin(start: &Start, number: usize, aim: &Aim) -> (When, Duration) {
     }
 }
 
-fn condition(state: State, aim: &Aim) -> Condition {
+fn condition(state: AwaitedState, aim: &Aim) -> Condition {
     let partition = aim.partition.clone();
     let size = u64::from(aim.replicas.unsigned_abs());
     match state {
-        State::Committed(value) => {
+        AwaitedState::Committed(value) => {
             // A quarter: what one producer among several with several topics surely sends.
             let value = value / 4 + 1;
             let of = topic_of(&partition).to_owned();
             Condition::Count { what: Counter::Committed, of, compare: Comparison::Ge, value }
         }
-        State::IsrBelow(n) => {
+        AwaitedState::IsrBelow(n) => {
             Condition::IsrSize { partition, compare: Comparison::Lt, value: size.saturating_sub(n).max(1) + 1 }
         }
-        State::IsrBack => Condition::IsrSize { partition, compare: Comparison::Ge, value: size },
-        State::LeaderIs(broker) => Condition::Leader { partition, negated: false, broker },
-        State::LeaderIsNot(broker) => Condition::Leader { partition, negated: true, broker },
+        AwaitedState::IsrBack => Condition::IsrSize { partition, compare: Comparison::Ge, value: size },
+        AwaitedState::LeaderIs(broker) => Condition::Leader { partition, negated: false, broker },
+        AwaitedState::LeaderIsNot(broker) => Condition::Leader { partition, negated: true, broker },
     }
 }
 

@@ -131,7 +131,7 @@ pub(super) fn allow_commits(config: &mut BrokerConfig, shape: &Shape) {
 
 /// Where a round trip takes long, sessions and rebalances last several of them, and a request may take as many as its
 /// receiver makes it wait: for followers, for other members. A group that nobody has joined yet is deleted with the next
-/// check of offsets, and a member that was only given its id (KIP-394) begins anew.
+/// check of offsets, and a member that was only given its id (KIP-394) starts over.
 pub(super) fn allow_for_the_way(cluster: &mut Cluster, workloads: &mut [Workload]) {
     let slowest = slowest_link(cluster);
     let replication = slowest * 8 + cluster.config.replica_fetch_wait_max;

@@ -4,7 +4,7 @@
 //! configurations, so that rare combinations are not drowned by frequent ones. The schedule has a regime, from many
 //! short faults to few long ones, and some faults wait for a state instead of a time. The cluster has a pace: timeouts
 //! from Kafka's defaults down to a fiftieth of them, so that a run holds one election or thirty. In half of the
-//! scenarios most of the faults are about one broker: what takes several faults on the same replica is not left to luck.
+//! scenarios most of the faults are about one broker, so several faults on the same replica are not left to luck.
 
 mod absence;
 mod addresses;

@@ -1,10 +1,10 @@
-//! Makes a failing scenario small: what is left is what the failure needs.
+//! Makes a failing scenario small, and keeps only what the failure needs.
 //!
 //! Passes over the model, each a list of simpler candidates: fewer faults (delta debugging), less of everything else,
 //! rounder numbers, states instead of times. A candidate is taken if it fails with the same signature, under the seed
 //! at hand or one of the next ones, so that the result does not hang on one draw. Passes repeat until none helps or
 //! the budget is spent. Then each fault is removed in turn: if a run still fails, however it does, what it fails without
-//! has to go, and what is left is made small in its turn; if all pass, that is the result's certificate.
+//! has to go, and the rest is shrunk again; if all pass, that is the result's certificate.
 
 mod schedule;
 mod shape;
@@ -166,7 +166,7 @@ fn clock() -> Clock {
     std::time::Instant::now()
 }
 
-/// A broker's session must outlast two heartbeats, or healthy brokers are fenced for ever: a cluster that is sick by its
+/// A broker's session must outlast two heartbeats, or healthy brokers are fenced forever: a cluster that is sick by its
 /// configuration is another failure than the one at hand, under the same name.
 fn sessions_end_by_themselves(scenario: &Scenario) -> bool {
     let ends = |config: &BrokerConfig| config.broker_session_timeout < config.broker_heartbeat_interval * 2;

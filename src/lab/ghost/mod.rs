@@ -626,7 +626,7 @@ impl Ghost {
         partitions
     }
 
-    /// Whether the leader holds nothing at `from` or later: whoever reads there gets no further, whatever the high
+    /// Whether the leader holds nothing at `from` or later: a consumer there gets no further, whatever the high
     /// watermark is.
     pub fn has_nothing_from(&self, partition: &TopicPartition, from: Offset) -> bool {
         let leader = self.partitions.get(partition).filter(|p| p.is_led()).and_then(|p| p.logs.get(Machine(p.leader)));
@@ -744,8 +744,8 @@ impl Ghost {
         }
     }
 
-    /// Log matching, as far as it can newly break: what enters this replica's high watermark must be the
-    /// committed log, or extend it. What extends it must be on every member of the ISR (strong ISR).
+    /// Log matching, as far as it can newly break: records that this replica's high watermark passes must match the
+    /// committed log, or extend it. Records that extend it must be on every member of the ISR (strong ISR).
     fn high_watermark(
         &mut self,
         at: Time,
@@ -761,7 +761,7 @@ impl Ghost {
         let copies = (replica.isr_size, ghost.replicas.len());
         // A replica's own may go back when it restarts or begins to lead, but not while it leads.
         let went_back = as_leader && replica.reigns_with.replace(offset).is_some_and(|highest| offset < highest);
-        // One that only followed the log down shows nothing new: who cuts its log may have to cut it once more.
+        // One that only followed the log down shows nothing new, because truncation can take several rounds.
         let shows = as_leader || offset > before;
         let mismatch = shows.then(|| ghost.compare(machine, offset.min(ghost.true_high_watermark))).flatten();
         let (mut weak, mut broken) = (Vec::new(), Vec::new());
@@ -842,7 +842,7 @@ impl Ghost {
         }
     }
 
-    /// The leader's maximal ISR holds whoever may be elected (KIP-497).
+    /// The leader's maximal ISR holds every electable replica (KIP-497).
     fn quorum_superset(&mut self, at: Time, partition: &TopicPartition) {
         let Some(ghost) = self.partitions.get(partition).filter(|ghost| ghost.is_led()) else { return };
         let leader = &ghost.logs[Machine(ghost.leader)];
@@ -859,7 +859,7 @@ impl Ghost {
         self.violate("quorum-superset", at, partition, detail);
     }
 
-    /// An acknowledgement under acks=all promises that whoever may be elected has the records. Below the high watermark
+    /// An acknowledgement under acks=all promises that every electable replica has the records. Below the high watermark
     /// of the leader of the present that has been checked.
     fn acknowledged(&mut self, at: Time, machine: Machine, partition: &TopicPartition, base: Offset, last: Offset) {
         self.replica(partition, machine);
@@ -1065,7 +1065,7 @@ impl PartitionGhost {
         differs.into_iter().chain(is_short).min().map(|lacks| lacks.max(from))
     }
 
-    /// Members of the controller's ISR that do not hold `news`, what is told to be committed in [from, end): the
+    /// Members of the controller's ISR that do not hold `news`, the records reported as committed in [from, end): the
     /// violation, and why.
     fn weak_members(&self, from: Offset, end: Offset, news: &[BatchInfo]) -> Vec<(&'static str, String)> {
         self.isr.iter().filter_map(|member| self.differs(Machine(*member), from, end, news)).collect()

@@ -25,7 +25,7 @@ fn batch(offset: i64, epoch: i32, content: u32) -> BatchInfo {
     }
 }
 
-/// A ghost that is told one fact after another, and the controller's partition epoch.
+/// A ghost that receives one fact after another, and the controller's partition epoch.
 #[derive(Default)]
 struct Told(Ghost, i32);
 
@@ -169,11 +169,12 @@ fn another_record_below_the_high_watermark_breaks_log_matching() {
     };
     assert!(joined(1).violations().is_empty(), "{:?}", joined(1).0.violations);
     assert_eq!(joined(2).violations(), ["strong-isr"]);
-    // A follower that begins its log anew where the leader's begins, within a batch.
+    // A follower that restarts its log where the leader's begins, within a batch.
     let whole = BatchInfo { last_offset: Offset(1), ..batch(0, 0, 10) };
     let told = Told::default().elects(1, 0, &[1]).appends(1, &[whole]).high_watermark(1, 2, true);
-    let anew = told.moves_log_start(1, 1, LogStartReason::DeleteRecords).moves_log_start(2, 1, LogStartReason::Leader);
-    assert!(anew.high_watermark(2, 1, false).violations().is_empty());
+    let restarted =
+        told.moves_log_start(1, 1, LogStartReason::DeleteRecords).moves_log_start(2, 1, LogStartReason::Leader);
+    assert!(restarted.high_watermark(2, 1, false).violations().is_empty());
     // Beyond its high watermark a replica may hold what it likes.
     let beyond = healthy().truncates(3, 2, 1).appends(3, &[batch(1, 0, 99)]).high_watermark(3, 1, false);
     assert!(beyond.violations().is_empty());
@@ -195,7 +196,7 @@ fn a_log_that_begins_later_than_retention_made_any_begin_is_incomplete() {
 
 #[test]
 fn compaction_is_not_loss_but_only_where_it_was() {
-    // Broker 2 loses offset 0 and rewrites offset 1; broker 3 starts anew from what broker 2 holds.
+    // Broker 2 loses offset 0 and rewrites offset 1; broker 3 starts over from what broker 2 holds.
     let compacted = || healthy().high_watermark(2, 2, false).compacts(2, 2, &[batch(1, 0, 91)]);
     let told = compacted().elects(2, 1, &[2, 3]).truncates(3, 2, 0).appends(3, &[batch(1, 0, 91)]);
     let told = told.high_watermark(3, 2, false).elects(3, 2, &[2, 3]);

@@ -217,7 +217,7 @@ mod tests {
         TopicPartition::new("orders", 0)
     }
 
-    /// A ghost that is told one fact each second.
+    /// A ghost that receives one fact each second.
     struct Told(Ghost, Time, i32);
 
     impl Told {

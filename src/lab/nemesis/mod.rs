@@ -15,7 +15,7 @@ use std::time::Duration;
 use self::machines::Turn;
 use super::cluster::{AdminRequest, Cluster};
 use super::outcome::FiredFault;
-use super::recorder::State;
+use super::recorder::RunState;
 use crate::coordinator;
 use crate::protocol::{BrokerId, TopicPartition};
 use crate::scenario::{
@@ -345,7 +345,7 @@ impl Nemesis {
     }
 
     /// Whether everything that administrators asked for was answered, or given up.
-    pub fn is_answered(&self, state: &State) -> bool {
+    pub fn is_answered(&self, state: &RunState) -> bool {
         self.administrators.keys().all(|administrator| state.admin_done.contains_key(administrator))
     }
 

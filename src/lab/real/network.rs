@@ -2,7 +2,7 @@
 //! listened to. The rules for messages and the arithmetic of links are those of the simulated network.
 //!
 //! Each server has an address of its own on the loopback interface. For each other server there is one more address, which
-//! leads here, so that it is known who connects to whom. Clients say who they are.
+//! leads here, so that it is known the two ends of the connection. Clients say who they are.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ use crate::world::{ConnId, Time};
 /// Messages that wait on a link, per connection and direction. Then its sender has to wait.
 const QUEUED_MAX: usize = 1_024;
 
-/// The system's timers are no more precise than this. What is due sooner leaves at once.
+/// The system's timers are no more precise than this. A message that is due sooner leaves at once.
 const TIMER_PRECISION: Duration = Duration::from_millis(1);
 
 /// How long to wait when the system refuses to accept a connection.
@@ -144,7 +144,7 @@ impl Network {
         })
     }
 
-    /// `ends`: who connects to whom. Clients say it themselves.
+    /// `ends`: the two ends of the connection. Clients say it themselves.
     async fn accept(self: Rc<Network>, listener: TcpListener, ends: Option<[Machine; 2]>) {
         loop {
             match listener.accept().await {

@@ -152,7 +152,7 @@ impl Controller {
             let length = file.metadata()?.len();
             let mut from = self.read.get(&path).copied().unwrap_or(0);
             if length < from {
-                // It was truncated: what was there before is read again.
+                // It was truncated, so its earlier part is read again.
                 (self.read, self.records) = (BTreeMap::new(), BTreeMap::new());
                 from = 0;
             }

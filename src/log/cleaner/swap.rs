@@ -22,37 +22,37 @@ pub const SWAP_SUFFIX: &str = ".swap";
 
 /// One call to the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Step {
+pub(super) enum SwapStep {
     Rename { from: String, to: String },
     Remove(String),
     SyncDir(String),
 }
 
-impl Step {
+impl SwapStep {
     pub fn run(&self, disk: &Disk) -> io::Result<()> {
         match self {
-            Step::Rename { from, to } => disk.rename(from, to),
-            Step::Remove(path) => disk.remove_file(path),
-            Step::SyncDir(dir) => disk.sync_dir(dir),
+            SwapStep::Rename { from, to } => disk.rename(from, to),
+            SwapStep::Remove(path) => disk.remove_file(path),
+            SwapStep::SyncDir(dir) => disk.sync_dir(dir),
         }
     }
 }
 
 /// Steps 2 to 4 in the log's directory `dir`: `cleaned`, durable under `.cleaned`, takes the place of `originals`.
-pub(super) fn steps(dir: &str, cleaned: &Segment, originals: &[Segment]) -> Vec<Step> {
+pub(super) fn steps(dir: &str, cleaned: &Segment, originals: &[Segment]) -> Vec<SwapStep> {
     let file =
         |base_offset, extension: &str, suffix: &str| format!("{}{suffix}", segment::file(dir, base_offset, extension));
     let path = |extension: &str, suffix| file(cleaned.base_offset(), extension, suffix);
     let rename = |from: &'static str, to: &'static str| {
-        let one = move |extension: &&str| Step::Rename { from: path(extension, from), to: path(extension, to) };
+        let one = move |extension: &&str| SwapStep::Rename { from: path(extension, from), to: path(extension, to) };
         cleaned.extensions().iter().map(one)
     };
     let remove = |original: &Segment| {
         let base_offset = original.base_offset();
-        original.extensions().iter().map(move |extension| Step::Remove(file(base_offset, extension, "")))
+        original.extensions().iter().map(move |extension| SwapStep::Remove(file(base_offset, extension, "")))
     };
-    let sync = || Step::SyncDir(dir.to_owned());
-    let mut steps: Vec<Step> = rename(CLEANED_SUFFIX, SWAP_SUFFIX).collect();
+    let sync = || SwapStep::SyncDir(dir.to_owned());
+    let mut steps: Vec<SwapStep> = rename(CLEANED_SUFFIX, SWAP_SUFFIX).collect();
     steps.push(sync());
     steps.extend(originals.iter().flat_map(remove));
     steps.push(sync());

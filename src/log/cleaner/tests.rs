@@ -4,7 +4,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::swap::{self, Step};
+use super::swap::{self, SwapStep};
 use super::*;
 use crate::log::compression::{self, ALL, Compression};
 use crate::log::testing::{Machine, TOPIC_ID, batch_of, keyed_batch, open_directory, orders};
@@ -329,7 +329,7 @@ fn what_is_appended_after_recovery_cut_the_log_is_dirty_whatever_was_clean_befor
 }
 
 /// The steps of a compaction of `log`, its first group, with the cleaned segment written.
-fn prepared(log: &mut Compacted) -> Vec<Step> {
+fn prepared(log: &mut Compacted) -> Vec<SwapStep> {
     let dirt = log.log.dirt(None, 100);
     let map = log.log.build_offset_map(&dirt, OFFSET_MAP_KEYS).unwrap();
     let end = map.latest.unwrap() + 1;

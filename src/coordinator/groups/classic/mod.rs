@@ -13,7 +13,7 @@ use kafka_protocol::protocol::{Decodable, StrBytes};
 use rustc_hash::FxBuildHasher;
 
 pub(super) use self::member::{Member, Protocols, protocols_of};
-use super::record::{GroupMetadataValue, MemberMetadata, Record};
+use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 use crate::protocol::{ErrorCode, Offset};
 
 /// `ConsumerProtocol.PROTOCOL_TYPE`
@@ -21,7 +21,7 @@ pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// `ClassicGroupState`. Kafka's fifth, Dead, is that of a coordinator which has been unloaded: here it is gone then.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum State {
+pub(super) enum ClassicGroupState {
     /// No members. Offsets may be there.
     Empty,
     /// Members are asked to rejoin.
@@ -31,13 +31,13 @@ pub(super) enum State {
     Stable,
 }
 
-impl State {
+impl ClassicGroupState {
     pub fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::PreparingRebalance => "PreparingRebalance",
-            State::CompletingRebalance => "CompletingRebalance",
-            State::Stable => "Stable",
+            ClassicGroupState::Empty => "Empty",
+            ClassicGroupState::PreparingRebalance => "PreparingRebalance",
+            ClassicGroupState::CompletingRebalance => "CompletingRebalance",
+            ClassicGroupState::Stable => "Stable",
         }
     }
 }
@@ -52,8 +52,8 @@ pub(super) struct InitialDelay {
 #[derive(Debug)]
 pub(super) struct ClassicGroup {
     pub id: StrBytes,
-    pub state: State,
-    pub previous_state: Option<State>,
+    pub state: ClassicGroupState,
+    pub previous_state: Option<ClassicGroupState>,
     /// By the wall clock; what offset retention counts from (KIP-211). `None` after loading an old record.
     pub state_timestamp_ms: Option<i64>,
     pub protocol_type: Option<StrBytes>,
@@ -82,7 +82,7 @@ impl ClassicGroup {
     pub fn new(id: StrBytes, wall_clock_ms: i64) -> ClassicGroup {
         ClassicGroup {
             id,
-            state: State::Empty,
+            state: ClassicGroupState::Empty,
             previous_state: None,
             state_timestamp_ms: Some(wall_clock_ms),
             protocol_type: None,
@@ -102,7 +102,8 @@ impl ClassicGroup {
 
     /// A stable group of these members, with a protocol that all support and without assignments.
     pub fn stable(id: StrBytes, generation: i32, members: Vec<Member>, wall_clock_ms: i64) -> ClassicGroup {
-        let mut group = ClassicGroup { state: State::Stable, generation, ..ClassicGroup::new(id, wall_clock_ms) };
+        let mut group =
+            ClassicGroup { state: ClassicGroupState::Stable, generation, ..ClassicGroup::new(id, wall_clock_ms) };
         for member in members {
             group.add(member);
         }
@@ -114,7 +115,7 @@ impl ClassicGroup {
     /// The group that a record tells of.
     pub fn from_record(id: StrBytes, value: GroupMetadataValue, visible_from: Offset) -> ClassicGroup {
         let mut group = ClassicGroup::new(id, 0);
-        group.state = if value.members.is_empty() { State::Empty } else { State::Stable };
+        group.state = if value.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::Stable };
         group.state_timestamp_ms = (value.state_timestamp_ms != -1).then_some(value.state_timestamp_ms);
         group.protocol_type = Some(value.protocol_type).filter(|t| !t.is_empty());
         group.protocol_name.clone_from(&value.protocol);
@@ -130,7 +131,7 @@ impl ClassicGroup {
     }
 
     /// The record of the group in this generation, with these assignments.
-    pub fn record(&self, assignments: impl Fn(&Member) -> bytes::Bytes) -> Record {
+    pub fn record(&self, assignments: impl Fn(&Member) -> bytes::Bytes) -> GroupRecord {
         let member = |member: &Member| MemberMetadata {
             member_id: member.id.clone(),
             group_instance_id: member.instance_id.clone(),
@@ -146,7 +147,7 @@ impl ClassicGroup {
 
     /// The record of a group that has just been made: without the members that are about to join
     /// (`newEmptyGroupMetadataRecord`).
-    pub fn empty_record(&self) -> Record {
+    pub fn empty_record(&self) -> GroupRecord {
         let value = GroupMetadataValue {
             protocol_type: StrBytes::default(),
             generation: 0,
@@ -155,10 +156,10 @@ impl ClassicGroup {
             state_timestamp_ms: self.state_timestamp_ms.unwrap_or(-1),
             members: Vec::new(),
         };
-        Record::GroupMetadata { group: self.id.clone(), value: Some(value) }
+        GroupRecord::GroupMetadata { group: self.id.clone(), value: Some(value) }
     }
 
-    fn record_of(&self, members: Vec<MemberMetadata>) -> Record {
+    fn record_of(&self, members: Vec<MemberMetadata>) -> GroupRecord {
         let value = GroupMetadataValue {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation: self.generation,
@@ -167,14 +168,16 @@ impl ClassicGroup {
             state_timestamp_ms: self.state_timestamp_ms.unwrap_or(-1),
             members,
         };
-        Record::GroupMetadata { group: self.id.clone(), value: Some(value) }
+        GroupRecord::GroupMetadata { group: self.id.clone(), value: Some(value) }
     }
 
-    pub fn transition_to(&mut self, state: State, wall_clock_ms: i64) {
+    pub fn transition_to(&mut self, state: ClassicGroupState, wall_clock_ms: i64) {
         let is_valid = match state {
-            State::Empty | State::CompletingRebalance => self.state == State::PreparingRebalance,
-            State::PreparingRebalance => self.can_rebalance(),
-            State::Stable => self.state == State::CompletingRebalance,
+            ClassicGroupState::Empty | ClassicGroupState::CompletingRebalance => {
+                self.state == ClassicGroupState::PreparingRebalance
+            }
+            ClassicGroupState::PreparingRebalance => self.can_rebalance(),
+            ClassicGroupState::Stable => self.state == ClassicGroupState::CompletingRebalance,
         };
         assert!(is_valid, "group {} cannot go from {:?} to {state:?}", self.id, self.state);
         self.previous_state = Some(self.state);
@@ -184,8 +187,8 @@ impl ClassicGroup {
 
     pub fn can_rebalance(&self) -> bool {
         match self.state {
-            State::Stable | State::CompletingRebalance | State::Empty => true,
-            State::PreparingRebalance => false,
+            ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance | ClassicGroupState::Empty => true,
+            ClassicGroupState::PreparingRebalance => false,
         }
     }
 
@@ -261,8 +264,8 @@ impl ClassicGroup {
     /// Whether a rebalance waits for nobody any more. The first members of a group wait for others
     /// (`group.initial.rebalance.delay.ms`).
     pub fn may_complete_join(&self) -> bool {
-        self.state == State::PreparingRebalance
-            && self.previous_state != Some(State::Empty)
+        self.state == ClassicGroupState::PreparingRebalance
+            && self.previous_state != Some(ClassicGroupState::Empty)
             && self.has_all_members_joined()
     }
 
@@ -290,7 +293,7 @@ impl ClassicGroup {
 
     /// Whether a member with these protocols can be in the group: one of them is known to all members.
     pub fn supports_protocols(&self, protocol_type: &StrBytes, protocols: &Protocols) -> bool {
-        if self.state == State::Empty {
+        if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         self.protocol_type.as_ref() == Some(protocol_type)
@@ -317,7 +320,8 @@ impl ClassicGroup {
             self.members.is_empty() || self.leader.as_ref().is_some_and(|leader| self.members.contains_key(leader))
         );
         self.generation += 1;
-        let state = if self.members.is_empty() { State::Empty } else { State::CompletingRebalance };
+        let state =
+            if self.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::CompletingRebalance };
         self.protocol_name = (!self.members.is_empty()).then(|| self.select_protocol());
         self.subscribed_topics = self.compute_subscribed_topics();
         self.transition_to(state, wall_clock_ms);

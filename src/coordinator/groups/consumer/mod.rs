@@ -16,7 +16,7 @@ pub(super) use self::assignor::{Assignment, LeftUnassigned, Subscriber, assign};
 pub(super) use self::reconcile::{Target, each, reconcile};
 use self::regexes::Regexes;
 use super::record::{
-    ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState, Partitions, Record, TargetEpoch,
+    ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch,
     TopicMetadata,
 };
 use super::shard::Moment;
@@ -312,19 +312,19 @@ impl ConsumerGroup {
         self.metadata_deadline = None;
     }
 
-    pub fn record(&self, record: ConsumerRecord) -> Record {
-        Record::Consumer { group: self.id.clone(), record }
+    pub fn record(&self, record: ConsumerRecord) -> GroupRecord {
+        GroupRecord::Consumer { group: self.id.clone(), record }
     }
 
-    pub fn member_record(&self, member: &Member) -> Record {
+    pub fn member_record(&self, member: &Member) -> GroupRecord {
         self.record(ConsumerRecord::Member { member: member.id.clone(), value: Some(member.metadata.clone()) })
     }
 
-    pub fn target_record(&self, member: &StrBytes, target: &Partitions) -> Record {
+    pub fn target_record(&self, member: &StrBytes, target: &Partitions) -> GroupRecord {
         self.record(ConsumerRecord::TargetAssignment { member: member.clone(), value: Some(target.clone()) })
     }
 
-    pub fn current_record(&self, member: &Member) -> Record {
+    pub fn current_record(&self, member: &Member) -> GroupRecord {
         self.record(ConsumerRecord::CurrentAssignment {
             member: member.id.clone(),
             value: Some(member.current.clone()),
@@ -332,7 +332,7 @@ impl ConsumerGroup {
     }
 
     /// The tombstones of a member. Their order matters: a member goes last.
-    pub fn member_tombstones(&self, member: &StrBytes) -> [Record; 3] {
+    pub fn member_tombstones(&self, member: &StrBytes) -> [GroupRecord; 3] {
         [
             self.record(ConsumerRecord::CurrentAssignment { member: member.clone(), value: None }),
             self.record(ConsumerRecord::TargetAssignment { member: member.clone(), value: None }),
@@ -341,7 +341,7 @@ impl ConsumerGroup {
     }
 
     /// The tombstones of the group with all its members (`createGroupTombstoneRecords`).
-    pub fn tombstones(&self) -> Vec<Record> {
+    pub fn tombstones(&self) -> Vec<GroupRecord> {
         let current = |member: &StrBytes| ConsumerRecord::CurrentAssignment { member: member.clone(), value: None };
         let target = |member: &StrBytes| ConsumerRecord::TargetAssignment { member: member.clone(), value: None };
         let member = |member: &StrBytes| ConsumerRecord::Member { member: member.clone(), value: None };
@@ -357,9 +357,9 @@ impl ConsumerGroup {
     }
 
     /// The records of a group that was made from something else (`createConsumerGroupRecords`).
-    pub fn records(&self) -> Vec<Record> {
+    pub fn records(&self) -> Vec<GroupRecord> {
         let target = |id: &StrBytes| self.target.get(id).cloned().unwrap_or_default();
-        let mut records: Vec<Record> = self.members.values().map(|member| self.member_record(member)).collect();
+        let mut records: Vec<GroupRecord> = self.members.values().map(|member| self.member_record(member)).collect();
         records.push(self.record(ConsumerRecord::Group(Some(self.epoch))));
         records.extend(self.members.keys().map(|id| self.target_record(id, &target(id))));
         let (epoch, timestamp_ms) = (self.assignment_epoch, self.assignment_timestamp_ms);

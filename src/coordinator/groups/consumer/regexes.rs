@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use regex::Regex;
 
 use super::{ConsumerGroup, Member};
-use crate::coordinator::groups::record::{ConsumerRecord, Record, ResolvedRegex, TopicMetadata};
+use crate::coordinator::groups::record::{ConsumerRecord, GroupRecord, ResolvedRegex, TopicMetadata};
 use crate::coordinator::groups::request::Refusal;
 use crate::coordinator::groups::shard::Moment;
 use crate::protocol::ErrorCode;
@@ -79,7 +79,7 @@ impl ConsumerGroup {
         members: &[&Member],
         before: &Member,
         member: &Member,
-        records: &mut Vec<Record>,
+        records: &mut Vec<GroupRecord>,
     ) -> Result<RegexUpdate, Refusal> {
         let (former, regex) = (regex_of(before), regex_of(member));
         let regexes: BTreeSet<&StrBytes> = members.iter().copied().filter_map(regex_of).collect();
@@ -105,7 +105,7 @@ impl ConsumerGroup {
     /// The records of what the expressions of the members stand for now (`refreshRegularExpressions`,
     /// `handleRegularExpressionsResult`), and with them the group epoch if that is something else. Internal topics are
     /// topics like others.
-    pub fn resolve_regexes(&self, moment: Moment<'_>) -> Vec<Record> {
+    pub fn resolve_regexes(&self, moment: Moment<'_>) -> Vec<GroupRecord> {
         let (version, timestamp_ms) = (moment.topics.version(), moment.wall_ms);
         let mut regexes = Regexes::new();
         for regex in self.members.values().filter_map(regex_of) {
@@ -126,7 +126,7 @@ impl ConsumerGroup {
         let of_regex = |(regex, resolved): (StrBytes, ResolvedRegex)| {
             self.record(ConsumerRecord::RegularExpression { regex, value: Some(resolved) })
         };
-        let mut records: Vec<Record> = regexes.into_iter().map(of_regex).collect();
+        let mut records: Vec<GroupRecord> = regexes.into_iter().map(of_regex).collect();
         if topics != self.topics {
             has_changed = true;
             records.push(self.record(ConsumerRecord::PartitionMetadata(Some(topics))));
@@ -138,14 +138,14 @@ impl ConsumerGroup {
     }
 
     /// The tombstones of the expressions that nobody has any more once `members` are gone.
-    pub fn regex_tombstones_without(&self, members: &[&StrBytes]) -> Vec<Record> {
+    pub fn regex_tombstones_without(&self, members: &[&StrBytes]) -> Vec<GroupRecord> {
         let others = self.members_with(None, members);
         let of_others: BTreeSet<&StrBytes> = others.into_iter().filter_map(regex_of).collect();
         let gone = self.regexes.keys().filter(|regex| !of_others.contains(regex));
         gone.filter_map(|regex| self.regex_tombstone(regex)).collect()
     }
 
-    fn regex_tombstone(&self, regex: &StrBytes) -> Option<Record> {
+    fn regex_tombstone(&self, regex: &StrBytes) -> Option<GroupRecord> {
         self.regexes
             .contains_key(regex)
             .then(|| self.record(ConsumerRecord::RegularExpression { regex: regex.clone(), value: None }))

@@ -31,7 +31,7 @@ const FLEXIBLE: i16 = 4;
 
 /// One record of `__consumer_offsets`; a value of `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Record {
+pub enum GroupRecord {
     OffsetCommit { group: StrBytes, topic: StrBytes, partition: i32, value: Option<OffsetAndMetadata> },
     GroupMetadata { group: StrBytes, value: Option<GroupMetadataValue> },
     Consumer { group: StrBytes, record: ConsumerRecord },
@@ -91,50 +91,50 @@ fn put_bytes(out: &mut BytesMut, bytes: &Bytes) {
     out.put_slice(bytes);
 }
 
-impl Record {
+impl GroupRecord {
     pub(super) fn key(&self) -> Bytes {
         let mut out = BytesMut::new();
         match self {
-            Record::OffsetCommit { group, topic, partition, value: _ } => {
+            GroupRecord::OffsetCommit { group, topic, partition, value: _ } => {
                 out.put_i16(OFFSET_COMMIT_KEY);
                 put_string(&mut out, group);
                 put_string(&mut out, topic);
                 out.put_i32(*partition);
             }
-            Record::GroupMetadata { group, value: _ } => {
+            GroupRecord::GroupMetadata { group, value: _ } => {
                 out.put_i16(GROUP_METADATA_KEY);
                 put_string(&mut out, group);
             }
-            Record::Consumer { group, record } => record.put_key(group, &mut out),
+            GroupRecord::Consumer { group, record } => record.put_key(group, &mut out),
         }
         out.freeze()
     }
 
     pub(super) fn value(&self) -> Option<Bytes> {
         match self {
-            Record::OffsetCommit { value, .. } => value.as_ref().map(OffsetAndMetadata::encode),
-            Record::GroupMetadata { value, .. } => value.as_ref().map(GroupMetadataValue::encode),
-            Record::Consumer { record, .. } => record.value(),
+            GroupRecord::OffsetCommit { value, .. } => value.as_ref().map(OffsetAndMetadata::encode),
+            GroupRecord::GroupMetadata { value, .. } => value.as_ref().map(GroupMetadataValue::encode),
+            GroupRecord::Consumer { record, .. } => record.value(),
         }
     }
 
     /// `None`: of a type that we do not know.
-    pub(super) fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Record>, DecodeError> {
+    pub(super) fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<GroupRecord>, DecodeError> {
         let mut key = Reader::new(key);
         let kind = key.i16()?;
         if OFFSET_COMMIT_KEYS.contains(&kind) {
             let (group, topic, partition) = (string(&mut key)?, string(&mut key)?, key.i32()?);
             let value = value.map(OffsetAndMetadata::decode).transpose()?;
-            return Ok(Some(Record::OffsetCommit { group, topic, partition, value }));
+            return Ok(Some(GroupRecord::OffsetCommit { group, topic, partition, value }));
         }
         if kind == GROUP_METADATA_KEY {
             let group = string(&mut key)?;
             let value = value.map(GroupMetadataValue::decode).transpose()?;
-            return Ok(Some(Record::GroupMetadata { group, value }));
+            return Ok(Some(GroupRecord::GroupMetadata { group, value }));
         }
         if ConsumerRecord::is_key(kind) {
             let (group, record) = ConsumerRecord::decode(kind, &mut key, value)?;
-            return Ok(Some(Record::Consumer { group, record }));
+            return Ok(Some(GroupRecord::Consumer { group, record }));
         }
         Ok(None)
     }
@@ -255,8 +255,8 @@ impl MemberMetadata {
 }
 
 /// A record that was read, if it is understood (`CoordinatorLoaderImpl`).
-pub(super) fn understood(offset: Offset, key: Bytes, value: Option<Bytes>) -> Option<Record> {
-    let record = Record::decode(key, value);
+pub(super) fn understood(offset: Offset, key: Bytes, value: Option<Bytes>) -> Option<GroupRecord> {
+    let record = GroupRecord::decode(key, value);
     if let Err(error) = &record {
         tracing::warn!(%error, %offset, "a record of __consumer_offsets is not understood");
     }
@@ -271,7 +271,7 @@ mod tests {
         StrBytes::from_static_str(text)
     }
 
-    fn offset_commit(expire_timestamp_ms: Option<i64>) -> Record {
+    fn offset_commit(expire_timestamp_ms: Option<i64>) -> GroupRecord {
         let leader_epoch = if expire_timestamp_ms.is_some() { -1 } else { 4 };
         let value = OffsetAndMetadata {
             offset: 42,
@@ -280,10 +280,10 @@ mod tests {
             commit_timestamp_ms: 1_000,
             expire_timestamp_ms,
         };
-        Record::OffsetCommit { group: text("g"), topic: text("orders"), partition: 3, value: Some(value) }
+        GroupRecord::OffsetCommit { group: text("g"), topic: text("orders"), partition: 3, value: Some(value) }
     }
 
-    fn group() -> Record {
+    fn group() -> GroupRecord {
         let member = MemberMetadata {
             member_id: text("m-1"),
             group_instance_id: Some(text("i")),
@@ -302,18 +302,18 @@ mod tests {
             state_timestamp_ms: 99,
             members: vec![member.clone(), MemberMetadata { group_instance_id: None, ..member }],
         };
-        Record::GroupMetadata { group: text("g"), value: Some(value) }
+        GroupRecord::GroupMetadata { group: text("g"), value: Some(value) }
     }
 
     #[test]
     fn records_come_back_as_they_were_written() {
         let tombstones = [
-            Record::OffsetCommit { group: text("g"), topic: text("t"), partition: 0, value: None },
-            Record::GroupMetadata { group: text("g"), value: None },
+            GroupRecord::OffsetCommit { group: text("g"), topic: text("t"), partition: 0, value: None },
+            GroupRecord::GroupMetadata { group: text("g"), value: None },
         ];
         let mut records = vec![offset_commit(None), offset_commit(Some(5)), group()];
         records.extend(tombstones);
-        let decoded: Vec<Record> =
+        let decoded: Vec<GroupRecord> =
             records.iter().filter_map(|record| understood(Offset::ZERO, record.key(), record.value())).collect();
         assert_eq!(decoded, records);
     }
@@ -332,13 +332,13 @@ mod tests {
     fn the_flexible_version_is_read_too() {
         let flexible = b"\0\x04\0\0\0\0\0\0\0\x2a\0\0\0\x04\x02m\0\0\0\0\0\0\x03\xe8\0";
         let value = OffsetAndMetadata::decode(Bytes::from_static(flexible)).expect("version 4");
-        let Record::OffsetCommit { value: Some(plain), .. } = offset_commit(None) else { unreachable!() };
+        let GroupRecord::OffsetCommit { value: Some(plain), .. } = offset_commit(None) else { unreachable!() };
         assert_eq!(value, plain);
     }
 
     #[test]
     fn an_unknown_type_is_no_error_and_a_short_record_is_one() {
-        assert_eq!(Record::decode(Bytes::from_static(b"\0\x0a\0\x01g"), None), Ok(None));
-        assert!(Record::decode(Bytes::from_static(b"\0\x02\0\x05g"), None).is_err());
+        assert_eq!(GroupRecord::decode(Bytes::from_static(b"\0\x0a\0\x01g"), None), Ok(None));
+        assert!(GroupRecord::decode(Bytes::from_static(b"\0\x02\0\x05g"), None).is_err());
     }
 }

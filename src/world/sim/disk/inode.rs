@@ -302,7 +302,7 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Debug)]
-    enum Step {
+    enum FileOperation {
         Append(Vec<u8>),
         Write(usize, Vec<u8>),
         Truncate(usize),
@@ -319,20 +319,20 @@ mod tests {
         Rot(usize),
     }
 
-    fn step() -> impl Strategy<Value = Step> {
+    fn step() -> impl Strategy<Value = FileOperation> {
         let data = || proptest::collection::vec(any::<u8>(), 0..6000);
         prop_oneof![
-            4 => data().prop_map(Step::Append),
-            2 => (any::<usize>(), data()).prop_map(|(at, data)| Step::Write(at, data)),
-            2 => any::<usize>().prop_map(Step::Truncate),
-            2 => (any::<usize>(), 0..6000usize).prop_map(|(at, max)| Step::Read(at, max)),
-            2 => Just(Step::Sync),
-            1 => Just(Step::Forsake),
-            1 => (any::<usize>(), 1..6000usize).prop_map(|(at, bytes)| Step::Lose(at, bytes)),
-            1 => (any::<usize>(), data()).prop_map(|(at, data)| Step::OverwriteMedium(at, data)),
-            1 => Just(Step::DropCleanPages),
-            1 => (any::<u64>(), any::<bool>()).prop_map(|(pages, cut)| Step::LosePower(pages, cut)),
-            1 => any::<usize>().prop_map(Step::Rot),
+            4 => data().prop_map(FileOperation::Append),
+            2 => (any::<usize>(), data()).prop_map(|(at, data)| FileOperation::Write(at, data)),
+            2 => any::<usize>().prop_map(FileOperation::Truncate),
+            2 => (any::<usize>(), 0..6000usize).prop_map(|(at, max)| FileOperation::Read(at, max)),
+            2 => Just(FileOperation::Sync),
+            1 => Just(FileOperation::Forsake),
+            1 => (any::<usize>(), 1..6000usize).prop_map(|(at, bytes)| FileOperation::Lose(at, bytes)),
+            1 => (any::<usize>(), data()).prop_map(|(at, data)| FileOperation::OverwriteMedium(at, data)),
+            1 => Just(FileOperation::DropCleanPages),
+            1 => (any::<u64>(), any::<bool>()).prop_map(|(pages, cut)| FileOperation::LosePower(pages, cut)),
+            1 => any::<usize>().prop_map(FileOperation::Rot),
         ]
     }
 
@@ -417,35 +417,35 @@ mod tests {
             for step in steps {
                 let len = model.cached.len();
                 match step {
-                    Step::Append(data) => {
+                    FileOperation::Append(data) => {
                         let half = data.len() / 2;
                         prop_assert_eq!(inode.append(&data[..half], &data[half..]), &data);
                         model.write(len, &data);
                     }
-                    Step::Write(at, data) => {
+                    FileOperation::Write(at, data) => {
                         let at = at % (len + 1);
                         inode.write(at as u64, &data);
                         model.write(at, &data);
                     }
-                    Step::Truncate(to) => {
+                    FileOperation::Truncate(to) => {
                         let to = to % (len + 1);
                         inode.truncate(to as u64);
                         model.truncate(to);
                     }
-                    Step::Read(at, max) => {
+                    FileOperation::Read(at, max) => {
                         let at = at % (len + 2);
                         let end = (at + max).min(len);
                         prop_assert_eq!(&inode.read(at as u64, max).into_bytes()[..], &model.cached[at.min(end)..end]);
                     }
-                    Step::Sync => {
+                    FileOperation::Sync => {
                         inode.sync();
                         model.sync();
                     }
-                    Step::Forsake => {
+                    FileOperation::Forsake => {
                         inode.forsake_pending();
                         model.dirty.clear();
                     }
-                    Step::Lose(at, bytes) => {
+                    FileOperation::Lose(at, bytes) => {
                         let at = at % (len + 1);
                         let bytes = bytes.min(len - at);
                         inode.forsake(at as u64, bytes);
@@ -453,7 +453,7 @@ mod tests {
                             model.dirty.remove(&(page as usize));
                         }
                     }
-                    Step::OverwriteMedium(at, data) => {
+                    FileOperation::OverwriteMedium(at, data) => {
                         let at = at % (len + 1);
                         inode.overwrite_medium(at as u64, &data);
                         let end = (at + data.len()).min(model.medium.len());
@@ -461,17 +461,17 @@ mod tests {
                             model.medium[at..end].copy_from_slice(&data[..end - at]);
                         }
                     }
-                    Step::DropCleanPages => {
+                    FileOperation::DropCleanPages => {
                         inode.drop_clean_pages();
                         model.drop_clean();
                     }
-                    Step::LosePower(chosen, cut) => {
+                    FileOperation::LosePower(chosen, cut) => {
                         let pages = inode.pending_pages();
                         let pages: Vec<u64> = pages.into_iter().filter(|page| chosen >> (page % 64) & 1 == 1).collect();
                         inode.lose_power(&pages, cut);
                         model.lose_power(&pages, cut);
                     }
-                    Step::Rot(at) => {
+                    FileOperation::Rot(at) => {
                         let at = at % (len + 1);
                         prop_assert_eq!(inode.rot(at as u64, 0x10), at < len);
                         if at < len {
