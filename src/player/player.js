@@ -330,7 +330,7 @@
       const { at, kind, args: a } = change;
       // `who` is where it happened, and `after` the machine whose last event led to it.
       const note = (text, who, after, isLoss) => {
-        const cause = events.findLastIndex(event => event.who === after);
+        const cause = events.findLast(event => event.who === after);
         events.push({ at, text, who, cause, isLoss });
       };
       if (['sent', 'failed', 'unknown', 'back'].includes(kind) && a[0] === value) note(sentence(run, change, S), 'p');
@@ -364,13 +364,45 @@
     return events;
   }
 
+  // The latest events of all records, each with the event on another machine that caused it.
+  function messagesOf(run) {
+    const S = stateAt(run, -1),
+      events = [],
+      holds = {},
+      follows = {},
+      writers = {},
+      leads = id => S.brokers[id]?.leads != null;
+    for (const change of run.changes.slice(0, run.ends[frame])) {
+      const { at, kind, args: a } = change;
+      const note = (who, from, values = []) => {
+        // A deposed leader still appends as the leader.
+        const text = sentence(run, change, { ...S, leader: leads(who) ? who : -1 });
+        if (!text) return;
+        events.push({ at, text, who, cause: holds[[from, values.at(-1)]], isLoss: kind === 'down' });
+        for (const value of values.filter(value => value >= 0)) {
+          holds[[who, value]] = events.at(-1);
+          if (from === 'p') writers[value] = who;
+        }
+      };
+      if (kind === 'follows') follows[a[0]] = a[1];
+      if (kind === 'sent') note('p', null, a);
+      if (kind === 'has') note(a[0], leads(a[0]) ? 'p' : (follows[a[0]] ?? S.leader), a[3]);
+      if (kind === 'acked') note('p', leads(writers[a[0]]) || !leads(S.leader) ? writers[a[0]] : S.leader, a);
+      if (kind === 'read') note(`r${a[0]}`, S.leader, a[2]);
+      if (['down', 'up'].includes(kind) && at && S.brokers[a[0]]) note(a[0]);
+      apply(S, change);
+    }
+    return events.slice(-12);
+  }
+
   // ---- The page.
 
   root.innerHTML = `<div class="head"><div class="tabs" role="tablist"></div><div class="faults"></div><button class="language" hidden></button></div>
 <div class="stage" role="tabpanel"><div class="board" role="grid"></div>
 <div class="controls"><button class="back"></button><div class="track"><input type="range" min="0" step="1"></div><button class="next"></button></div>
 <div class="say" aria-live="polite"><p class="when"></p><p class="text"></p></div><div class="asked"></div><ul class="legend"></ul>
-<section class="life" hidden></section></div><section class="whole" hidden></section><details class="signs"><summary></summary></details><svg style="display:none"></svg>`;
+<section class="life" hidden></section></div><section class="whole" hidden></section>
+<details class="messages"><summary></summary><div class="life"></div></details><details class="signs"><summary></summary></details><svg style="display:none"></svg>`;
   const $ = selector => root.querySelector(selector);
   const slider = $('input');
   let lanes = [],
@@ -672,6 +704,7 @@
     $('.back').disabled = frame === 0;
     $('.next').disabled = frame >= run.stops[run.stops.length - 1].frame;
     if (chosen != null) showLife();
+    showMessages();
   }
 
   // Terms are marked where a text, or a lesson, uses them first.
@@ -884,39 +917,58 @@
     if (place.key !== key) {
       place.key = key;
       const title = make('h3', '', t('life', chosen)),
-        close = make('button', 'close', `✕ ${t('close')}`),
-        list = make('ol');
+        close = make('button', 'close', `✕ ${t('close')}`);
       close.onclick = () => choose(null);
       title.append(close);
       place.events = lifeOf(run, chosen).filter(({ at }) => at <= until);
-      for (const { at, text } of place.events) {
-        const item = make('li'),
-          button = make('button');
-        button.append(make('time', '', seconds(at)), make('span', '', text));
-        button.onclick = () => go(run.frameAt(at));
-        item.append(button);
-        list.append(item);
-      }
-      place.replaceChildren(title, list);
-      drawLife();
+      place.replaceChildren(title, listOf(place.events));
+      drawLife(place);
     }
     const buttons = place.querySelectorAll('li button');
     place.events.forEach(({ at }, i) => buttons[i].classList.toggle('future', at > run.times[frame]));
   }
 
+  function showMessages() {
+    const place = $('.messages div'),
+      hadFocus = place.contains(document.activeElement);
+    $('.messages summary').textContent = t('messages');
+    if (!$('.messages').open) return;
+    place.events = messagesOf(runs[tab]);
+    place.replaceChildren(make('h3', '', t('latest')), listOf(place.events));
+    drawLife(place, true);
+    if (hadFocus) place.querySelector('li:last-child button')?.focus();
+  }
+
+  function listOf(events) {
+    const list = make('ol');
+    for (const { at, text } of events) {
+      const item = make('li'),
+        button = make('button');
+      button.append(make('time', '', seconds(at)), make('span', '', text));
+      button.onclick = () => root.go(at);
+      item.append(button);
+      list.append(item);
+    }
+    return list;
+  }
+
   // Beside the events, who told whom: a line per machine, and time goes down.
-  function drawLife() {
-    const { events } = $('.life'),
-      items = [...root.querySelectorAll('.life li')],
+  function drawLife(place, showsIdle) {
+    const { events } = place,
+      items = [...place.querySelectorAll('li')],
       run = runs[tab];
     if (!items.length) return;
     const all = ['p', ...run.brokers, ...run.readers.map((_, i) => `r${i}`)];
-    const machines = all.filter(who => events.some(event => event.who === who));
+    const machines = all.filter(who => showsIdle || events.some(event => event.who === who));
     const x = who => 12 + machines.indexOf(who) * 24,
       y = i => items[i].offsetTop - items[0].offsetTop + items[i].offsetHeight / 2 + 18;
-    const height = y(items.length - 1) + 14,
-      width = machines.length * 24;
-    const picture = svg('svg', { width, height, viewBox: `0 0 ${width} ${height}`, 'aria-hidden': true });
+    const width = machines.length * 24,
+      picture = svg('svg', { width, height: 0, 'aria-hidden': true });
+    // Its width decides where the texts wrap.
+    place.querySelector('svg')?.remove();
+    place.append(picture);
+    const height = y(items.length - 1) + 14;
+    picture.setAttribute('height', height);
     for (const who of machines) {
       const name = svg('text', { x: x(who), y: 11 });
       name.textContent =
@@ -927,14 +979,12 @@
     }
     events.forEach(({ who, cause, isLoss }, i) => {
       if (who == null) return;
-      if (cause >= 0) {
-        const from = { x1: x(events[cause].who), y1: y(cause) };
+      if (cause?.who != null) {
+        const from = { x1: x(cause.who), y1: events.includes(cause) ? y(events.indexOf(cause)) : 16 };
         picture.append(svg('line', { ...from, x2: x(who), y2: y(i), class: 'told' }));
       }
       picture.append(svg('circle', { cx: x(who), cy: y(i), r: 4.5, class: isLoss ? 'loss' : '' }));
     });
-    root.querySelectorAll('.life > svg').forEach(old => old.remove());
-    $('.life').append(picture);
   }
 
   function choose(value) {
@@ -1256,6 +1306,7 @@
     if (cell) pick(cell);
     else if (mark) show(mark);
   });
+  $('.messages').ontoggle = showMessages;
   $('.back').onclick = () => move(false);
   $('.next').onclick = () => move(true);
   slider.addEventListener('input', () => go(+slider.value));
@@ -1264,7 +1315,8 @@
     fit();
     fade();
     cursor();
-    if (chosen != null) drawLife();
+    if (chosen != null) drawLife($('.life'));
+    showMessages();
   }).observe($('.board'));
   addEventListener('hashchange', () => {
     if (!follow()) return;
