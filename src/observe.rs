@@ -18,6 +18,17 @@ use crate::world::Time;
 /// Where observations go: `(when, which machine, what)`.
 pub type Observer = Rc<dyn Fn(Time, Name, Observation)>;
 
+/// Where a broker reports on its clients: `(client id, what)`. Only `faultline serve` needs it, so traces do not have it.
+pub type ClientObserver = Box<dyn Fn(&str, ClientActivity<'_>)>;
+
+/// What a broker knows about one client.
+pub enum ClientActivity<'a> {
+    /// It sent a join, a heartbeat or a commit for this group.
+    InGroup(&'a str),
+    /// The records in [from, to) were sent to it.
+    Fetched { partition: TopicPartition, from: Offset, to: Offset },
+}
+
 /// One stored batch, as much as tells it from every other. Saved as `[base, last, epoch, crc]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(into = "(Offset, Offset, LeaderEpoch, u32)", from = "(Offset, Offset, LeaderEpoch, u32)")]

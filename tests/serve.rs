@@ -12,11 +12,13 @@ use bytes::Bytes;
 use faultline::protocol::wire;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, CreateTopicsRequest, InitProducerIdRequest, MetadataRequest, MetadataResponse,
-    ProduceRequest, ProduceResponse, TopicName,
+    AddPartitionsToTxnRequest, CreateTopicsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    MetadataRequest, MetadataResponse, OffsetCommitRequest, ProduceRequest, ProduceResponse, TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
@@ -559,11 +561,26 @@ fn the_server_says_in_the_end_what_its_brokers_saw() {
     for _ in 0..2 {
         settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
     }
+    // A consumer fetches only the second record, three times, and commits both.
+    let (orders, group) = (TopicName("orders".into()), StrBytes::from_static_str("billing"));
+    let second = FetchPartition::default().with_fetch_offset(1).with_partition_max_bytes(1000);
+    let topic = FetchTopic::default().with_topic(orders.clone()).with_partitions(vec![second]);
+    let fetch = FetchRequest::default().with_topics(vec![topic]);
+    for _ in 0..3 {
+        server.ask(0, &fetch, 11);
+    }
+    let find = FindCoordinatorRequest::default().with_key(group.clone());
+    settled(|| server.ask(0, &find, 2), |response| response.error_code);
+    let both = OffsetCommitRequestPartition::default().with_committed_offset(2);
+    let topic = OffsetCommitRequestTopic::default().with_name(orders).with_partitions(vec![both]);
+    let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
+    settled(|| server.ask(0, &commit, 7), |response| response.topics[0].partitions[0].error_code);
     let mut stdout = server.process.stdout.take().unwrap();
     Command::new("kill").args(["-INT", &server.process.id().to_string()]).status().unwrap();
     let mut said = String::new();
     stdout.read_to_string(&mut said).unwrap();
-    let counts = "orders: 2 records acknowledged, 0 more written, 0 sent to consumers again\n";
+    let counts = "orders: 2 records acknowledged, 0 more written, 2 sent to consumers again\n\
+                  group billing, orders: 1 skipped, 2 fetched again, 0 not yet committed\n";
     assert!(said.starts_with(counts), "{said}");
     assert!(server.process.wait().unwrap().success());
 }

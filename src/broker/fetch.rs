@@ -10,7 +10,7 @@ use super::sessions::InSession;
 use super::{Broker, Key, Partitions};
 use crate::config::{Isolation, ReplicaSelector};
 use crate::log::AbortedTransaction;
-use crate::observe::{Observation, ResponseEvent};
+use crate::observe::{ClientActivity, Observation, ResponseEvent};
 use crate::protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
 use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, duration_of};
 use crate::replica::{
@@ -280,7 +280,7 @@ impl Broker {
             self.add_fetch_leader_hints(fetch, &mut response);
         }
         if !fetch.is_from_follower() {
-            self.observe_served(now, fetch, &response);
+            self.observe_served(now, to, fetch, &response);
             if self.has_quotas() {
                 self.hold_back_fetch(to, &mut response);
             }
@@ -329,12 +329,19 @@ impl Broker {
             .collect();
     }
 
-    fn observe_served(&self, now: Time, fetch: &Fetch, response: &FetchResponse) {
+    fn observe_served(&self, now: Time, reply_to: ReplyTo, fetch: &Fetch, response: &FetchResponse) {
         for (asked, response) in fetch.partitions.iter().zip(&response.partitions) {
             let hosted = asked.key.as_ref().ok().and_then(|key| self.partitions.get(key));
             let Some(hosted) = hosted else { continue };
             let partition = || *hosted.partition.topic_partition();
             if let Some(to) = end_of_records(&response.records) {
+                if let Some(observe) = &self.client_observer {
+                    let (client_id, _) = self.connections.client(reply_to.conn);
+                    observe(
+                        &client_id,
+                        ClientActivity::Fetched { partition: partition(), from: asked.read.offset, to },
+                    );
+                }
                 self.env.observe(
                     now,
                     Observation::Response(partition(), ResponseEvent::Served { from: asked.read.offset, to }),

@@ -69,7 +69,7 @@ use crate::config::{BrokerConfig, EffectiveTopicConfig, TopicConfig};
 use crate::log::{LoadedLog, Rewritten};
 pub use crate::metadata::CLUSTER_ID;
 use crate::metadata::{MetadataImage, TopicImage};
-use crate::observe::{BrokerEvent, LogEvent, Observation, Observer};
+use crate::observe::{BrokerEvent, ClientObserver, LogEvent, Observation, Observer};
 use crate::protocol::rpc::RpcConfig;
 use crate::protocol::{BrokerEpoch, BrokerId, TopicPartition};
 use crate::replica::{Effects, Environment, Partition};
@@ -160,6 +160,7 @@ pub struct Broker {
     producer_ids: ProducerIds,
     sessions: FetchSessions,
     quotas: ClientQuotas,
+    pub client_observer: Option<ClientObserver>,
     replication_rates: ReplicationRates,
     /// Some topic has throttled replicas.
     has_throttled: bool,
@@ -220,6 +221,7 @@ impl Broker {
             connections: Connections::new(world.disk(), IO_THREADS),
             sessions: FetchSessions::new(world.rng("fetch-session")),
             quotas: ClientQuotas::default(),
+            client_observer: None,
             replication_rates: ReplicationRates::default(),
             has_throttled: false,
             world,

@@ -92,7 +92,7 @@ impl Broker {
             return self.connections.close(conn, net);
         };
         let to = ReplyTo { conn, correlation_id: request.correlation_id, api_version: request.api_version };
-        if self.has_quotas() {
+        if self.has_quotas() || self.client_observer.is_some() {
             self.connections.set_client(conn, (request.client_id().unwrap_or_default(), request.frame.len()));
         }
         match server::api_of(&SERVED, &request) {

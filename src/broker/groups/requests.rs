@@ -17,6 +17,7 @@ use crate::coordinator::{
     GroupRequest, RequestContext, Response, Ticket, by_partition, partition_for, transactional_commit_failed,
 };
 use crate::log::VerificationGuard;
+use crate::observe::ClientActivity;
 use crate::protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
 use crate::protocol::primitives::DecodeError;
 use crate::protocol::wire::RequestFrame;
@@ -168,6 +169,12 @@ impl Broker {
         request: GroupRequest,
         refused: Refused,
     ) {
+        let of_consumers = [ApiKey::JoinGroup, ApiKey::Heartbeat, ApiKey::ConsumerGroupHeartbeat, ApiKey::OffsetCommit];
+        if let Some(observe) = &self.client_observer
+            && of_consumers.iter().any(|key| *key as i16 == frame.api_key)
+        {
+            observe(&frame.client_id().unwrap_or_default(), ClientActivity::InGroup(request.group_id()));
+        }
         let partition = partition_for(request.group_id(), self.offsets_partitions());
         let ticket = self.groups.ticket(Waiting::Whole(to, refused));
         self.hand_over(now, to, frame, (partition, &request), ticket);

@@ -520,9 +520,10 @@ async fn open_broker(
     if has_run && !dir.join(".kafka_cleanshutdown").exists() {
         eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
     }
-    let id = options.id;
-    let broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
+    let (id, clients) = (options.id, ledger.clone());
+    let mut broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
         .with_context(|| format!("{}: the broker does not start", dir.display()))?;
+    broker.client_observer = Some(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
     Ok((broker, net))
 }
 

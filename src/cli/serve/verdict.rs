@@ -3,8 +3,10 @@
 //! A broker knows what it acknowledged and what it sent, and how far groups have committed. It does not know what consumers
 //! did with the records, and a fetch does not name its group. It cannot recognize a record either that a producer without
 //! idempotence sends again, because that can be in another batch. But a producer only does so without an acknowledgement.
+//!
+//! Fetches count for a group when their client id also joined that group, or committed for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,7 +15,7 @@ use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
 
 use super::super::cluster::{Cluster as Client, Connection, Trouble};
 use super::super::pool::lock;
-use crate::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use crate::observe::{ClientActivity, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use crate::protocol::{BrokerId, TopicPartition};
 use crate::world::HostPort;
 
@@ -29,7 +31,11 @@ pub const INTERNAL: &str = "__";
 
 /// What the threads of all brokers tell.
 #[derive(Clone, Default)]
-pub struct Ledger(Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>);
+pub struct Ledger {
+    partitions: Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>,
+    /// The groups of each client id.
+    groups: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,
+}
 
 /// The records of one partition since the server's start.
 #[derive(Default)]
@@ -39,12 +45,39 @@ struct Traffic {
     sent: Ranges,
     /// Sent to consumers more than once.
     sent_again: u64,
+    /// By client id.
+    reads: BTreeMap<String, Reads>,
     /// Acknowledged, and missing in the log of a later leader.
     lost: u64,
     high_watermark: i64,
     leadership: Leadership,
     /// The broker that became leader last.
     leads: Option<BrokerId>,
+}
+
+/// The records of one partition that were sent to some clients.
+#[derive(Default)]
+struct Reads {
+    sent: Ranges,
+    again: u64,
+}
+
+impl Reads {
+    fn merge(&mut self, other: &Reads) {
+        self.again += other.again + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
+    }
+}
+
+/// What one group did with the records of one topic.
+#[derive(Default)]
+struct Consumption<'a> {
+    skipped: u64,
+    again: u64,
+    uncommitted: u64,
+    /// A client id that read the topic, and that another group also uses.
+    shared_id: Option<&'a str>,
+    /// A client id of no group read records that count as skipped. The group may own that client.
+    has_unknown_reader: bool,
 }
 
 /// What the controller has decided about a partition.
@@ -74,14 +107,28 @@ impl Ledger {
     pub fn note(&self, broker: Option<BrokerId>, observation: &Observation) {
         let Some(partition) = observation.partition() else { return };
         if let Observation::Controller(ControllerEvent::PartitionDeleted { .. }) = observation {
-            lock(&self.0).remove(&partition);
+            lock(&self.partitions).remove(&partition);
         } else if broker.is_none() || !partition.topic.0.starts_with(INTERNAL) {
-            lock(&self.0).entry(partition).or_default().note(broker, observation);
+            lock(&self.partitions).entry(partition).or_default().note(broker, observation);
+        }
+    }
+
+    pub fn note_client(&self, client_id: &str, activity: ClientActivity<'_>) {
+        match activity {
+            ClientActivity::InGroup(group) => {
+                lock(&self.groups).entry(client_id.to_owned()).or_default().insert(group.to_owned());
+            }
+            ClientActivity::Fetched { partition, from, to } => {
+                if let Some(traffic) = lock(&self.partitions).get_mut(&partition) {
+                    let reads = traffic.reads.entry(client_id.to_owned()).or_default();
+                    reads.again += reads.sent.add(from.0, to.0);
+                }
+            }
         }
     }
 
     pub fn partitions(&self, is_wanted: impl Fn(&TopicPartition) -> bool) -> Vec<PartitionStatus> {
-        let all = lock(&self.0);
+        let all = lock(&self.partitions);
         let wanted =
             all.iter().filter(|(partition, traffic)| is_wanted(partition) && !traffic.leadership.replicas.is_empty());
         let status = |(partition, traffic): (&TopicPartition, &Traffic)| PartitionStatus {
@@ -96,7 +143,7 @@ impl Ledger {
 
     /// The lines for the person who stops the server. `positions`: by group, what it has committed.
     pub fn verdict(&self, positions: &Positions) -> String {
-        let all = lock(&self.0);
+        let all = lock(&self.partitions);
         let mut traffic: BTreeMap<_, _> = all.iter().collect();
         // Others only had a leader.
         traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
@@ -116,23 +163,61 @@ impl Ledger {
             }
         }
         for (group, offsets) in positions {
-            let mut of_topics: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-            for (partition, committed) in offsets {
-                let Some(traffic) = traffic.get(partition) else { continue };
-                let (left, skipped) = of_topics.entry(partition.topic.0.as_str()).or_default();
-                *left += traffic.written.above(*committed);
-                *skipped += traffic.written.without(&traffic.sent, *committed);
-            }
-            for (topic, (left, skipped)) in of_topics {
-                let _ = write!(text, "group {group}, {topic}: {skipped} committed but sent to nobody");
-                let _ = writeln!(text, ", {left} not yet committed");
-            }
+            text += &self.group_verdict(group, offsets, &traffic);
         }
         if topics.values().any(|[_, unacknowledged, ..]| *unacknowledged > 0) {
             text += WRITTEN_TWICE;
         }
         if !topics.is_empty() {
             text += PROCESSED;
+        }
+        text
+    }
+
+    fn group_verdict(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, i64)],
+        traffic: &BTreeMap<&TopicPartition, &Traffic>,
+    ) -> String {
+        let groups = lock(&self.groups);
+        let mut topics: BTreeMap<&str, Consumption<'_>> = BTreeMap::new();
+        for (partition, traffic) in traffic {
+            let (mut own, mut possible, mut shared_id) = (Reads::default(), Reads::default(), None);
+            for (client_id, reads) in &traffic.reads {
+                match groups.get(client_id) {
+                    Some(groups) if groups.contains(group) => {
+                        own.merge(reads);
+                        shared_id = shared_id.or((groups.len() > 1).then_some(client_id.as_str()));
+                    }
+                    Some(_) => continue,
+                    None => {}
+                }
+                possible.merge(reads);
+            }
+            let committed = match offsets.iter().find(|(other, _)| other == *partition) {
+                Some((_, offset)) => *offset,
+                None if !own.sent.0.is_empty() && shared_id.is_none() => 0,
+                None => continue,
+            };
+            let skipped = traffic.written.without(&own.sent, committed);
+            let sums = topics.entry(partition.topic.0.as_str()).or_default();
+            sums.skipped += skipped;
+            sums.again += own.again;
+            sums.uncommitted += traffic.written.above(committed);
+            sums.shared_id = sums.shared_id.or(shared_id);
+            sums.has_unknown_reader |= traffic.written.without(&possible.sent, committed) < skipped;
+        }
+        let mut text = String::new();
+        for (topic, Consumption { skipped, again, uncommitted, shared_id, has_unknown_reader }) in topics {
+            let _ = write!(text, "group {group}, {topic}: {skipped} skipped, {again} fetched again");
+            let _ = writeln!(text, ", {uncommitted} not yet committed");
+            if let Some(id) = shared_id {
+                let _ = writeln!(text, "  Uncertain: another group also uses the client.id `{id}`.");
+            }
+            if has_unknown_reader {
+                text += "  Uncertain: a client of no known group fetched skipped records.\n";
+            }
         }
         text
     }
@@ -162,6 +247,7 @@ impl Traffic {
                 for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
                     ranges.cut(log_end.0);
                 }
+                self.reads.values_mut().for_each(|reads| reads.sent.cut(log_end.0));
             }
             Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
                 if *required_acks != 0 =>
@@ -330,13 +416,30 @@ mod tests {
         assert_eq!(verdict(&events, &Positions::new()), [counts, WRITTEN_TWICE, PROCESSED].concat());
     }
 
+    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and offsets.
+    fn billing(fetches: &[(&str, &[&str], i64, i64)]) -> Vec<String> {
+        let ledger = Ledger::default();
+        ledger.note(None, &appended(0, 99));
+        for (id, groups, from, to) in fetches {
+            groups.iter().for_each(|group| ledger.note_client(id, ClientActivity::InGroup(group)));
+            ledger
+                .note_client(id, ClientActivity::Fetched { partition: orders(), from: Offset(*from), to: Offset(*to) });
+        }
+        let verdict = ledger.verdict(&Positions::from([("billing".to_owned(), vec![(orders(), 60)])]));
+        verdict.lines().filter(|line| line.starts_with(['g', ' '])).map(str::to_owned).collect()
+    }
+
     #[test]
-    fn a_group_may_have_committed_what_was_sent_to_nobody() {
-        let events = [appended(0, 99), acknowledged(0, 99), served(0, 20), served(30, 40)];
-        let positions = Positions::from([("billing".to_owned(), vec![(orders(), 60)])]);
-        let verdict = verdict(&events, &positions);
-        let expected = "group billing, orders: 30 committed but sent to nobody, 40 not yet committed";
-        assert_eq!(verdict.lines().nth(1), Some(expected), "{verdict}");
+    fn only_the_fetches_of_its_members_count_for_a_group() {
+        let lines = billing(&[("a", &["billing"], 0, 20), ("b", &["billing"], 15, 30), ("c", &["audit"], 0, 100)]);
+        assert_eq!(lines, ["group billing, orders: 30 skipped, 5 fetched again, 40 not yet committed"]);
+    }
+
+    #[test]
+    fn counts_are_uncertain_when_a_client_id_does_not_name_one_group() {
+        assert!(billing(&[("rdkafka", &["billing", "audit"], 0, 60)])[1].contains("client.id `rdkafka`"));
+        assert!(billing(&[("a", &[], 0, 60)])[1].contains("no known group"));
+        assert_eq!(billing(&[("a", &[], 0, 60), ("b", &["billing"], 0, 60)]).len(), 1);
     }
 
     #[test]
