@@ -87,11 +87,13 @@ impl Ghost {
         let is_active = |broker: &BrokerId| self.active.get(broker).copied().unwrap_or(false);
         let came_back =
             |broker: &BrokerId, since: Time| self.waiting.unfenced_at.get(broker).is_some_and(|at| since < *at);
+        // The replica may be in a directory that has failed (KIP-858).
+        let has_all_dirs = |broker: &BrokerId| !self.with_failed_dirs.contains(&Machine(*broker).to_string());
         let wrong = self.partitions.iter().filter_map(|(partition, ghost)| {
             let PartitionGhost { leader, isr, elr, last_known_leader, leaderless_since, .. } = ghost;
             let (name, detail) = if let Some(since) = *leaderless_since {
                 let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
-                let could_lead = candidates.find(|candidate| is_active(candidate) && came_back(candidate, since))?;
+                let could_lead = candidates.find(|of| is_active(of) && came_back(of, since) && has_all_dirs(of))?;
                 ("no-election", format!("broker {could_lead} may lead and is unfenced again, but nobody leads"))
             } else if !is_active(leader) {
                 ("fenced-leader", format!("broker {leader} leads although it is fenced"))
