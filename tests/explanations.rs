@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use faultline::config::MetadataVersion;
 use faultline::defect::{Defect, Defects};
 use faultline::explain::{self, Case, Explanation, Wanted};
 use faultline::fuzz::Profile;
@@ -104,7 +105,9 @@ fn check(scenario: &Scenario, seed: u64) -> usize {
         assert_eq!(told, gone, "{place}: every acknowledged record that is gone is explained");
         for loss in losses {
             let place = format!("{place}: {}", loss.title());
-            if scenario.variants[variant].cluster.defects.is_empty() {
+            // An older metadata.version has the defect `no-broker-epoch-in-isr` without naming it.
+            let cluster = &scenario.variants[variant].cluster;
+            if cluster.defects.is_empty() && cluster.config.metadata_version >= MetadataVersion::REPLICA_EPOCHS {
                 assert!(!loss.is_bug(), "{place}: no defect is switched on: {}", loss.why);
             }
             check_decision(&outcome.trace, loss, &place);
