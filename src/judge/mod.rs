@@ -408,6 +408,8 @@ impl<'a> Judge<'a> {
             "stuck-consumer" => {
                 return self
                     .excuse_unreadable(&violation.partition, partition)
+                    // It stays at a corrupt batch, also after the leader has changed.
+                    .or(partition.is_served_spoiled.then_some(Cause::UntrustedDisk))
                     .or_else(|| self.excuse_stuck_coordinator())
                     .or_else(|| violation.group.as_ref().and(self.transactions.excuse_endless_aborts(violation.at)));
             }

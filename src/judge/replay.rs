@@ -151,6 +151,8 @@ pub(super) struct Partition {
     pub stale_promises: BTreeSet<Time>,
     /// When a replica's high watermark moved, or it served, whose disk does not keep what it has.
     pub spoiled_views: BTreeSet<Time>,
+    /// Consumers were served from a disk that does not keep what it has.
+    pub is_served_spoiled: bool,
     /// Consumers were served from a disk that lacks some of what was written to it.
     pub is_served_with_holes: bool,
     /// When a replica's high watermark moved, or it was elected, that has kept, where compaction has removed what was
@@ -223,6 +225,7 @@ impl Default for Partition {
             stale_views: BTreeSet::new(),
             stale_promises: BTreeSet::new(),
             spoiled_views: BTreeSet::new(),
+            is_served_spoiled: false,
             is_served_with_holes: false,
             kept_under_compaction: BTreeSet::new(),
             proposals: Proposals::default(),
@@ -481,6 +484,7 @@ impl Replay {
                 let has_holes = self.disks.has_holes(machine);
                 let partition = self.partition(partition);
                 partition.spoiled_views.insert(at);
+                partition.is_served_spoiled = true;
                 partition.is_served_with_holes |= has_holes;
             }
             Observation::Broker(BrokerEvent::Registered { broker_epoch }) => {
