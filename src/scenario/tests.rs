@@ -512,12 +512,22 @@ fn the_reference_has_a_row_for_every_target_and_condition_and_names_every_unit()
     assert_eq!(missing, Vec::<&str>::new());
 }
 
+/// `FAULTLINE_BLESS=1` writes the table from the catalogue.
 #[test]
 fn the_reference_lists_every_defect() {
-    let reference = std::fs::read_to_string("docs/scenario-reference.md").expect("the reference is shipped");
-    for defect in Defect::ALL {
-        let row = format!("| `{defect}` | {} |", defect.sentence());
-        assert!(reference.contains(&row), "the reference lacks the row: {row}");
+    let (path, head) = ("docs/scenario-reference.md", "| Defect | What it does |\n|---|---|\n");
+    let reference = std::fs::read_to_string(path).expect("the reference is shipped");
+    let (before, rest) = reference.split_once(head).expect("a table of defects");
+    let (table, after) = rest.split_once("\n\n").expect("text below the table");
+    let rows: Vec<String> =
+        Defect::ALL.iter().map(|defect| format!("| `{defect}` | {} |", defect.sentence())).collect();
+    let rows = rows.join("\n");
+    if table != rows {
+        assert!(
+            std::env::var_os("FAULTLINE_BLESS").is_some(),
+            "{path} is stale: FAULTLINE_BLESS=1 cargo test --lib lists_every_defect"
+        );
+        std::fs::write(path, format!("{before}{head}{rows}\n\n{after}")).unwrap();
     }
 }
 
