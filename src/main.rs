@@ -292,6 +292,7 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "offsets-of-next-transaction",
         "removed-member-commits",
         "repeated-marker",
+        "sends-and-polls",
         "transaction-coordinator-crash",
         "unverified-batch",
     }

@@ -375,6 +375,12 @@ catalogue! {
         scenario: Some("transactions/forgotten-after-commit"),
         releases: since(0, 11).until(2, 4)
     }
+    IgnoreLastStableOffset = "ignore-last-stable-offset" {
+        sentence: "A leader serves read_committed consumers up to the high watermark, including records of open transactions.",
+        source: "single-guard mutation of UnifiedLog.read (KIP-98)",
+        scenario: Some("transactions/sends-and-polls"),
+        releases: NEVER
+    }
     AckBeforeAppend = "ack-before-append" {
         sentence: "A producer reports a record as acknowledged as soon as it has sent the request.",
         source: "acks=0, sold as acks=1 and acks=all",

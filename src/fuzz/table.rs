@@ -103,6 +103,7 @@ fn home(defect: Defect) -> Profile {
         | Defect::SequencesReassignedUnordered
         | Defect::FollowerOutOfRangeResets => Profile::All,
         Defect::AppendWithStaleVerification
+        | Defect::IgnoreLastStableOffset
         | Defect::StrictMarkerEpoch
         | Defect::RejectedMarkerForgotten
         | Defect::TransactionalCommitUnfenced

@@ -53,6 +53,10 @@ impl Acks {
         Acks { acked, aborted, in_doubt }
     }
 
+    pub fn value_at(&self, key: &str, offset: Offset) -> Option<u64> {
+        self.acked.iter().find(|((of, _), acknowledged)| of == key && acknowledged.offset == offset)?.1.value
+    }
+
     /// The last acknowledgement of a value.
     fn of_value(&self, key: &str, value: &Json) -> Option<&Acknowledged> {
         self.acked.get(&(key.to_owned(), value.to_string()))

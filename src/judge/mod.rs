@@ -446,7 +446,15 @@ impl<'a> Judge<'a> {
                 let is_sound = self.replay.disks.keeps_flushed(machine) || was_read;
                 return (!is_sound).then_some(Cause::UntrustedDisk);
             }
-            "skipped-record" => return partition.gap().or_else(|| partition.resets.excuse_skip(violation.at)),
+            "skipped-record" => {
+                // Its producer believes that it is committed, and a late request has aborted it.
+                let misjudged = || {
+                    let offset = violation.offset.filter(|offset| partition.is_aborted(*offset))?;
+                    self.transactions
+                        .excuse_outcome(&violation.partition, self.acks.value_at(&violation.partition, offset)?)
+                };
+                return partition.gap().or_else(|| partition.resets.excuse_skip(violation.at)).or_else(misjudged);
+            }
             "owned-twice" | "offset-rewind" => {
                 let is_unclaimed = partition.unclaimed_at.is_some_and(|since| since <= violation.at);
                 let begins = |member: &str, at| {

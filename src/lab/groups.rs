@@ -535,7 +535,7 @@ impl Groups {
                         passed.len()
                     );
                     let case = GroupCase::of(id);
-                    ghost.violate_in_group("skipped-record", at, partition, case, detail);
+                    ghost.violate_in_group("skipped-record", at, partition, case, detail).offset = Some(Offset(*first));
                 }
             }
         }

@@ -13,8 +13,8 @@ use serde_json::Value as Json;
 use super::groups::DeliveryGuarantee;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, Writer};
-use super::workload::{into_value, payload, sample_of, sample_value};
-use crate::client::{CommitId, CommitResult, Consumer, GroupError, PositionReset, ProducerRecord, RebalanceEvent};
+use super::workload::{into_value, payload, sample_of, sample_value, trace_mishaps};
+use crate::client::{CommitId, CommitResult, Consumer, GroupError, ProducerRecord, RebalanceEvent};
 use crate::config::{ConsumerConfig, GroupProtocol, OffsetReset, ProducerConfig};
 use crate::name::Name;
 use crate::protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
@@ -704,18 +704,13 @@ impl MemberProcess {
                 self.recorder.state().push(now, self.spec.name, what);
             }
         }
-        let mut mishaps: Vec<TraceKind> = Vec::new();
-        for PositionReset { partition, from, to, reason } in self.consumer.take_resets() {
-            let partition = self.recorder.state().topics.latest(partition).name;
-            mishaps.push(TraceKind::PositionReset { partition, from: from.0, to: to.0, reason });
-        }
-        mishaps.extend(self.consumer.take_errors().map(|error| TraceKind::ReadFailed { error: error.to_string() }));
+        trace_mishaps(now, self.spec.name, &mut self.consumer, &self.recorder);
         let of_group = self.consumer.take_group_errors();
-        mishaps.extend(of_group.iter().map(|error| TraceKind::ReadFailed { error: error.to_string() }));
         if of_group.contains(&GroupError(ErrorCode::GroupMaxSizeReached)) {
             self.recorder.state().groups.turned_away(&self.spec.membership.group);
         }
-        for what in mishaps {
+        for error in &of_group {
+            let what = TraceKind::ReadFailed { error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
         }
         // Its consumer will do nothing more: the exception ends the application, and its supervisor starts it again.

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::outcome::{ABANDONED, ABORTED};
 use super::recorder::{ProcessId, Recorder, Write};
-use super::workload::{Arrivals, ProduceSpec, trace_of};
+use super::workload::{Arrivals, ProduceSpec, into_value, trace_mishaps, trace_of};
 use crate::client::{
-    ClientError, ConsumerGroupMetadata, Outcome, Producer, ProducerRecord, RecordId, TransactionState,
+    ClientError, Consumer, ConsumerGroupMetadata, Outcome, Producer, ProducerRecord, RecordId, TransactionState,
 };
-use crate::config::ProducerConfig;
-use crate::history::EventType;
+use crate::config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
+use crate::history::{EventType, MicroOp, Records, Value};
 use crate::name::Name;
 use crate::protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use crate::trace::{TraceKind, TransactionCall};
@@ -49,7 +49,17 @@ pub(super) struct Writer {
     wanted: Option<End>,
     /// Why it is aborted, if not at the application's wish.
     error: Option<ClientError>,
+    reader: Option<Reader>,
 }
+
+/// The consumer of an application that polls within its transactions.
+struct Reader {
+    consumer: Consumer,
+    /// Of the open transaction, each with the number of sends before it.
+    polls: Vec<(usize, Polled)>,
+}
+
+type Polled = Vec<(TopicPartition, Offset, serde_json::Value)>;
 
 impl Writer {
     pub fn new(
@@ -74,6 +84,7 @@ impl Writer {
             offsets: None,
             wanted: None,
             error: None,
+            reader: None,
         }
     }
 
@@ -223,7 +234,39 @@ impl Writer {
             (_, Some(error)) => (EventType::Fail, Some(error.to_string())),
             (_, None) => (EventType::Fail, Some(ABORTED.to_owned())),
         };
-        self.recorder.state().transaction_ended(now, self.name, self.process, told, (&self.writes, self.sent));
+        self.record_end(now, told);
+    }
+
+    /// Writes the transaction into the history, with its polls between its sends.
+    fn record_end(&mut self, now: Time, told: (EventType, Option<String>)) {
+        let is_committed = told.0 == EventType::Ok;
+        let mut state = self.recorder.state();
+        state.transaction_ended(now, self.name, self.process, told, (&self.writes, self.sent));
+        let Some(Value::Ops(ops)) = state.history.last_mut().and_then(|event| event.value.as_mut()) else { return };
+        let Some(Reader { consumer, polls }) = &mut self.reader else { return };
+        for (sends_before, polled) in polls.drain(..).rev() {
+            // The next transaction reads again what an aborted one has read.
+            for (partition, offset, _) in polled.iter().rev().filter(|_| !is_committed) {
+                consumer.seek(&partition.plain(), *offset);
+            }
+            let mut records = Records::new();
+            for (partition, offset, value) in polled {
+                records.entry(partition.name).or_default().push((Some(offset.0), value));
+            }
+            ops.insert(sends_before, MicroOp::Poll { records });
+        }
+    }
+
+    /// Polls a topic as a part of the open transaction. `new` makes the consumer for the first poll.
+    fn poll(&mut self, now: Time, topic: &str, new: impl FnOnce() -> Consumer, net: &mut Endpoint) {
+        let Reader { consumer, polls } = self.reader.get_or_insert_with(|| {
+            let (mut consumer, partitions) = (new(), self.recorder.state().ghost.partitions_of(topic));
+            consumer.assign(partitions, net);
+            Reader { consumer, polls: Vec::new() }
+        });
+        let records = consumer.poll(now, net).into_iter();
+        polls.push((self.sent, records.map(|record| into_value(record, &self.recorder.state().topics)).collect()));
+        trace_mishaps(now, self.name, consumer, &self.recorder);
     }
 
     /// The program is gone, and leaves its transaction as it is.
@@ -233,19 +276,21 @@ impl Writer {
         }
         let kind = if self.may_have_committed() { EventType::Info } else { EventType::Fail };
         let told = (kind, Some(ABANDONED.to_owned()));
-        self.recorder.state().transaction_ended(now, self.name, self.process, told, (&self.writes, self.sent));
+        self.record_end(now, told);
     }
 
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
-        self.producer.on_event(event, net)
+        self.reader.as_mut().is_some_and(|reader| reader.consumer.on_event(event, net))
+            || self.producer.on_event(event, net)
     }
 
     pub fn on_timer(&mut self, net: &mut Endpoint) {
         self.producer.on_timer(net);
+        self.reader.iter_mut().for_each(|reader| reader.consumer.on_timer(net));
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        self.producer.deadline()
+        Time::earliest([self.producer.deadline(), self.reader.as_ref().and_then(|reader| reader.consumer.deadline())])
     }
 }
 
@@ -311,6 +356,21 @@ impl TransactionalProcess {
         (self.sent..self.sent + left.min(self.spec.load.transaction)).map(write).collect()
     }
 
+    fn poll_if_due(&mut self, now: Time, net: &mut Endpoint) {
+        if !self.spec.load.polls.is_some_and(|every| self.writer.sent.is_multiple_of(every)) {
+            return;
+        }
+        let config = || ConsumerConfig {
+            client_id: self.spec.name.to_string(),
+            auto_offset_reset: OffsetReset::Earliest,
+            isolation_level: Isolation::ReadCommitted,
+            defects: self.spec.config.defects,
+            ..ConsumerConfig::default()
+        };
+        let new = || Consumer::new(&self.world, config(), self.bootstrap.clone());
+        self.writer.poll(now, self.spec.topic.as_str(), new, net);
+    }
+
     fn finish(&mut self) {
         self.finished = true;
         self.recorder.state().busy.retain(|name| *name != self.spec.name);
@@ -367,6 +427,7 @@ impl TransactionalProcess {
                 if self.writer.send(now, record, net) {
                     self.sent += 1;
                     self.arrivals.draw_next();
+                    self.poll_if_due(now, net);
                 }
             } else if stops || self.sent >= self.spec.load.records {
                 return self.finish();

@@ -555,7 +555,7 @@ impl ConsumeProcess {
                 break;
             }
         }
-        self.trace_mishaps(now);
+        trace_mishaps(now, self.name, &mut self.consumer, &self.recorder);
         if self.until.is_none() {
             self.note_positions();
         }
@@ -616,19 +616,19 @@ impl ConsumeProcess {
             self.recorder.notify();
         }
     }
+}
 
-    /// Positions that the consumer moved on its own, and what it cannot get past.
-    fn trace_mishaps(&mut self, now: Time) {
-        for PositionReset { partition, from, to, reason } in self.consumer.take_resets() {
-            let mut state = self.recorder.state();
-            let partition = state.topics.latest(partition).name;
-            let what = TraceKind::PositionReset { partition, from: from.0, to: to.0, reason };
-            state.push(now, self.name, what);
-        }
-        for error in self.consumer.take_errors() {
-            let what = TraceKind::ReadFailed { error: error.to_string() };
-            self.recorder.state().push(now, self.name, what);
-        }
+/// Positions that the consumer moved on its own, and what it cannot get past.
+pub(super) fn trace_mishaps(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
+    for PositionReset { partition, from, to, reason } in consumer.take_resets() {
+        let mut state = recorder.state();
+        let partition = state.topics.latest(partition).name;
+        let what = TraceKind::PositionReset { partition, from: from.0, to: to.0, reason };
+        state.push(now, name, what);
+    }
+    for error in consumer.take_errors() {
+        let what = TraceKind::ReadFailed { error: error.to_string() };
+        recorder.state().push(now, name, what);
     }
 }
 

@@ -147,6 +147,9 @@ impl Partition {
         match isolation {
             None => self.log.log_end(),
             Some(Isolation::ReadUncommitted) => self.log.high_watermark(),
+            Some(Isolation::ReadCommitted) if self.defects().has(Defect::IgnoreLastStableOffset) => {
+                self.log.high_watermark()
+            }
             Some(Isolation::ReadCommitted) => self.log.last_stable_offset(),
         }
     }

@@ -97,6 +97,7 @@ pub(super) const KEYS: &[Key] = &[
     // Records of a transaction, and how many transactions pass until one is aborted.
     key("transaction", Form::Whole(1, None), "10"),
     key("aborts", Form::Whole(1, None), "5"),
+    key("polls", Form::Whole(1, None), "2"),
     // A record's value carries its number, so that every value is unique.
     key("value-bytes", Form::Whole(16, Some(i32::MAX as i64)), "100"),
     key("rate", Form::Special, "100"),

@@ -484,7 +484,8 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
     let format = word(section, "format", VALUE_FORMATS, mistakes)?.unwrap_or_default();
     let random_arrivals = word(section, "arrivals", ARRIVALS, mistakes)?.unwrap_or_default();
     let is_transactional = config.iter().any(|setting| setting.key.value == "transactional.id");
-    if let Some(key) = ["transaction", "aborts"].into_iter().find(|key| section.has(key) && !is_transactional) {
+    if let Some(key) = ["transaction", "aborts", "polls"].into_iter().find(|key| section.has(key) && !is_transactional)
+    {
         mistakes
             .add(&section.span_of(key), format!("`{key}` needs a producer with transactions"))
             .help("for example `config = { \"transactional.id\" = \"job-1\" }`");
@@ -495,6 +496,7 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
     }
     let transaction = section.whole("transaction", mistakes).map(|records| records.value as u64);
     let aborts = section.whole("aborts", mistakes).map(|every| every.value as u64);
+    let polls = section.whole("polls", mistakes).map(|every| every.value as usize);
     let exits_after = section.positive_duration("exit-after", mistakes).map(|after| after.value);
     let acks = acks(section, config, mistakes);
     if !section.has("records") {
@@ -513,6 +515,7 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
         exits_after,
         transaction: transaction.unwrap_or(plain.transaction),
         aborts,
+        polls,
         ..plain
     };
     Some(Kind::Produce { load, acks })

@@ -233,6 +233,8 @@ pub struct ProduceLoad {
     pub transaction: u64,
     /// Every so many transactions one is aborted.
     pub aborts: Option<u64>,
+    /// Within a transaction, the application polls its own topic after every so many records.
+    pub polls: Option<usize>,
 }
 
 impl ProduceLoad {
@@ -251,6 +253,7 @@ impl ProduceLoad {
             exits_after: None,
             transaction: 10,
             aborts: None,
+            polls: None,
         }
     }
 }

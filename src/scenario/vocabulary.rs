@@ -54,6 +54,7 @@ pub const PRODUCE_KEYS: &[&str] = &[
     "exit-after",
     "transaction",
     "aborts",
+    "polls",
     "start",
     "acks",
     "config",

@@ -180,7 +180,12 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
         (Just(own), Just(shape), drafts, stays)
     });
     let under_faults = |(mut own, shape, drafts, stays): (Scenario, Shape, Vec<faults::Draft>, Vec<bool>)| {
-        let faults = faults::schedule(drafts, &shape);
+        let mut faults = faults::schedule(drafts, &shape);
+        // A transactional producer waits as long as a fault lasts, so without a duration nothing would end the run.
+        if own.duration.is_none() && own.variants[0].has_transactions() {
+            let endless = faults.iter_mut().filter(|fault| fault.duration.is_none() && fault.action.lasts());
+            endless.for_each(|fault| fault.duration = Some(Duration::from_secs(shape.pace.seconds())));
+        }
         let removed: Vec<usize> = (0..faults.len()).filter(|index| stays.get(*index) == Some(&false)).collect();
         own.variants[0].faults = without(&faults, &removed, &[]);
         written(&own)

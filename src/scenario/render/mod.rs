@@ -244,6 +244,7 @@ fn load(out: &mut String, load: &ProduceLoad) {
         exits_after,
         transaction,
         aborts,
+        polls,
     } = load;
     let plain = ProduceLoad::plain(*records, *rate);
     pair(out, "records", &records.to_string());
@@ -276,6 +277,9 @@ fn load(out: &mut String, load: &ProduceLoad) {
     }
     if *transaction != plain.transaction {
         pair(out, "transaction", &transaction.to_string());
+    }
+    if let Some(every) = polls {
+        pair(out, "polls", &every.to_string());
     }
     if let Some(every) = aborts {
         pair(out, "aborts", &every.to_string());
