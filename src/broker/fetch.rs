@@ -17,15 +17,13 @@ use crate::replica::{
     Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
 };
 use crate::server::ReplyTo;
-use crate::world::{Chain, Endpoint, IoWait, Time};
+use crate::world::{Chain, Endpoint, Time};
 
 /// A fetch that waits for data.
 pub(super) struct DelayedFetch {
     to: ReplyTo,
     fetch: Fetch,
     pub deadline: Time,
-    /// The disk's part in looking for data the first time.
-    wait: Option<IoWait>,
 }
 
 /// A fetch request, resolved.
@@ -129,8 +127,7 @@ impl Broker {
                 return self.respond_to_fetch(now, to, &mut fetch, outcome.response, net);
             }
         }
-        let wait_for_disk = self.connections.take_wait();
-        let delayed = Box::new(DelayedFetch { to, fetch, deadline: now + wait, wait: wait_for_disk });
+        let delayed = Box::new(DelayedFetch { to, fetch, deadline: now + wait });
         // Noting the follower's progress may have moved the very high watermark that is waited for.
         if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(now)) {
             return self.finish_fetch(now, delayed, net);
@@ -260,9 +257,9 @@ impl Broker {
     }
 
     pub(super) fn finish_fetch(&mut self, now: Time, mut delayed: Box<DelayedFetch>, net: &mut Endpoint) {
+        self.connections.work_for(Some(delayed.to.conn));
         let outcome = self.read_from_logs(now, &delayed.fetch, false);
         if !self.is_finished {
-            self.connections.owe(delayed.wait);
             self.respond_to_fetch(now, delayed.to, &mut delayed.fetch, outcome.response, net);
         }
     }

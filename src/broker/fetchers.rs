@@ -228,12 +228,13 @@ impl Broker {
             let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
             let Some(in_flight) = fetcher.in_flight.take_if(|f| f.number == reply.tag.number) else { continue };
             self.fetchers.ready.push(leader);
+            self.connections.work_for(None);
             match reply.result {
                 Ok(reply) => self.on_fetcher_response(now, leader, in_flight.request, &reply, net),
                 Err(_) => self.delay_all(now, leader),
             }
             // The thread that fetches from this leader is the one that writes what it gets.
-            let wait = self.connections.take_wait();
+            let wait = self.connections.disk().take_wait();
             if let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) {
                 fetcher.io_wait = wait;
             }

@@ -278,8 +278,6 @@ impl Broker {
             self.background.assignments.send_pending(now, &self.env, net);
         }
         self.drive_fetchers(now, net);
-        // What background work did on the disk keeps nobody waiting.
-        self.connections.take_wait();
     }
 
     fn shrink_isrs(&mut self, now: Time) {

@@ -23,7 +23,7 @@ use crate::protocol::produce::{
 use crate::protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
 use crate::replica::{Acknowledgement, Environment, ReplicaError};
 use crate::server::ReplyTo;
-use crate::world::{Endpoint, IoWait, Time};
+use crate::world::{Endpoint, Time};
 
 /// From this version on Produce has the ids of topics instead of their names (KIP-516).
 const NAMES_NO_TOPICS: i16 = 13;
@@ -34,8 +34,6 @@ pub(super) struct DelayedProduce {
     response: ProduceResponse,
     appended: Few<AppendedPartition>,
     pub deadline: Time,
-    /// The disk's part in the append.
-    wait: Option<IoWait>,
 }
 
 /// One partition of a request, appended.
@@ -70,7 +68,8 @@ impl DelayedProduce {
         self.appended.iter().map(|a| a.key)
     }
 
-    /// Settles what can be settled; true once nothing is pending. What is settled is promised, whenever the others are.
+    /// Settles what can be settled; true once nothing is pending. A settled partition stays settled, even if others are
+    /// still pending.
     pub fn is_complete(
         &mut self,
         now: Time,
@@ -81,7 +80,13 @@ impl DelayedProduce {
         for appended in self.appended.iter_mut().filter(|a| a.is_pending) {
             let acknowledgement = match partitions.get(&appended.key) {
                 Some(hosted) => hosted.partition.acknowledgement(appended.last_offset + 1),
-                None => Acknowledgement::Failed(not_here(offline, appended.key, ErrorCode::UnknownTopicOrPartition)),
+                // The replica has moved away, or its topic is gone (`ReplicaManager.getPartitionOrError`).
+                None => {
+                    let exists = env.image.topics.contains_key(&appended.key.0);
+                    let error =
+                        if exists { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition };
+                    Acknowledgement::Failed(not_here(offline, appended.key, error))
+                }
             };
             let settled = match acknowledgement {
                 Acknowledgement::Waiting => continue,
@@ -138,7 +143,9 @@ impl Broker {
         verified: &Verified,
         net: &mut Endpoint,
     ) {
+        self.connections.work_for(Some(to.conn));
         let (mut response, appended) = self.append_to_logs(now, to.api_version, request, verified);
+        self.connections.work_for(None);
         if self.is_finished {
             return;
         }
@@ -151,9 +158,8 @@ impl Broker {
             // What remains if the request expires.
             response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
         }
-        let timeout = duration_of(request.timeout_ms);
-        let (deadline, wait) = (now + timeout, self.connections.take_wait());
-        let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline, wait });
+        let deadline = now + duration_of(request.timeout_ms);
+        let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline });
         if delayed.is_complete(now, &self.partitions, &self.offline, &self.env) {
             return self.finish_produce(now, delayed, net);
         }
@@ -301,7 +307,6 @@ impl Broker {
         for expired in produce.appended.iter().filter(|one| one.is_pending) {
             self.env.observe(now, expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
         }
-        self.connections.owe(produce.wait);
         self.respond_to_produce(produce.to, -1, &mut produce.response, net);
     }
 

@@ -95,10 +95,10 @@ impl Broker {
         if self.has_quotas() || self.client_observer.is_some() {
             self.connections.set_client(conn, (request.client_id().unwrap_or_default(), request.frame.len()));
         }
-        match server::api_of(&SERVED, &request) {
-            Some(key) => self.dispatch(now, key, to, &request, net),
-            None => self.connections.close(conn, net),
-        }
+        let Some(key) = server::api_of(&SERVED, &request) else { return self.connections.close(conn, net) };
+        self.connections.work_for(Some(conn));
+        self.dispatch(now, key, to, &request, net);
+        self.connections.work_for(None);
     }
 
     fn dispatch(&mut self, now: Time, key: ApiKey, to: ReplyTo, request: &RequestFrame, net: &mut Endpoint) {

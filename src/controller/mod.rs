@@ -496,7 +496,7 @@ impl Controller {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
             response = envelope(&data, to.correlation_id).into();
         }
-        self.connections.owe(self.backlog());
+        self.connections.delay(to.conn, self.take_backlog());
         self.connections.respond_with(to, response, net);
     }
 
@@ -504,18 +504,19 @@ impl Controller {
     fn refuse(&mut self, conn: ConnId, net: &mut Endpoint) {
         let Some(asked) = self.asked.remove(&conn) else { return };
         let Some(response) = raft::not_controller(asked) else { return self.close(conn, net) };
-        self.connections.owe(self.backlog());
+        self.connections.delay(conn, self.take_backlog());
         self.connections.respond_with(asked.to, response.into(), net);
     }
 
-    /// What earlier messages wait for. No message overtakes them, because Kafka's raft client appends, flushes and
+    /// What the next message waits for: all disk calls so far, and earlier messages. Kafka's raft client appends, flushes and
     /// responds in one thread.
-    fn backlog(&self) -> Option<IoWait> {
-        IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait))
+    fn take_backlog(&self) -> Option<IoWait> {
+        let earlier = IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait));
+        IoWait::both(earlier, self.disk.take_wait())
     }
 
     fn send_after_disk(&mut self, request: Outgoing, net: &mut Endpoint) {
-        match IoWait::both(self.backlog(), self.disk.take_wait()) {
+        match self.take_backlog() {
             None => self.send(request, net),
             Some(wait) => self.held.push_back((request, wait)),
         }

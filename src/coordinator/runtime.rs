@@ -307,6 +307,8 @@ impl<S: CoordinatorShard> Context<S> {
             deferred: VecDeque::new(),
         };
         context.shard.on_committed(bounds.high_watermark);
+        // Loading waits only for its own reads.
+        log.take_wait();
         let mut next = bounds.log_start;
         while next < bounds.log_end {
             let bytes = log.read(partition, next, load_bytes)?;

@@ -46,7 +46,7 @@ impl CoordinatorLog for TestLog {
     }
 
     fn take_wait(&mut self) -> Option<IoWait> {
-        self.wait.take()
+        self.wait
     }
 }
 

@@ -1,5 +1,8 @@
 //! Connections that clients and brokers opened to us: one request of each is processed at a time
 //! (`SocketServer`: a channel is muted until its response is sent).
+//!
+//! The time of a slow disk belongs to the request that the server is working for ([`Connections::work_for`]), and delays only
+//! that request's response. Disk calls without an owner delay no response.
 
 use std::collections::VecDeque;
 
@@ -31,6 +34,8 @@ struct Connection {
     client: (StrBytes, usize),
     /// It has used more than its quota: after the response it stays muted until then.
     throttled_until: Option<Time>,
+    /// What the disk needs for its current request.
+    wait: Option<IoWait>,
 }
 
 /// A response that waits until the I/O it tells of is over. A real broker's request handler thread would be blocked.
@@ -63,8 +68,8 @@ pub struct Connections {
     held: Vec<Held>,
     /// Connections that stay muted until a time.
     throttled: Vec<(Time, ConnId)>,
-    /// What the next response has to wait for, apart from what was done on the disk since the last one.
-    owed: Option<IoWait>,
+    /// Disk calls are made for its request.
+    owner: Option<ConnId>,
 }
 
 impl Connections {
@@ -77,7 +82,7 @@ impl Connections {
             disk,
             held: Vec::new(),
             throttled: Vec::new(),
-            owed: None,
+            owner: None,
         }
     }
 
@@ -85,14 +90,18 @@ impl Connections {
         &self.disk
     }
 
-    /// What was done on the disk since the last response, for a request that is answered later.
-    pub fn take_wait(&mut self) -> Option<IoWait> {
-        self.disk.take_wait()
+    /// From now on, disk calls are made for the request of `owner`. Those so far belong to the previous owner.
+    pub fn work_for(&mut self, owner: Option<ConnId>) {
+        if let (Some(previous), wait @ Some(_)) = (std::mem::replace(&mut self.owner, owner), self.disk.take_wait()) {
+            self.delay(previous, wait);
+        }
     }
 
-    /// The next response has to wait for this too.
-    pub fn owe(&mut self, wait: Option<IoWait>) {
-        self.owed = IoWait::both(self.owed, wait);
+    /// The response to the current request of `conn` also waits for this.
+    pub fn delay(&mut self, conn: ConnId, wait: Option<IoWait>) {
+        if let Some(connection) = self.by_id.get_mut(&conn) {
+            connection.wait = IoWait::both(connection.wait, wait);
+        }
     }
 
     /// What the last response that is held waits for.
@@ -134,14 +143,17 @@ impl Connections {
 
     /// Ends a request: at once, or when the disk has done what the request asked of it.
     fn finish(&mut self, conn: ConnId, frame: Option<Chain>, net: &mut Endpoint) {
-        match IoWait::both(self.owed.take(), self.disk.take_wait()) {
-            None => self.complete(conn, frame, net),
-            Some(wait) => self.held.push(Held { conn, frame, wait }),
+        if self.owner == Some(conn) {
+            self.work_for(None);
         }
+        self.complete(conn, frame, net);
     }
 
     fn complete(&mut self, conn: ConnId, frame: Option<Chain>, net: &mut Endpoint) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        if let Some(wait) = connection.wait.take() {
+            return self.held.push(Held { conn, frame, wait });
+        }
         if let Some(frame) = frame {
             net.send(conn, frame);
         }
@@ -169,6 +181,7 @@ impl Connections {
             waiting: VecDeque::new(),
             client: Default::default(),
             throttled_until: None,
+            wait: None,
         };
         self.by_id.insert(conn, connection);
     }
@@ -272,8 +285,6 @@ impl Connections {
 
     /// A response that is encoded already: those to Produce and Fetch write themselves.
     pub fn respond_with(&mut self, to: ReplyTo, frame: Chain, net: &mut Endpoint) {
-        if self.owns(to.conn) {
-            self.finish(to.conn, Some(frame), net);
-        }
+        self.finish(to.conn, Some(frame), net);
     }
 }
