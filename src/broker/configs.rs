@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::Broker;
 use crate::config::reference::{self, Described, Settings, Source};
-use crate::metadata::{BROKER_RESOURCE, TOPIC_RESOURCE};
+use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE};
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::{error_message, message_of};
 use crate::server::ReplyTo;
@@ -19,7 +19,6 @@ use crate::world::Endpoint;
 /// `ConfigResource.Type`, with [`TOPIC_RESOURCE`] and [`BROKER_RESOURCE`].
 const LOGGER_RESOURCE: i8 = 8;
 const CLIENT_METRICS_RESOURCE: i8 = 16;
-const GROUP_RESOURCE: i8 = 32;
 
 /// What kinds ListConfigResources can list, in its versions.
 const LISTED: [(i16, &[i8]); 2] = [
@@ -84,7 +83,7 @@ impl Broker {
             }
             CLIENT_METRICS_RESOURCE => reference::of_client_metrics(),
             GROUP_RESOURCE if name.is_empty() => return invalid("Group name must not be empty"),
-            GROUP_RESOURCE => settings.of_group(),
+            GROUP_RESOURCE => settings.of_group(self.env.image.group_configs.get(name).unwrap_or(&Default::default())),
             _ => return invalid(message_of(ErrorCode::InvalidRequest)),
         };
         let is_broker = resource.resource_type == BROKER_RESOURCE;
@@ -147,7 +146,7 @@ impl Broker {
             let names: Vec<String> = match kind {
                 TOPIC_RESOURCE => image.topic_ids.keys().cloned().collect(),
                 BROKER_RESOURCE | LOGGER_RESOURCE => image.brokers.keys().map(ToString::to_string).collect(),
-                // Neither has a configuration of its own.
+                GROUP_RESOURCE => image.group_configs.keys().cloned().collect(),
                 _ => Vec::new(),
             };
             response.config_resources.extend(names.into_iter().map(|name| {

@@ -525,7 +525,7 @@ impl Broker {
         let mut config = self.file_config.clone();
         for (key, value) in self.env.image.configs_of(self.env.id) {
             if let Err(error) = config.set(key, value) {
-                tracing::warn!(%error, "a configuration of brokers is not understood");
+                tracing::warn!(%error, "a configuration of brokers has no effect");
             }
         }
         self.options.config = config;

@@ -18,6 +18,7 @@ pub enum Source {
     File = 4,
     Default = 5,
     Logger = 6,
+    Group = 8,
 }
 
 /// Whose configurations these are, as the table has them.
@@ -172,11 +173,11 @@ impl Settings<'_> {
         self.inherited(Subject::Topic, own)
     }
 
-    /// Every configuration of a group.
-    pub fn of_group(&self) -> Vec<Described> {
-        let mut described = self.inherited(Subject::Group, &BTreeMap::new());
+    /// Every configuration of a group, of which `own` are set.
+    pub fn of_group(&self, own: &BTreeMap<String, String>) -> Vec<Described> {
+        let mut described = self.inherited(Subject::Group, own);
         for config in described.iter_mut().filter(|config| config.key.broker_key.is_none()) {
-            let (name, value) = (config.key.name, config.value.clone().unwrap_or_default());
+            let (name, value) = (config.key.name, config.key.default.unwrap_or_default().to_owned());
             config.synonyms.push(Synonym { name, value, source: Source::Default });
         }
         described
@@ -189,7 +190,8 @@ impl Settings<'_> {
             let default = || key.default.map(str::to_owned);
             let value = match own.get(key.name) {
                 Some(value) => {
-                    synonyms.insert(0, Synonym { name: key.name, value: value.clone(), source: Source::Topic });
+                    let source = if subject == Subject::Group { Source::Group } else { Source::Topic };
+                    synonyms.insert(0, Synonym { name: key.name, value: value.clone(), source });
                     Some(value.clone())
                 }
                 // What the broker has in another unit, the model has in this one.
@@ -228,7 +230,7 @@ impl Settings<'_> {
             Source::AllBrokers => at_run_time(self.all_brokers, name),
             Source::File => file.get(name).filter(|(_, is_set)| *is_set).map(|(value, _)| value.clone()),
             Source::Default => find(Subject::Broker, name)?.default.map(str::to_owned),
-            Source::Topic | Source::Logger => None,
+            Source::Topic | Source::Logger | Source::Group => None,
         };
         let sources = [Source::Broker, Source::AllBrokers, Source::File, Source::Default];
         let all = sources.into_iter().flat_map(|source| names.iter().map(move |name| (source, *name)));

@@ -195,6 +195,16 @@ impl BrokerConfig {
         }
         self.groups.validate()
     }
+
+    /// The settings of a group for which `own` are set (`GroupConfig`).
+    pub fn of_group(&self, own: &BTreeMap<String, String>) -> GroupCoordinatorConfig {
+        let mut config = self.clone();
+        for (key, value) in own {
+            // The keys of share groups and streams groups are only stored.
+            config.set(&format!("group.{key}"), value).ok();
+        }
+        config.groups
+    }
 }
 
 impl GroupCoordinatorConfig {

@@ -1,7 +1,8 @@
 //! Changes of configurations at run time (`ConfigurationControlManager`, with what `ConfigAdminManager` checks before it):
-//! those of topics, of one broker, and of all brokers.
+//! those of topics, of groups, of one broker, and of all brokers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
@@ -11,8 +12,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, MAX_RECORDS_PER_USER_OP, check_config, error, repeated};
-use crate::config::{self, ConfigError, Scope};
-use crate::metadata::{BROKER_RESOURCE, MetadataRecord, TOPIC_RESOURCE};
+use crate::config::reference::{self, Subject};
+use crate::config::{self, ConfigError, GroupCoordinatorConfig, Scope};
+use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, MetadataRecord, TOPIC_RESOURCE};
 use crate::protocol::wire::error_message;
 use crate::protocol::{BrokerId, ErrorCode};
 
@@ -46,7 +48,7 @@ struct Change<'a> {
     value: Option<&'a str>,
 }
 
-/// A topic, a broker, or all brokers (no name).
+/// A topic, a group, a broker, or all brokers (no name).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Resource<'a> {
     kind: i8,
@@ -118,6 +120,7 @@ fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
 fn current<'a>(state: &'a ControllerState, resource: Resource<'_>) -> Option<&'a BTreeMap<String, String>> {
     match resource.kind {
         TOPIC_RESOURCE => state.image.topic(resource.name).map(|topic| &topic.config),
+        GROUP_RESOURCE => state.image.group_configs.get(resource.name),
         _ => state.image.broker_configs.get(resource.name),
     }
 }
@@ -213,7 +216,10 @@ fn check_resource(state: &ControllerState, resource: Resource<'_>) -> Result<(),
             }
             Ok(_) => Ok(()),
         },
-        TOPIC_RESOURCE | BROKER_RESOURCE => Ok(()),
+        GROUP_RESOURCE if resource.name.is_empty() => {
+            error(ErrorCode::InvalidRequest, "Default group resources are not allowed.")
+        }
+        TOPIC_RESOURCE | BROKER_RESOURCE | GROUP_RESOURCE => Ok(()),
         unknown => error(ErrorCode::InvalidRequest, format!("Unknown resource type {unknown}")),
     }
 }
@@ -272,6 +278,9 @@ fn check_change(
     if resource.kind == TOPIC_RESOURCE {
         return value.map_or(Ok(()), |value| check_config(key, value));
     }
+    if resource.kind == GROUP_RESOURCE {
+        return value.map_or(Ok(()), |value| check_of_group(&state.config.groups, key, value));
+    }
     if key == MIN_INSYNC_REPLICAS && state.image.has_elr() {
         if !resource.name.is_empty() {
             let message = "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
@@ -284,6 +293,12 @@ fn check_change(
     }
     let canonical = config::canonical_name(Scope::Broker, key);
     let known = config::modelled(Scope::Broker).into_iter().find(|modelled| modelled.name == canonical);
+    // It is stored and reported, and has no effect.
+    if known.is_none()
+        && let Some(stored) = reference::find(Subject::Broker, key).filter(|key| key.is_dynamic)
+    {
+        return value.map_or(Ok(()), |value| check_type(stored, value, ErrorCode::InvalidRequest));
+    }
     if !known.is_some_and(|known| is_dynamic(&known)) {
         return error(ErrorCode::InvalidRequest, format!("Cannot update these configs dynamically: [{key}]"));
     }
@@ -297,15 +312,44 @@ fn check_change(
     }
 }
 
-/// Whether a running broker takes a new value: the defaults of topics (`DynamicLogConfig.ReconfigurableConfigs`), and the rates
-/// of `DynamicConfig.Broker`.
+fn check_type(key: &reference::ConfigKey, value: &str, code: ErrorCode) -> Result<(), ApiError> {
+    let Some(reason) = key.not_a_number(value) else { return Ok(()) };
+    error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
+}
+
+/// `GroupConfig.validate`
+fn check_of_group(config: &GroupCoordinatorConfig, key: &str, value: &str) -> Result<(), ApiError> {
+    let Some(known) = reference::find(Subject::Group, key) else {
+        return error(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}"));
+    };
+    check_type(known, value, ErrorCode::InvalidConfig)?;
+    let bounds = match key {
+        "consumer.session.timeout.ms" => [config.consumer_min_session_timeout, config.consumer_max_session_timeout],
+        "consumer.heartbeat.interval.ms" => {
+            [config.consumer_min_heartbeat_interval, config.consumer_max_heartbeat_interval]
+        }
+        // The default of `group.consumer.max.assignment.interval.ms`.
+        "consumer.assignment.interval.ms" => [Duration::ZERO, Duration::from_secs(15)],
+        _ => return Ok(()),
+    };
+    let [min, max] = bounds.map(|bound| bound.as_millis());
+    if value.parse().is_ok_and(|ms| (min..=max).contains(&ms)) {
+        return Ok(());
+    }
+    error(ErrorCode::InvalidConfig, format!("{key} must be in the range {min} to {max} inclusive."))
+}
+
+/// Whether a running broker takes a new value: the defaults of topics (`DynamicLogConfig.ReconfigurableConfigs`), and a few
+/// others (`DynamicBrokerConfig`).
 fn is_dynamic(key: &config::ModelledKey) -> bool {
-    const RATES: [&str; 3] = [
+    const OTHERS: [&str; 5] = [
+        "log.cleaner.backoff.ms",
+        "producer.id.expiration.ms",
         "leader.replication.throttled.rate",
         "follower.replication.throttled.rate",
         "replica.alter.log.dirs.io.max.bytes.per.second",
     ];
-    if RATES.contains(&key.name) {
+    if OTHERS.contains(&key.name) {
         return true;
     }
     let topic_keys = config::modelled(Scope::Topic);

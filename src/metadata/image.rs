@@ -152,6 +152,9 @@ pub struct TopicImage {
 /// `ConfigResource.Type.TOPIC`
 pub const TOPIC_RESOURCE: i8 = 2;
 
+/// `ConfigResource.Type.GROUP`
+pub const GROUP_RESOURCE: i8 = 32;
+
 /// `ConfigResource.Type.BROKER`; an empty name is the default of all brokers.
 pub const BROKER_RESOURCE: i8 = 4;
 
@@ -173,6 +176,7 @@ pub struct ImageChanges {
     pub configs: BTreeSet<Uuid>,
     /// The configuration of brokers changed.
     pub broker_configs: bool,
+    pub group_configs: bool,
 }
 
 impl ImageChanges {
@@ -187,6 +191,7 @@ impl ImageChanges {
             removed_topics: removed.map(|topic| (topic.id, topic.name.clone())).collect(),
             configs: new.topics.keys().copied().collect(),
             broker_configs: true,
+            group_configs: true,
         }
     }
 }
@@ -203,6 +208,8 @@ pub struct MetadataImage {
     pub voters: Option<Vec<Voter>>,
     /// What holds for brokers whatever their files say, by broker id; without a name for all of them.
     pub broker_configs: BTreeMap<String, BTreeMap<String, String>>,
+    /// By group, the keys that are set for it.
+    pub group_configs: BTreeMap<String, BTreeMap<String, String>>,
     /// Configurations of resources that we do not model, by type and name: only kept.
     pub other_configs: BTreeMap<(i8, String), BTreeMap<String, String>>,
     /// Limits for clients, by key.
@@ -318,8 +325,9 @@ impl MetadataImage {
         }
         let of_topics = self.topics.values().map(|topic| (TOPIC_RESOURCE, &topic.name, &topic.config));
         let of_brokers = self.broker_configs.iter().map(|(name, configs)| (BROKER_RESOURCE, name, configs));
+        let of_groups = self.group_configs.iter().map(|(name, configs)| (GROUP_RESOURCE, name, configs));
         let of_others = self.other_configs.iter().map(|((kind, name), configs)| (*kind, name, configs));
-        for (resource_type, resource_name, configs) in of_topics.chain(of_brokers).chain(of_others) {
+        for (resource_type, resource_name, configs) in of_topics.chain(of_brokers).chain(of_groups).chain(of_others) {
             records.extend(configs.iter().map(|(name, value)| MetadataRecord::Config {
                 resource_type,
                 resource_name: resource_name.clone(),
@@ -418,6 +426,10 @@ impl MetadataImage {
                 changes.configs.insert(id);
                 &mut self.topics.get_mut(&id).expect("every name leads to a topic").config
             }
+            GROUP_RESOURCE => {
+                changes.group_configs = true;
+                self.group_configs.entry(resource_name.clone()).or_default()
+            }
             other => self.other_configs.entry((other, resource_name.clone())).or_default(),
         };
         match value {
@@ -425,6 +437,7 @@ impl MetadataImage {
             None => configs.remove(name),
         };
         self.broker_configs.retain(|_, configs| !configs.is_empty());
+        self.group_configs.retain(|_, configs| !configs.is_empty());
         self.other_configs.retain(|_, configs| !configs.is_empty());
     }
 
@@ -575,6 +588,7 @@ mod tests {
             config(TOPIC_RESOURCE, Some("1")),
             config(BROKER_RESOURCE, Some("2")),
             config(BROKER_RESOURCE, None),
+            config(GROUP_RESOURCE, Some("4")),
             config(16, Some("3")),
             MetadataRecord::ClientQuota {
                 entity: BTreeMap::from([("user".to_owned(), None)]),

@@ -8,8 +8,8 @@ mod snapshot;
 
 pub use control::ControlRecord;
 pub use image::{
-    BROKER_RESOURCE, BrokerRegistration, CLUSTER_ID, ImageChanges, MetadataImage, PartitionState, QuotaEntity,
-    TOPIC_RESOURCE, TopicImage, directory,
+    BROKER_RESOURCE, BrokerRegistration, CLUSTER_ID, GROUP_RESOURCE, ImageChanges, MetadataImage, PartitionState,
+    QuotaEntity, TOPIC_RESOURCE, TopicImage, directory,
 };
 pub use records::{
     ForeignRecord, MetadataRecord, PartitionChange, decode_foreign_records, decode_records, encode_records, split_batch,

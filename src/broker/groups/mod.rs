@@ -221,6 +221,12 @@ impl Broker {
     /// What new metadata means for the groups: elections, resignations, and deleted topics
     /// (`BrokerMetadataPublisher.updateCoordinator`).
     pub(super) fn publish_to_groups(&mut self, now: Time, changes: &ImageChanges) {
+        if changes.group_configs {
+            let configs = self.env.image.group_configs.iter();
+            let configs =
+                configs.map(|(group, own)| (StrBytes::from_string(group.clone()), self.file_config.of_group(own)));
+            self.groups.coordinator.on_configs(configs.collect());
+        }
         let topic = self.env.image.topic_ids.get(coordinator::TOPIC).copied();
         if topic != self.groups.topic {
             // The topic was made, or deleted and perhaps made again.

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 
 use super::*;
 use crate::config::features::ELR_VERSION;
-use crate::metadata::TOPIC_RESOURCE;
+use crate::metadata::{GROUP_RESOURCE, TOPIC_RESOURCE};
 
 #[test]
 fn topics_are_described_a_page_at_a_time() {
@@ -123,5 +123,40 @@ fn a_producer_over_its_quota_has_to_wait() {
         let before = client.world.now();
         client.call(leader, 9, &MetadataRequest::default()).await.unwrap();
         assert!(client.world.now().since(before) >= pause - Duration::from_millis(100), "{pause:?}");
+    });
+}
+
+#[test]
+fn members_get_the_heartbeat_interval_of_their_own_group() {
+    use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+    use kafka_protocol::messages::{
+        ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, IncrementalAlterConfigsRequest,
+    };
+
+    let text = StrBytes::from_static_str;
+    with_cluster(39, quick(), move |mut client| async move {
+        client.create_topic(&[]).await;
+        for (value, code) in [("100", ErrorCode::InvalidConfig.code()), ("7000", 0)] {
+            let config = AlterableConfig::default()
+                .with_name(text("consumer.heartbeat.interval.ms"))
+                .with_value(Some(text(value)));
+            let group =
+                AlterConfigsResource::default().with_resource_type(GROUP_RESOURCE).with_resource_name(text("slow"));
+            let request =
+                IncrementalAlterConfigsRequest::default().with_resources(vec![group.with_configs(vec![config])]);
+            assert_eq!(client.call(1, 1, &request).await.unwrap().responses[0].error_code, code);
+        }
+        for (group, interval_ms) in [("slow", 7_000), ("other", 5_000)] {
+            let find = FindCoordinatorRequest::default().with_key(text(group));
+            client.call(1, 3, &find).await.unwrap();
+            client.sleep(Duration::from_secs(2)).await;
+            let coordinator = client.call(1, 3, &find).await.unwrap().node_id.0;
+            let join = ConsumerGroupHeartbeatRequest::default()
+                .with_group_id(GroupId(text(group)))
+                .with_rebalance_timeout_ms(1_000)
+                .with_subscribed_topic_names(Some(vec![topic_name()]))
+                .with_topic_partitions(Some(Vec::new()));
+            assert_eq!(client.call(coordinator, 0, &join).await.unwrap().heartbeat_interval_ms, interval_ms);
+        }
     });
 }

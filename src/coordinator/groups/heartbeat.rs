@@ -60,13 +60,15 @@ impl Shard {
             })?;
         let update = Update { member: updated(&found.member, context, request), owned: owned.as_ref() };
         let before = found.member.current.assigned.clone();
-        let advance = advance(moment, &self.config, group, found, update)?;
+        let config = moment.configs.get(group_id).unwrap_or(&self.config);
+        let session_timeout = config.consumer_session_timeout;
+        let advance = advance(moment, config, group, found, update)?;
         let member = &advance.member;
         let is_told = is_full(request) || member.current.assigned != before;
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member.id.clone()))
             .with_member_epoch(member.current.member_epoch)
-            .with_heartbeat_interval_ms(millis_of(self.config.consumer_heartbeat_interval))
+            .with_heartbeat_interval_ms(millis_of(config.consumer_heartbeat_interval))
             .with_assignment(is_told.then(|| assignment_of(&member.current.assigned)));
         if created.is_some() {
             self.abandon_classic_group(moment, group_id);
@@ -75,7 +77,7 @@ impl Shard {
         if let (Some(owned), Some(Group::Consumer(group))) = (owned, self.groups.get_mut(group_id)) {
             group.said.insert(member.id.clone(), owned);
         }
-        self.schedule_session(moment, group_id, &member.id, self.config.consumer_session_timeout);
+        self.schedule_session(moment, group_id, &member.id, session_timeout);
         records.extend(advance.records);
         Ok(Outcome::write(records, ticket, Response::ConsumerHeartbeat(response)))
     }
@@ -222,8 +224,9 @@ impl Shard {
     pub(super) fn on_consumer_group_loaded(&mut self, moment: Moment<'_>, group_id: &StrBytes) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         let members: Vec<Member> = group.members.values().cloned().collect();
+        let session_timeout = moment.configs.get(group_id).unwrap_or(&self.config).consumer_session_timeout;
         for member in members {
-            self.schedule_session(moment, group_id, &member.id, self.config.consumer_session_timeout);
+            self.schedule_session(moment, group_id, &member.id, session_timeout);
             if must_revoke(&member) {
                 self.schedule_rebalance(moment, group_id, &member);
             }

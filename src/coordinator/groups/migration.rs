@@ -176,7 +176,13 @@ impl Shard {
         member.metadata.classic = Some(ClassicMemberMetadata { session_timeout_ms, protocols });
 
         let is_new = !group.members.contains_key(&found.member.id);
-        let mut advance = advance(moment, &self.config, group, found, Update { member, owned: Some(&owned) })?;
+        let mut advance = advance(
+            moment,
+            moment.configs.get(&group.id).unwrap_or(&self.config),
+            group,
+            found,
+            Update { member, owned: Some(&owned) },
+        )?;
         let member = advance.member.clone();
         // One that was taken out comes back under its id as if it were new, and is not told: what it has it has not released
         // of (`getOrMaybeSubscribeDynamicConsumerGroupMember`).

@@ -76,14 +76,30 @@ pub enum GroupNews {
 pub struct GroupCoordinator {
     config: GroupCoordinatorConfig,
     runtime: Runtime<Shard>,
-    topics: Topics,
+    metadata: Metadata,
     rng: Rng,
+}
+
+/// What groups need of the cluster's metadata.
+#[derive(Default)]
+struct Metadata {
+    topics: Topics,
+    configs: GroupConfigs,
+}
+
+/// The settings of the groups that have some of their own (`GroupConfigManager`).
+type GroupConfigs = std::collections::BTreeMap<StrBytes, GroupCoordinatorConfig>;
+
+impl Metadata {
+    fn at(&self, now: Time, wall_ms: i64) -> Moment<'_> {
+        Moment { now, wall_ms, topics: &self.topics, configs: &self.configs }
+    }
 }
 
 impl GroupCoordinator {
     /// `rng`: for member ids.
     pub fn new(config: GroupCoordinatorConfig, rng: Rng) -> GroupCoordinator {
-        GroupCoordinator { config, runtime: Runtime::default(), topics: Topics::default(), rng }
+        GroupCoordinator { config, runtime: Runtime::default(), metadata: Metadata::default(), rng }
     }
 
     pub fn config(&self) -> &GroupCoordinatorConfig {
@@ -98,14 +114,14 @@ impl GroupCoordinator {
         leader_epoch: LeaderEpoch,
         log: &mut dyn CoordinatorLog,
     ) {
-        let moment = Moment { now, wall_ms, topics: &self.topics };
+        let moment = self.metadata.at(now, wall_ms);
         let (shard, load_bytes) = (Shard::new(self.config.clone()), self.config.offsets_load_buffer_size);
         self.runtime.on_election(moment, (partition, leader_epoch), shard, load_bytes, log);
     }
 
     /// Another broker leads `partition`, or nobody, or it is gone (`onResignation`).
     pub fn on_resignation(&mut self, (now, wall_ms): (Time, i64), partition: i32) {
-        self.runtime.on_resignation(Moment { now, wall_ms, topics: &self.topics }, partition);
+        self.runtime.on_resignation(self.metadata.at(now, wall_ms), partition);
     }
 
     /// Partitions whose loading the disk still has to finish.
@@ -120,7 +136,7 @@ impl GroupCoordinator {
         log: &mut dyn CoordinatorLog,
         is_over: impl Fn(IoWait) -> bool,
     ) {
-        self.runtime.finish_loading(Moment { now, wall_ms, topics: &self.topics }, log, is_over);
+        self.runtime.finish_loading(self.metadata.at(now, wall_ms), log, is_over);
     }
 
     /// Asks the coordinator of `partition`, which the group of the request belongs to ([`partition_for`]).
@@ -133,7 +149,7 @@ impl GroupCoordinator {
         ticket: Ticket,
         log: &mut dyn CoordinatorLog,
     ) {
-        let moment = Moment { now, wall_ms, topics: &self.topics };
+        let moment = self.metadata.at(now, wall_ms);
         let rng = &mut self.rng;
         let member_id = |prefix: &StrBytes| new_member_id(prefix, rng);
         match validate(&self.config, request).and_then(|()| self.runtime.active(partition)) {
@@ -151,7 +167,7 @@ impl GroupCoordinator {
         marker: (EndMarker, i16),
         log: &mut dyn CoordinatorLog,
     ) -> Result<Offset, ErrorCode> {
-        let moment = Moment { now, wall_ms, topics: &self.topics };
+        let moment = self.metadata.at(now, wall_ms);
         self.runtime.active(partition)?.end_transaction(moment, log, producer, marker)
     }
 
@@ -172,14 +188,19 @@ impl GroupCoordinator {
         offset: Offset,
         log: &mut dyn CoordinatorLog,
     ) {
-        self.runtime.on_high_watermark(Moment { now, wall_ms, topics: &self.topics }, partition, offset, log);
+        self.runtime.on_high_watermark(self.metadata.at(now, wall_ms), partition, offset, log);
+    }
+
+    /// Replaces the settings of all groups. A member gets them with its next heartbeat.
+    pub fn on_configs(&mut self, configs: GroupConfigs) {
+        self.metadata.configs = configs;
     }
 
     /// Topics that are new or have more partitions. What has not changed is ignored.
     pub fn on_topics(&mut self, topics: impl IntoIterator<Item = (StrBytes, TopicMetadata)>) {
         let mut changed = Vec::new();
         for (name, topic) in topics {
-            if self.topics.put(&name, topic) {
+            if self.metadata.topics.put(&name, topic) {
                 changed.push(name);
             }
         }
@@ -195,7 +216,7 @@ impl GroupCoordinator {
         deleted: &[(Uuid, StrBytes)],
         log: &mut dyn CoordinatorLog,
     ) {
-        deleted.iter().for_each(|(id, _)| self.topics.remove(id));
+        deleted.iter().for_each(|(id, _)| self.metadata.topics.remove(id));
         let topics: Vec<StrBytes> = deleted.iter().map(|(_, name)| name.clone()).collect();
         for context in self.runtime.all_mut() {
             context.shard.on_topics_changed(&topics);
@@ -203,7 +224,7 @@ impl GroupCoordinator {
         for context in self.runtime.all_mut().filter(|context| context.loading.is_none()) {
             for topic in &topics {
                 let outcome = context.shard.forget_topic(topic);
-                context.execute(Moment { now, wall_ms, topics: &self.topics }, log, outcome);
+                context.execute(self.metadata.at(now, wall_ms), log, outcome);
             }
         }
     }
@@ -224,7 +245,7 @@ impl GroupCoordinator {
     }
 
     pub fn on_timer(&mut self, (now, wall_ms): (Time, i64), log: &mut dyn CoordinatorLog) {
-        self.runtime.on_timer(Moment { now, wall_ms, topics: &self.topics }, log);
+        self.runtime.on_timer(self.metadata.at(now, wall_ms), log);
     }
 
     /// Every response since the last call; called after all others. A ticket may come more than once: the first one counts.

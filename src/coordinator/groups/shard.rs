@@ -34,6 +34,7 @@ pub(super) struct Moment<'a> {
     pub now: Time,
     pub wall_ms: i64,
     pub topics: &'a Topics,
+    pub configs: &'a super::GroupConfigs,
 }
 
 /// A group, by its `GroupType`.
