@@ -239,6 +239,8 @@ impl Traffic {
                     self.written.add(batch.base_offset.0, batch.last_offset.0 + 1);
                 }
             }
+            // The marker that was just appended is no record.
+            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
             // Its log counts. What only the leader before it had is gone, and other records get those offsets.
             Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
                 self.leads = broker;
@@ -305,7 +307,7 @@ impl Ranges {
 
     /// Removes what is not below `end`.
     fn cut(&mut self, end: i64) {
-        self.0.retain(|range| range.0 < end);
+        self.0.truncate(self.0.partition_point(|range| range.0 < end));
         if let Some(last) = self.0.last_mut() {
             last.1 = last.1.min(end);
         }
@@ -318,7 +320,10 @@ impl Ranges {
     /// How many of these below `before` are not in `others`.
     fn without(&self, others: &Ranges, before: i64) -> u64 {
         let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
-        let in_others = |range: (i64, i64)| others.0.iter().map(|other| overlap(*other, range)).sum::<u64>();
+        let in_others = |range: (i64, i64)| {
+            let later = others.0[others.0.partition_point(|other| other.1 <= range.0)..].iter();
+            later.take_while(|other| other.0 < range.1).map(|other| overlap(*other, range)).sum::<u64>()
+        };
         own.map(|range| (range.1 - range.0).unsigned_abs() - in_others(range)).sum()
     }
 }
@@ -414,6 +419,13 @@ mod tests {
         ];
         let counts = "orders: 20 records acknowledged, 5 more written, 5 sent to consumers again\n";
         assert_eq!(verdict(&events, &Positions::new()), [counts, WRITTEN_TWICE, PROCESSED].concat());
+    }
+
+    #[test]
+    fn the_marker_of_a_transaction_is_no_record() {
+        let ended = LogEvent::TransactionEnded { offset: Offset(10), producer_id: 7, is_commit: true };
+        let events = [appended(0, 9), acknowledged(0, 9), appended(10, 10), Observation::Log(orders(), ended)];
+        assert!(verdict(&events, &Positions::new()).contains("10 records acknowledged, 0 more written"));
     }
 
     /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and offsets.
