@@ -272,7 +272,7 @@ impl Work {
             Started { seeds_left, ..Started::default() }
         });
         let seed = campaign.first_seed.wrapping_add(number);
-        let seed = campaign.steering.as_ref().map_or(seed, |steering| steering.store.steer(seed));
+        let seed = campaign.steering.as_ref().map_or(seed, |steering| steering.store.steer(seed, campaign.defects));
         Some(Task { seed, block, is_variation: false })
     }
 

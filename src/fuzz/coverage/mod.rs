@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Profile, generate};
-use crate::defect::Defect;
+use crate::defect::{Defect, Defects};
 use crate::lab::outcome::RunOutcome;
 use crate::scenario::Variant;
 
 /// Stands in place of a situation for the points that are decisions.
 const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
-const SEEDS_KEPT: usize = 16;
+const SEEDS_KEPT: usize = 128;
 
 /// The points of one run: a situation and a fault, or [`DECISION`] and a defect.
 pub type Points = BTreeSet<(&'static str, &'static str)>;
@@ -55,12 +55,14 @@ impl Reached {
 pub struct Coverage(BTreeMap<String, BTreeMap<String, Reached>>);
 
 impl Coverage {
-    /// Keeps one seed for each point, because every block of a shard is written to its file.
+    /// Keeps few seeds for each point, because every block of a shard is written to its file.
     pub fn add_run(&mut self, seed: u64, points: &Points) {
         let decisions = points.iter().filter(|(situation, _)| *situation == DECISION).count();
         // A variation cannot be varied again.
         let best = (generate::variation(seed, 0) == seed).then_some((decisions, seed));
-        points.iter().for_each(|(situation, name)| self.entry(situation, name).add(1, best, 1));
+        for (situation, name) in points {
+            self.entry(situation, name).add(1, best, if *situation == DECISION { 8 } else { 1 });
+        }
     }
 
     pub fn add(&mut self, other: &Coverage) {
@@ -150,14 +152,18 @@ impl Store {
     }
 
     /// The seed to run in place of `seed`. One in four stays, so that the store continues to learn. The others become
-    /// variations: two for a decision and one for a fault, each drawn in inverse proportion to its runs.
-    pub fn steer(&self, seed: u64) -> u64 {
+    /// variations: two for a decision and one for a fault, each drawn in inverse proportion to its runs. With
+    /// `defects`, all three are for the decisions at which these are switched on.
+    pub fn steer(&self, seed: u64, defects: Defects) -> u64 {
         let draw = |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
         let wants_decision = match seed % 4 {
             0 => return seed,
             turn => turn != 2,
         };
-        let points = self.coverage.iter().filter(|(situation, ..)| (*situation == DECISION) == wants_decision);
+        let points = self.coverage.iter().filter(|(situation, name, _)| match defects.is_empty() {
+            true => (*situation == DECISION) == wants_decision,
+            false => *situation == DECISION && defects.iter().any(|defect| defect.name() == *name),
+        });
         let mut points = points.map(|(.., reached)| reached).filter(|reached| !reached.best.is_empty());
         let weight = |reached: &Reached| (1 << 48) / reached.runs.max(1);
         let mut vary = || {
@@ -202,10 +208,16 @@ mod tests {
     #[test]
     fn most_seeds_become_variations_of_those_that_reached_rare_points() {
         let store = store();
-        let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed)).collect();
+        let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed, Defects::NONE)).collect();
         let of = |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
         assert_eq!(steered.range(1_000..1_400).count(), 100);
         assert!(of(7) > 90 && of(9) > 190, "{} and {}", of(7), of(9));
+    }
+
+    #[test]
+    fn a_search_for_a_defect_varies_the_seeds_that_reached_it() {
+        let base = |seed| generate::variation(store().steer(seed, Defects::NONE.with(Defect::OfleV0)), 0);
+        assert_eq!([1_000, 1_001, 1_002, 1_003].map(base), [1_000, 9, 9, 9]);
     }
 
     #[test]
@@ -213,7 +225,7 @@ mod tests {
         let read = |store: &Store| Store::parse(&serde_json::to_string(store).unwrap()).unwrap();
         assert_eq!(read(&store()), store());
         let old = read(&Store { generator: "another".to_owned(), ..store() });
-        assert!((0..8).all(|seed| old.steer(seed) == seed));
+        assert!((0..8).all(|seed| old.steer(seed, Defects::NONE) == seed));
     }
 
     #[test]
