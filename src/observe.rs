@@ -262,6 +262,8 @@ pub enum ControllerEvent {
     },
     /// A broker was fenced or unfenced, or another incarnation of it registered, which begins fenced.
     Fenced { broker: BrokerId, broker_epoch: BrokerEpoch, fenced: bool },
+    /// An operator removed its registration.
+    Unregistered { broker: BrokerId },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -383,7 +385,7 @@ impl Observation {
                 _,
                 GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
             ) => Some(*partition),
-            Observation::Controller(ControllerEvent::Fenced { .. })
+            Observation::Controller(ControllerEvent::Fenced { .. } | ControllerEvent::Unregistered { .. })
             | Observation::Group(..)
             | Observation::Transaction(..)
             | Observation::Broker(_)
@@ -524,6 +526,7 @@ impl fmt::Display for ControllerEvent {
                 write!(f, "forgot who is eligible to lead {partition}, because min.insync.replicas changed")
             }
             ControllerEvent::PartitionDeleted { partition, .. } => write!(f, "deleted {partition} with its topic"),
+            ControllerEvent::Unregistered { broker } => write!(f, "unregistered broker-{broker}"),
             ControllerEvent::Fenced { broker, broker_epoch, fenced } => {
                 let verb = if *fenced { "fenced" } else { "unfenced" };
                 write!(f, "{verb} broker-{broker} (broker epoch {broker_epoch})")

@@ -900,12 +900,12 @@ impl Consumer {
         all: &FetchResponse,
     ) {
         self.move_to_end(fetched.index);
-        let resets_after_follower = self.config.defects.has(Defect::FollowerOutOfRangeResets);
+        let resets_after_follower = || self.config.defects.has(Defect::FollowerOutOfRangeResets);
         let assigned = &mut self.partitions[fetched.index];
         match error {
             // Log starts and ends differ from replica to replica: only the leader's count (KIP-392). But the lease may be
             // over, and then the response counts as the leader's, whose ever it is.
-            ErrorCode::OffsetOutOfRange if assigned.return_to_leader() && !resets_after_follower => {}
+            ErrorCode::OffsetOutOfRange if assigned.return_to_leader() && !resets_after_follower() => {}
             ErrorCode::OffsetOutOfRange => match self.config.auto_offset_reset {
                 OffsetReset::None => {
                     assigned.rest(fetched.offset);
@@ -913,7 +913,7 @@ impl Consumer {
                     self.errors.push(ConsumerError::OffsetOutOfRange { partition, position: fetched.offset });
                 }
                 policy @ (OffsetReset::Earliest | OffsetReset::Latest) => {
-                    let reason = match fetched.is_of_follower && !resets_after_follower {
+                    let reason = match fetched.is_of_follower && !resets_after_follower() {
                         true => ResetReason::OutOfRangeAtFollower,
                         false => ResetReason::OutOfRange,
                     };

@@ -320,7 +320,8 @@ impl Metadata {
         }
     }
 
-    /// Forgets the brokers, and asks the `bootstrap.servers` again (`Metadata.rebootstrap`). The known leader epochs stay.
+    /// Forgets the brokers, and asks the `bootstrap.servers` again (`Metadata.rebootstrap`). Topic ids are
+    /// forgotten too, so the next response replaces the known leader epochs even if it is stale.
     fn rebootstrap(&mut self, now: Time) {
         self.version += 1;
         self.need_update = true;

@@ -48,6 +48,8 @@ pub enum ResetReason {
     OutOfRangeAtFollower,
     /// The log was cut below the position: to where it diverges, or by `auto.offset.reset` if that is unknown.
     Truncation,
+    /// The same, according to a leader whose epoch is older than the records that the consumer has read.
+    StaleLeader,
 }
 
 /// A position that the consumer moved on its own.
@@ -251,17 +253,14 @@ impl AssignedPartition {
             let divergent = is_defined.then_some((end_offset, epoch));
             return Validated::Truncated(ConsumerError::LogTruncation { partition, position: asked.offset, divergent });
         }
+        let reason =
+            if asked.leader.epoch < asked.offset_epoch { ResetReason::StaleLeader } else { ResetReason::Truncation };
         if !is_defined {
-            self.reset(policy, Some((asked.offset, ResetReason::Truncation)));
+            self.reset(policy, Some((asked.offset, reason)));
             return Validated::Valid;
         }
         self.enter(FetchState::Fetching(FetchPosition { offset: end_offset, offset_epoch: epoch, ..asked }));
-        Validated::Moved(PositionReset {
-            partition,
-            from: asked.offset,
-            to: end_offset,
-            reason: ResetReason::Truncation,
-        })
+        Validated::Moved(PositionReset { partition, from: asked.offset, to: end_offset, reason })
     }
 }
 

@@ -68,7 +68,8 @@ pub fn register_broker(
     Ok(Decision { records, response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0) })
 }
 
-/// Forgets a broker that does not come back; it leaves every ISR (`ReplicationControlManager.unregisterBroker`).
+/// Forgets a broker that does not come back; it leaves every ISR and ELR, because the next broker with its id may be empty
+/// (`ReplicationControlManager.handleBrokerUnregistered`).
 pub fn unregister_broker(
     state: &ControllerState,
     request: &UnregisterBrokerRequest,
@@ -82,7 +83,7 @@ pub fn unregister_broker(
         return Decision::read_only(response);
     };
     let mut records = Vec::new();
-    replication::remove_from_isrs(state, broker, &mut records);
+    replication::handle_broker_shutdown(state, broker, false, &mut records);
     records.push(MetadataRecord::UnregisterBroker { broker, broker_epoch: registration.epoch });
     Decision { records, response: UnregisterBrokerResponse::default().with_error_message(None) }
 }

@@ -88,8 +88,11 @@ impl Before {
                     state(ControllerEvent::PartitionDeleted { partition, topic_id: *id });
                 }
             }
-            MetadataRecord::UnregisterBroker { .. }
-            | MetadataRecord::Topic { .. }
+            &MetadataRecord::UnregisterBroker { broker, broker_epoch } => {
+                state(ControllerEvent::Fenced { broker, broker_epoch, fenced: true });
+                state(ControllerEvent::Unregistered { broker });
+            }
+            MetadataRecord::Topic { .. }
             | MetadataRecord::Config { .. }
             | MetadataRecord::ProducerIds { .. }
             | MetadataRecord::NoOp

@@ -95,6 +95,10 @@ pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
     let duplicates = facts.anomalies.iter().filter(|(kind, _)| *kind == "duplicate");
     let duplicates = duplicates.flat_map(|(kind, cases)| facts.explain_anomalies(kind, cases)).collect();
     all.splice(0..0, by_fate(duplicates));
+    for (kind, cases) in facts.anomalies.iter().filter(|(kind, _)| *kind == "nonmonotonic-poll") {
+        let unwanted = cases.iter().find(|case| !facts.case.judge.anomaly(kind, case).is_wanted_move());
+        all.extend(unwanted.into_iter().flat_map(|case| facts.explain_anomalies(kind, std::slice::from_ref(case))));
+    }
     all.extend(facts.explain_unavailability());
     let mut known = BTreeSet::new();
     all.into_iter().filter(|explanation| known.insert(explanation.kind.clone())).collect()

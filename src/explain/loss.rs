@@ -56,7 +56,10 @@ impl<'a> Facts<'a> {
         let ended = sending.outcome.unwrap_or(self.case.trace.len());
         let acknowledged = sending.offset.and_then(|offset| {
             let known = appends.iter().rev().find(|(append, at)| append.at < ended && at.0 == offset).copied();
-            known.or_else(|| self.append_covering(partition, Offset(offset), ended))
+            // An earlier append is of another batch, whose sequences this one has.
+            known.or_else(|| {
+                self.append_covering(partition, Offset(offset), ended).filter(|(append, _)| sending.sent < append.at)
+            })
         });
         acknowledged.or_else(|| appends.last().copied())
     }
@@ -115,7 +118,14 @@ impl<'a> Facts<'a> {
         let mut life = Life::of(self.case.trace, &parsed, append.batch, append.at);
         life.note_replaced_disks(|at, broker| self.is_disk_replaced(at, broker));
         let is_kept = matches!(life.fate, Fate::Kept);
-        let unread = (LOSSES.contains(&kind) && is_kept).then(|| self.unread(&parsed, offset));
+        let unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
+            Some(ruling) if self.case.judge.is_aborted(partition, offset) => Unread {
+                summary: " Consumers with read_committed skip it.",
+                decision: "the marker that aborted its transaction".to_owned(),
+                why: ruled(ruling, "a transaction that was committed is committed in all of its partitions"),
+            },
+            _ => self.unread(&parsed, offset),
+        });
         let (summary, decision, why) = match (unread, &ruling) {
             (Some(Unread { summary, decision, why }), _) => (summary, decision, why),
             (None, None) => ("", decision(&life), "The last leader holds it.".to_owned()),
@@ -297,7 +307,10 @@ impl<'a> Facts<'a> {
 
     pub fn fault_text(&self, verb: &str, index: usize, targets: &[String]) -> String {
         let what = self.case.faults.get(index).map_or("", String::as_str);
-        let on = if targets.is_empty() { String::new() } else { format!(" on {}", list(targets)) };
+        // A machine can be at both ends of a link.
+        let targets: Vec<String> =
+            indexmap::IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets).into_iter().cloned().collect();
+        let on = if targets.is_empty() { String::new() } else { format!(" on {}", list(&targets)) };
         format!("fault {} {verb}{on}: {what}", index + 1)
     }
 
@@ -382,7 +395,9 @@ impl<'a> Facts<'a> {
             .collect();
         let decisive = sent.last().map_or(sending.sent, |(at, _)| *at);
         let mut decision = "the producer, which gave it up before it went out".to_owned();
-        if let Some((at, broker)) = sent.last() {
+        if let Some(((_, broker), offset)) = sent.last().zip(sending.offset) {
+            decision = format!("broker-{broker}, which treated it as a duplicate of the record at offset {offset}");
+        } else if let Some((at, broker)) = sent.last() {
             decision = format!("the send to broker-{broker}, where no log ever had it");
             if let Some((when, text)) = self.why_not_appended(partition, *broker, *at) {
                 decision += &format!(": {text}");

@@ -103,6 +103,9 @@ impl Facts<'_> {
                     "the response OFFSET_OUT_OF_RANGE at position {from} of a follower that it was sent to and does not read \
                      from any more, upon which {reader} went to {to}"
                 ),
+                ResetReason::StaleLeader => format!(
+                    "the response of a deposed leader that lacked position {from}, upon which {reader} went to {to}"
+                ),
                 ResetReason::Truncation => {
                     format!("the truncation of the log below position {from}, upon which {reader} went to {to}")
                 }

@@ -540,6 +540,7 @@ fn rule(name: &str) -> &'static str {
         "sequence-refused" => "an idempotent producer never sends a sequence that its leader has to refuse (KIP-360)",
         "sequence-stuck" => "a producer whose sequences are refused bumps its epoch and begins anew (KIP-360)",
         "gave-up-early" => "a producer retries until delivery.timeout.ms is over (KIP-91)",
+        "not-resigned" => "an active controller resigns when a majority has stopped fetching from it (KAFKA-15489)",
         "not-fenced" => "the controller fences a broker that it has not heard of for broker.session.timeout.ms",
         "laggard-in-isr" => "a follower that is behind for longer than replica.lag.time.max.ms leaves the ISR",
         "referred-outside-isr" => "a leader sends consumers to in-sync replicas only (KIP-392)",

@@ -53,8 +53,11 @@ impl Acks {
         Acks { acked, aborted, in_doubt }
     }
 
-    pub fn value_at(&self, key: &str, offset: Offset) -> Option<u64> {
-        self.acked.iter().find(|((of, _), acknowledged)| of == key && acknowledged.offset == offset)?.1.value
+    pub fn at(&self, key: &str, offset: Offset) -> Option<&Acknowledged> {
+        self.acked
+            .iter()
+            .find(|((of, _), acknowledged)| of == key && acknowledged.offset == offset)
+            .map(|(_, found)| found)
     }
 
     /// The last acknowledgement of a value.
@@ -206,9 +209,12 @@ impl Judge<'_> {
         if *distance > 1 && !skipped.is_empty() && committed.is_empty() {
             return Some(Cause::Aborted);
         }
-        // A late request has aborted what the producer believes to be committed.
-        let misjudged: Option<Vec<Cause>> =
-            committed.iter().map(|value| self.transactions.excuse_outcome(key, value.as_u64()?)).collect();
+        // A late request has aborted what the producer believes to be committed, or it never reached the log.
+        let excuse = |value: &Json| {
+            let not_appended = || self.excuse_not_appended(self.partition(key)?, self.acks.of_value(key, value)?);
+            self.transactions.excuse_outcome(key, value.as_u64()?).or_else(not_appended)
+        };
+        let misjudged: Option<Vec<Cause>> = committed.iter().map(excuse).collect();
         if let Some(cause) = misjudged.and_then(|mut causes| causes.pop()).filter(|_| *distance > 1) {
             return Some(cause);
         }

@@ -23,6 +23,8 @@ pub enum Cause {
     UntrustedDisk,
     /// A late registration of the broker's dead predecessor makes its heartbeats stale for good.
     LockedOut,
+    /// An operator unregistered a running broker.
+    Unregistered,
     /// The replica has not heard yet of the leader that lost the records.
     NotHeardOfLoss,
     /// A leader that was deposed and elected again heard of both at once. It relies on what its followers had before
@@ -74,7 +76,9 @@ pub enum Cause {
     /// (log starts go from leader to follower with fetches).
     BeginsEarlier,
     /// A late OFFSET_OUT_OF_RANGE from a follower counted as the leader's (`FetchCollector.handleInitializeErrors`).
-    LateAnswer,
+    LateResponse,
+    /// A consumer forgets leader epochs when it returns to its bootstrap servers (`Metadata.updateLatestMetadata`).
+    EpochForgotten,
     /// Retention or a client deleted it.
     Expired,
     /// Its topic was deleted, with all that was in it.
@@ -155,6 +159,7 @@ impl Cause {
                 "transaction.version=0"
             }
             Cause::NotVerified => "transaction.partition.verification.enable=false",
+            Cause::Unregistered => "an unregistered broker",
             Cause::LockedOut
             | Cause::ReturningLeader
             | Cause::RebalanceForgotten
@@ -164,7 +169,8 @@ impl Cause {
             | Cause::BegunAnew
             | Cause::GrantedLate
             | Cause::BeginsEarlier
-            | Cause::LateAnswer => "a known weakness of Kafka",
+            | Cause::EpochForgotten
+            | Cause::LateResponse => "a known weakness of Kafka",
         }
     }
 
@@ -181,6 +187,9 @@ impl Cause {
             Cause::InSyncReplicaLostPower => "an in-sync replica lost power, and the controller has not fenced it yet",
             Cause::DiskReplaced => "the last replica that could lead restarted with an empty disk",
             Cause::UntrustedDisk => "the disk of a replica lied and lost power, or rotted",
+            Cause::Unregistered => {
+                "the broker was unregistered while it ran, and registers again only when it restarts"
+            }
             Cause::LockedOut => "a late registration of the broker's dead predecessor replaced its own",
             Cause::NotHeardOfLoss => "the replica has not heard yet of the leader that lost the records",
             Cause::MissedDeposition => {
@@ -215,7 +224,10 @@ impl Cause {
             Cause::GrantedLate => "the controller accepted a late copy of an ISR change that the leader had given up",
             Cause::EpochHidden => "compaction removed the records that show where an epoch began",
             Cause::BeginsEarlier => "the new leader's log begins earlier than the old leader's did",
-            Cause::LateAnswer => "a late OFFSET_OUT_OF_RANGE from a follower counted as the leader's",
+            Cause::EpochForgotten => {
+                "the consumer forgot the leader epoch when it lost its metadata, and then believed a deposed leader"
+            }
+            Cause::LateResponse => "a late OFFSET_OUT_OF_RANGE from a follower counted as the leader's",
             Cause::Expired => "retention or a client deleted the records",
             Cause::TopicDeleted => "the topic was deleted with its records",
             Cause::TopicRecreated => {
@@ -252,7 +264,7 @@ impl Cause {
                 "a late batch of an aborted transaction became part of the next one, which had the same epoch"
             }
             Cause::SequenceNotReset => {
-                "the producer keeps its epoch after a failed commit, so every later batch is out of sequence"
+                "the producer keeps its epoch after a failed commit, so later batches are out of sequence, or count as duplicates"
             }
             Cause::NotVerified => "a late batch opened a transaction that no coordinator knows, so nobody ends it",
             Cause::NotIsolated => "Kafka does not isolate writes, so sends of several producers interleave",

@@ -71,6 +71,11 @@ impl Ruling {
         cause.map_or_else(|| Ruling::Bug(site()), Ruling::Expected)
     }
 
+    /// Whether a consumer's position moved because its application or its group wanted that.
+    pub fn is_wanted_move(&self) -> bool {
+        matches!(self, Ruling::Expected(Cause::Sought | Cause::Rebalanced))
+    }
+
     pub fn is_bug(&self) -> bool {
         matches!(self, Ruling::Bug(_))
     }
@@ -128,10 +133,10 @@ const NEVER_EXCUSED: [&str; 16] = [
     "metadata-lost",
     "metadata-minority",
     "not-fenced",
+    "not-resigned",
     "one-leader-per-epoch",
     "partition-epoch-went-back",
     "referred-outside-isr",
-    "sequence-stuck",
 ];
 
 /// What a topic's settings allow.
@@ -192,9 +197,14 @@ impl<'a> Judge<'a> {
             (topic.name.clone(), rules)
         };
         let mut topics: BTreeMap<String, TopicRules> = variant.topics.iter().map(rules).collect();
-        let min_insync_replicas = usize::try_from(variant.cluster.config.min_insync_replicas).unwrap_or(1);
-        let offsets = TopicRules { retention_ms: -1, retention_bytes: -1, min_insync_replicas };
-        topics.insert(coordinator::TOPIC.to_owned(), offsets);
+        let config = &variant.cluster.config;
+        for (topic, min_isr) in [
+            (coordinator::TOPIC, config.min_insync_replicas),
+            (coordinator::TRANSACTION_TOPIC, config.transactions.topic_min_isr),
+        ] {
+            let min_insync_replicas = usize::try_from(min_isr).unwrap_or(1);
+            topics.insert(topic.to_owned(), TopicRules { retention_ms: -1, retention_bytes: -1, min_insync_replicas });
+        }
         Judge {
             replay: Replay::of(&outcome.trace, &variant.faults, &may_elect_uncleanly),
             topics,
@@ -217,6 +227,9 @@ impl<'a> Judge<'a> {
     fn excuse_absent(&self, machine: &str) -> Option<Cause> {
         if self.replay.disks.is_spoiled(machine) {
             return Some(Cause::UntrustedDisk);
+        }
+        if self.replay.registrations.is_removed(machine) {
+            return Some(Cause::Unregistered);
         }
         self.replay.registrations.is_locked_out(machine).then_some(Cause::LockedOut)
     }
@@ -254,6 +267,7 @@ impl<'a> Judge<'a> {
         let excuse = self.excuse_stuck(partition).or(led_in_vain.then_some(Cause::UntrustedDisk));
         let excuse = excuse.or_else(|| self.transactions.excuse_hanging(key));
         let excuse = excuse.or(partition.awaits_clock.then_some(Cause::BeganInFuture));
+        let excuse = excuse.or_else(|| self.excuse_unwritable(coordinator::TRANSACTION_TOPIC));
         excuse.or_else(|| self.excuse_torn_transactions(partition))
     }
 
@@ -288,9 +302,15 @@ impl<'a> Judge<'a> {
         if !self.has_offsets {
             return Some(Cause::NoOffsetsTopic);
         }
-        let excuse =
-            |partition| self.excuse_stuck(partition).or_else(|| self.excuse_standstill(coordinator::TOPIC, partition));
-        self.offsets_partitions().find_map(excuse)
+        // A member that writes in transactions also needs their coordinator, and every partition that gets a marker.
+        let mut needed = self.topics.keys().filter(|topic| self.has_transactions || *topic == coordinator::TOPIC);
+        needed.find_map(|topic| self.excuse_unwritable(topic))
+    }
+
+    /// Why some partition of a topic commits nothing any more.
+    fn excuse_unwritable(&self, topic: &str) -> Option<Cause> {
+        self.partitions_of(topic)
+            .find_map(|partition| self.excuse_stuck(partition).or_else(|| self.excuse_standstill(topic, partition)))
     }
 
     /// Why nobody may own a partition that its topic got later: a static member that knew the topic without it, and led
@@ -367,6 +387,11 @@ impl<'a> Judge<'a> {
             && known(name.plain()).is_some_and(|before| own.leader_epoch < before.leader_epoch)
     }
 
+    /// Whether a marker has aborted the record at this offset.
+    pub fn is_aborted(&self, key: &str, offset: Offset) -> bool {
+        self.partition(key).is_some_and(|partition| partition.is_aborted(offset))
+    }
+
     /// Rules on a broken invariant.
     pub fn violation(&self, violation: &Violation) -> Ruling {
         Ruling::of(self.excuse_violation(violation), || self.site_of_violation(violation))
@@ -418,6 +443,7 @@ impl<'a> Judge<'a> {
                 return Some(Cause::ProducerForgotten);
             }
             "sequence-order" => return None,
+            "sequence-stuck" => return self.transactions.excuse_sequence(violation.at),
             // The marker that ended its last transaction may have gone with the end of the log.
             "producer-forgotten" => return partition.gap(),
             "sequence-refused" => {
@@ -450,8 +476,9 @@ impl<'a> Judge<'a> {
                 // Its producer believes that it is committed, and a late request has aborted it.
                 let misjudged = || {
                     let offset = violation.offset.filter(|offset| partition.is_aborted(*offset))?;
-                    self.transactions
-                        .excuse_outcome(&violation.partition, self.acks.value_at(&violation.partition, offset)?)
+                    let acknowledged = self.acks.at(&violation.partition, offset)?;
+                    let excuse = self.transactions.excuse_outcome(&violation.partition, acknowledged.value?);
+                    excuse.or_else(|| self.excuse_not_appended(partition, acknowledged))
                 };
                 return partition.gap().or_else(|| partition.resets.excuse_skip(violation.at)).or_else(misjudged);
             }
@@ -534,7 +561,7 @@ impl<'a> Judge<'a> {
         if partition.is_compacted(offset) && (is_superseded || partition.gap().is_some()) {
             return Some(Cause::Compacted);
         }
-        let ack = partition.ack(acknowledged)?;
+        let Some(ack) = partition.ack(acknowledged) else { return self.excuse_not_appended(partition, acknowledged) };
         if partition.was_left_behind(ack) {
             return Some(Cause::UncleanElection);
         }
@@ -545,6 +572,17 @@ impl<'a> Judge<'a> {
         }
         // A leader of an earlier epoch had not heard of the loss.
         partition.loss_of(offset, |loss| loss.at >= ack.at || ack.leader_epoch < loss.epoch)
+    }
+
+    /// Why a leader may have treated a new batch as a duplicate: its producer used the sequences of an aborted batch again, or
+    /// its coordinator gave it an old epoch again.
+    fn excuse_not_appended(&self, partition: &Partition, acknowledged: &Acknowledged) -> Option<Cause> {
+        let reused = self
+            .transactions
+            .excuse_sequence(acknowledged.sent_at)
+            .filter(|_| partition.is_aborted(acknowledged.offset));
+        let forgotten = || self.partitions_of(coordinator::TRANSACTION_TOPIC).find_map(Partition::gap);
+        reused.or_else(forgotten).filter(|_| partition.ack(acknowledged).is_none())
     }
 
     /// Whether an acknowledged record is there, but not committed to the end, so that nobody reads it.

@@ -19,6 +19,8 @@ struct Registration {
     /// What the controller holds came when the broker was fenced.
     came_while_fenced: bool,
     was_locked_out: bool,
+    /// The epoch that an operator unregistered last. A running broker never registers again.
+    removed: Option<BrokerEpoch>,
 }
 
 impl Registration {
@@ -59,6 +61,16 @@ impl Registrations {
     /// The controller knows the machine as a process that has been dead for long, and could not tell.
     pub fn is_locked_out(&self, machine: &str) -> bool {
         self.0.get(machine).is_some_and(Registration::is_locked_out)
+    }
+
+    pub fn removed(&mut self, broker: BrokerId) {
+        let registration = self.of(&machine_of(broker));
+        registration.removed = registration.held.map(|(epoch, _)| epoch);
+    }
+
+    /// Its living process was unregistered.
+    pub fn is_removed(&self, machine: &str) -> bool {
+        self.0.get(machine).is_some_and(|of| of.own.is_some() && of.own <= of.removed)
     }
 
     /// It was once, perhaps until everything was healed.

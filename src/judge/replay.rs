@@ -490,6 +490,7 @@ impl Replay {
             Observation::Broker(BrokerEvent::Registered { broker_epoch }) => {
                 self.registrations.registered(machine, *broker_epoch)
             }
+            Observation::Controller(ControllerEvent::Unregistered { broker }) => self.registrations.removed(*broker),
             Observation::Controller(ControllerEvent::Fenced { broker, broker_epoch, fenced }) => {
                 if self.registrations.fenced(*broker, *broker_epoch, *fenced) {
                     self.registered_anew(&machine_of(*broker));

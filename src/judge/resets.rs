@@ -31,7 +31,8 @@ impl Resets {
         let cause = match reason {
             ResetReason::OutOfRange if from < led_from && to <= from => Cause::BeginsEarlier,
             ResetReason::OutOfRange if from < led_from && led_from < to => Cause::BeganAtEnd,
-            ResetReason::OutOfRangeAtFollower => Cause::LateAnswer,
+            ResetReason::OutOfRangeAtFollower => Cause::LateResponse,
+            ResetReason::StaleLeader => Cause::EpochForgotten,
             ResetReason::OutOfRange | ResetReason::Truncation => return,
         };
         self.0.push(Reset { at, consumer: consumer.to_owned(), from, to, cause });

@@ -822,7 +822,7 @@ fn a_consumer_may_go_back_if_the_next_leaders_log_begins_earlier() {
 fn a_consumer_may_begin_anew_for_what_a_follower_said_that_it_has_left() {
     let told = |to, reason| healthy(-1).resets(5, to, reason);
     let rewinds = |told: Told| told.breaks_so("offset-rewind", "consumer-1", Some(0));
-    assert_eq!(rewinds(told(0, ResetReason::OutOfRangeAtFollower)), Some(Cause::LateAnswer));
+    assert_eq!(rewinds(told(0, ResetReason::OutOfRangeAtFollower)), Some(Cause::LateResponse));
     assert_eq!(rewinds(told(0, ResetReason::OutOfRange)), None, "it was the leader's answer");
     assert_eq!(rewinds(told(9, ResetReason::OutOfRangeAtFollower)), None, "it did not go back");
     assert_eq!(
@@ -831,7 +831,7 @@ fn a_consumer_may_begin_anew_for_what_a_follower_said_that_it_has_left() {
         "it was another one"
     );
     let skips = |to| told(to, ResetReason::OutOfRangeAtFollower).breaks("skipped-record");
-    assert_eq!((skips(9), skips(0)), (Some(Cause::LateAnswer), None));
+    assert_eq!((skips(9), skips(0)), (Some(Cause::LateResponse), None));
 }
 
 #[test]

@@ -38,6 +38,8 @@ pub(super) struct Transactions {
     verifies: bool,
     /// When a leader last rejected a batch as out of sequence.
     out_of_sequence_at: Option<Time>,
+    /// When an application first had to abort a transaction that it was committing.
+    commit_failed_at: Option<Time>,
 }
 
 impl Transactions {
@@ -92,15 +94,22 @@ impl Transactions {
         // The partitions of each producer's open transaction.
         let mut open: BTreeMap<i64, BTreeSet<TopicPartition>> = BTreeMap::new();
         let mut producers: BTreeMap<&str, i64> = BTreeMap::new();
-        let (mut sent, mut aborted) = (BTreeMap::new(), BTreeMap::new());
+        let (mut sent, mut aborted, mut committing) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         for event in trace {
             match &event.what {
                 TraceKind::Observed(Observation::Response(_, ResponseEvent::OutOfSequence { .. })) => {
                     self.out_of_sequence_at = Some(event.at)
                 }
-                TraceKind::BatchSent { crc, values, .. } => drop(sent.insert(*crc, (event.machine, event.at, values))),
+                TraceKind::BatchSent { crc, values, .. } => {
+                    sent.entry(*crc).or_insert((event.machine, event.at, values));
+                }
+                TraceKind::Transaction { call: TransactionCall::Begin, .. } => drop(committing.remove(&event.machine)),
+                TraceKind::Transaction { call: TransactionCall::Commit, .. } => drop(committing.insert(event.machine)),
                 TraceKind::Transaction { call: TransactionCall::Abort, .. } => {
                     aborted.insert(event.machine, event.at);
+                    if committing.contains(&event.machine) {
+                        self.commit_failed_at.get_or_insert(event.at);
+                    }
                 }
                 TraceKind::Observed(Observation::Transaction(id, event)) => match event {
                     TransactionEvent::Initialized { producer_id, .. } => {
@@ -144,6 +153,11 @@ impl Transactions {
         let record = (Name::of(partition), value);
         let stray = self.strays.contains(&record).then_some(Cause::JoinedNextTransaction);
         self.misjudged.contains(&record).then_some(Cause::EndedByLateRequest).or(stray)
+    }
+
+    /// Why a producer's sequences may differ from those that leaders expect at this time.
+    pub fn excuse_sequence(&self, at: Time) -> Option<Cause> {
+        self.commit_failed_at.filter(|failed| *failed <= at).map(|_| Cause::SequenceNotReset)
     }
 
     /// Why a member may still abort every transaction at this time. It tries again within seconds.
@@ -229,6 +243,18 @@ mod tests {
         };
         let next = [calls(TransactionCall::Abort), decides(EndedBy::Producer), added];
         assert_eq!([excuse(&[]), excuse(&next[..2]), excuse(&next)], [None, None, Some(Cause::JoinedNextTransaction)]);
+    }
+
+    #[test]
+    fn only_a_failed_commit_excuses_wrong_sequences() {
+        use TransactionCall::{Abort, Begin, Commit};
+        let excuse = |made: &[TransactionCall]| {
+            let mut transactions = Transactions::default();
+            transactions.find_late(&trace(made.iter().cloned().map(calls).collect()));
+            transactions.excuse_sequence(Time::from_millis(9))
+        };
+        assert_eq!(excuse(&[Begin, Commit, Abort]), Some(Cause::SequenceNotReset));
+        assert_eq!(excuse(&[Begin, Commit, Begin, Abort]), None);
     }
 
     #[test]

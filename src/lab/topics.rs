@@ -87,7 +87,11 @@ impl Topics {
             ) => *partition = self.latest(*partition),
             // Scenarios delete no topic that transactions write to.
             Observation::Transaction(..)
-            | Observation::Controller(ControllerEvent::PartitionDeleted { .. } | ControllerEvent::Fenced { .. })
+            | Observation::Controller(
+                ControllerEvent::PartitionDeleted { .. }
+                | ControllerEvent::Fenced { .. }
+                | ControllerEvent::Unregistered { .. },
+            )
             | Observation::Group(..)
             | Observation::Quorum(_)
             | Observation::Broker(_) => {}

@@ -260,6 +260,7 @@ impl RunReport {
         ];
         match harm.iter().find(|(count, _)| *count > 0) {
             Some((count, what)) => format!("{count} {what}"),
+            None if self.has_rewound() => "records read again".to_owned(),
             None => "nothing lost".to_owned(),
         }
     }

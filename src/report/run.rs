@@ -231,7 +231,12 @@ impl RunReport {
             self.out_of_order,
             self.pauses.count,
         ];
-        harm.iter().any(|count| *count > 0)
+        harm.iter().any(|count| *count > 0) || self.has_rewound()
+    }
+
+    /// Whether a consumer went back in a partition on its own.
+    pub fn has_rewound(&self) -> bool {
+        self.findings.iter().any(|finding| finding.rule == "nonmonotonic-poll" && !finding.ruling.is_wanted_move())
     }
 
     /// Bugs that no expectation names.
@@ -255,6 +260,7 @@ impl Account {
             "failed" => "sends that failed",
             "skipped" => "records that nobody processed",
             "out-of-order" => "records out of order",
+            "nonmonotonic-poll" => "records read again",
             "reprocessed" => "records processed again",
             _ => "the longest pause",
         };

@@ -262,6 +262,7 @@ pub const METRICS: &[Metric] = &[
     metric_of("no-election", MetricKind::Violation),
     metric_of("unowned-too-long", MetricKind::Violation),
     metric_of("not-fenced", MetricKind::Violation),
+    metric_of("not-resigned", MetricKind::Violation),
     metric_of("laggard-in-isr", MetricKind::Violation),
     metric_of("referred-outside-isr", MetricKind::Violation),
     metric_of("compacted-uncommitted", MetricKind::Violation),

@@ -203,6 +203,7 @@ pub fn reset_text(reason: ResetReason) -> &'static str {
     match reason {
         ResetReason::OutOfRange => "OFFSET_OUT_OF_RANGE",
         ResetReason::OutOfRangeAtFollower => "OFFSET_OUT_OF_RANGE of a follower",
+        ResetReason::StaleLeader => "the response of a deposed leader",
         ResetReason::Truncation => "log truncation",
     }
 }

@@ -8,7 +8,7 @@ use proptest::sample::select;
 
 use super::Pace;
 use super::cluster::slowest_link;
-use crate::scenario::{Action, Cluster, Fault, NetworkAction, ProcessAction, Target, When};
+use crate::scenario::{Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target, When};
 use crate::world::sim::Survivors;
 
 const COUNT: u32 = 3;
@@ -38,14 +38,15 @@ pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
         1 => Just(Target::Controllers),
     ];
     let fault = (action, target, 0..25_000_u64, 100..9_000_u64).prop_map(move |(action, target, at, lasts)| {
-        // What is cut off from everybody else has to be somebody else's machine.
-        let target = if action == Action::Network(NetworkAction::Isolate) && target == Target::Controllers {
-            Target::Controller
+        // Brokers still reach an active controller that is cut off from the other controllers.
+        let (action, target) = if action == Action::Network(NetworkAction::Isolate) && target == Target::Controllers {
+            let groups = vec![vec![Target::Controller], vec![Target::Follower(CONTROLLERS.to_owned(), None)]];
+            (Action::Network(NetworkAction::Partition { groups, one_way: false }), None)
         } else {
-            target
+            (action, Some(target))
         };
         let duration = Some(pace.time(lasts));
-        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, Some(target), duration)
+        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, duration)
     });
     let faults = prop::collection::vec(fault, 1..=4);
     (0..100_u32, faults).prop_map(|(draw, faults)| (draw < WEIGHT).then_some(Controllers { faults })).boxed()

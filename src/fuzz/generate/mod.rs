@@ -9,6 +9,7 @@
 mod absence;
 mod addresses;
 mod aim;
+mod clients;
 mod cluster;
 mod controllers;
 mod disks;
@@ -121,8 +122,12 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     let drawn = draw(&drafts(profile), profile, seed % VARIATION);
     let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
     // No scenario has this seed, so the stream is another one.
-    let operations = draw(&operations::operations(), profile, !(seed % VARIATION));
-    Scenario { seed, ..drawn.scenario(operations) }
+    let additions = draw(&additions(), profile, !(seed % VARIATION));
+    Scenario { seed, ..drawn.scenario(additions) }
+}
+
+fn additions() -> BoxedStrategy<(operations::Operations, clients::Clients)> {
+    (operations::operations(), clients::clients()).boxed()
 }
 
 /// The seed of variation `number` of the scenario of `seed`: the same brokers, topics and clients under nearly the same
@@ -155,7 +160,7 @@ fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64
 
 /// Every scenario of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
-    (drafts(profile), operations::operations()).prop_map(|(draft, operations)| draft.scenario(operations)).boxed()
+    (drafts(profile), additions()).prop_map(|(draft, additions)| draft.scenario(additions)).boxed()
 }
 
 /// A scenario of one's own under faults that are drawn. Its cluster, topics, clients and expectations stay; the faults that it
@@ -305,7 +310,7 @@ impl Draft {
             .boxed()
     }
 
-    fn scenario(mut self, operations: operations::Operations) -> Scenario {
+    fn scenario(mut self, (operations, clients): (operations::Operations, clients::Clients)) -> Scenario {
         if let Some(absence) = &self.absence {
             absence.configure(&mut self.cluster);
         }
@@ -327,6 +332,7 @@ impl Draft {
         let mut variant =
             Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
         operations.happen(&mut variant, shape.pace);
+        clients.happen(&mut variant, shape.pace);
         let drawn = Scenario {
             name: "generated".to_owned(),
             file: String::new(),

@@ -1,5 +1,5 @@
-//! What operators do to the cluster itself: they change voters, combine roles, upgrade features, and move replicas between
-//! disks. It is drawn from a stream of its own, so a seed keeps the rest of its scenario.
+//! What operators do to the cluster itself: they change voters, combine roles, upgrade features, unregister brokers, and
+//! move replicas between disks. It is drawn from a stream of its own, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::Pace;
 use crate::config::MetadataVersion;
 use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level_name};
 use crate::scenario::disk::DiskAction;
-use crate::scenario::{Action, AdminAction, Fault, Target, Variant, When};
+use crate::scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant, When};
 use crate::world::sim::DiskScope;
 
 #[derive(Clone, Debug)]
@@ -22,6 +22,7 @@ pub(super) struct Operations {
     moves_replicas: bool,
     /// When the first step is, and how far the steps are apart, in milliseconds of a brisk cluster.
     times: (u64, u64),
+    unregisters: bool,
 }
 
 /// Only in scenarios with several controllers.
@@ -47,13 +48,15 @@ pub(super) fn operations() -> BoxedStrategy<Operations> {
         prop::option::weighted(0.04, old),
         prop::bool::weighted(0.1),
         (0..14_000_u64, 500..6_000_u64),
+        prop::bool::weighted(0.02),
     );
-    let operations = |(quorum, number, upgrades_from, moves_replicas, times)| Operations {
+    let operations = |(quorum, number, upgrades_from, moves_replicas, times, unregisters)| Operations {
         quorum,
         number,
         upgrades_from,
         moves_replicas,
         times,
+        unregisters,
     };
     drawn.prop_map(operations).boxed()
 }
@@ -87,6 +90,12 @@ impl Operations {
                 faults.extend([replace, ask(1, remove), ask(2, add)]);
             }
             QuorumChange::Upgrade => faults.extend([ask(0, upgrade(KRAFT_VERSION, 1)), ask(1, remove), ask(2, add)]),
+        }
+        if self.unregisters {
+            let broker = self.number.min(cluster.brokers);
+            let (crash, lasts) = (Action::Process(ProcessAction::Crash), pace.time(self.times.1 + 5_000));
+            let crash = Fault::generated(at(0), crash, Some(Target::Broker(broker)), Some(lasts));
+            faults.extend([crash, ask(1, AdminAction::UnregisterBroker(broker))]);
         }
         let has_several_dirs = cluster.log_dirs.len() > 1;
         if let Some(old) = self.upgrades_from.filter(|old| !has_several_dirs || *old >= MetadataVersion::DIRECTORIES) {

@@ -442,6 +442,7 @@ impl Ghost {
                 ghost.elr.clear();
                 ghost.last_known_leader = None;
             }
+            Observation::Controller(ControllerEvent::Unregistered { .. }) => {}
             Observation::Controller(ControllerEvent::Fenced { broker, broker_epoch, fenced }) => {
                 self.waiting.fenced(at, *broker, *fenced);
                 self.active.insert(*broker, !fenced);

@@ -24,7 +24,7 @@ impl Ghost {
                 self.deleted.insert(*partition);
             }
             ControllerEvent::Fenced { broker, fenced, .. } => drop(self.active.insert(*broker, !fenced)),
-            ControllerEvent::ElrCleared { .. } => {}
+            ControllerEvent::ElrCleared { .. } | ControllerEvent::Unregistered { .. } => {}
         }
     }
 

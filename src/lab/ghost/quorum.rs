@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Ghost;
 use crate::name::Name;
-use crate::observe::QuorumEvent;
+use crate::observe::{Observation, QuorumEvent};
 use crate::protocol::{LeaderEpoch, Offset};
+use crate::scenario::{Action, NetworkAction, ProcessAction, Variant};
+use crate::trace::{TraceEvent, TraceKind};
 use crate::world::Time;
 
 /// What violations are about.
@@ -57,6 +59,52 @@ impl Ghost {
         let detail =
             format!("the metadata logs still end at different offsets: {}", ends.collect::<Vec<_>>().join(", "));
         self.violate_of("liveness", at, METADATA.to_owned(), detail);
+    }
+
+    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's election
+    /// (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is not checked.
+    pub fn check_resignations(&mut self, variant: &Variant, trace: &[TraceEvent]) {
+        // A fault of a combined node names only its broker.
+        if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
+            return;
+        }
+        let limit = variant.cluster.config.quorum.fetch_timeout * 2;
+        // Active controllers, and when another one was elected after each.
+        let mut active: BTreeMap<Name, Option<Time>> = BTreeMap::new();
+        let mut slowed: BTreeSet<&str> = BTreeSet::new();
+        for TraceEvent { at, machine, what } in trace {
+            match what {
+                TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
+                    Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)
+                    | Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_))
+                    | Action::Admin(_) => {}
+                    _ if targets.is_empty() => return,
+                    _ => slowed.extend(targets.iter().map(String::as_str)),
+                },
+                // Fetches that a partition has held back arrive now.
+                TraceKind::FaultEnded { .. } => {
+                    active
+                        .values_mut()
+                        .flatten()
+                        .filter(|since| at.since(**since) <= limit)
+                        .for_each(|since| *since = *at);
+                }
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })) => {
+                    active.values_mut().for_each(|since| *since = since.or(Some(*at)));
+                    active.insert(*machine, None);
+                }
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) | TraceKind::Stopped { .. } => {
+                    let stayed = active.remove(machine).flatten().map(|since| at.since(since));
+                    if let Some(stayed) = stayed.filter(|stayed| *stayed > limit && !slowed.contains(machine.as_str()))
+                    {
+                        let detail =
+                            format!("{machine} stayed active beside its successor for {} ms", stayed.as_millis());
+                        self.violate_of("not-resigned", *at, METADATA.to_owned(), detail);
+                    }
+                }
+                _ => {}
+            }
+        }
     }
 
     pub(super) fn observe_quorum(&mut self, at: Time, machine: Name, event: QuorumEvent) {
