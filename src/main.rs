@@ -59,6 +59,7 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "latest-skips-early-records",
         "latest-skips-new-partition",
         "read-from-own-rack",
+        "rebootstrap-rewinds",
         "reread-after-failover",
         "unchecked-crc",
         "uncommitted-records-served",

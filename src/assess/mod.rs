@@ -308,7 +308,7 @@ impl Assessment {
         match then.is_empty() {
             true => format!("{loses} Set {change}: then none of these incidents loses any."),
             false => {
-                format!("{loses} Set {change}: in these incidents, they are then lost only {}.", self.listed(&then))
+                format!("{loses} Set {change}. Then these incidents lose records only {}.", self.listed(&then))
             }
         }
     }

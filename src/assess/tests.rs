@@ -110,7 +110,7 @@ fn the_answer_fits_a_screen_and_names_what_to_change() {
     assert_eq!(
         assessment.sentence,
         "Acknowledged records are lost when two brokers are away and the third loses power, and when all machines lose \
-         power at once. Set min.insync.replicas=2: in these incidents, they are then lost only when all machines lose power \
+         power at once. Set min.insync.replicas=2. Then these incidents lose records only when all machines lose power \
          at once."
     );
     let text = assessment.text(crate::report::Look { color: false, width: 80 });

@@ -245,7 +245,9 @@ fn human(outcome: &Outcome, look: Look) -> String {
         }
     }
     write_measured(&mut text, &outcome.measured, look);
-    let _ = writeln!(text, "\nAllowed, and why");
+    if !outcome.table.is_empty() {
+        let _ = writeln!(text, "\nAllowed, and why");
+    }
     for rows in outcome.table.chunk_by(|a, b| a.reason == b.reason) {
         let names: Vec<&str> = rows.iter().map(|row| row.anomaly.as_ref()).collect();
         wrap(&mut text, &format!("{}: {}", names.join(", "), rows[0].reason), "  - ", look);

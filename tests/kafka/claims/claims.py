@@ -748,6 +748,209 @@ def last_two_voters():
     c.stop()
 
 
+def two_owners(name, attempt, partitions, heartbeat_ms=1000):
+    """Tries `attempt` with up to ten groups, until the rebalance listeners of two members own a partition at the same time."""
+    config = {"offsets.topic.replication.factor": 1, "group.consumer.assignors": "range"}
+    config |= {"group.consumer.heartbeat.interval.ms": heartbeat_ms, "group.consumer.min.heartbeat.interval.ms": 1000}
+    c = Cluster(name, n=1, config=config, features=features, client_proxy=True)
+    c.topic("orders", ",".join("1" * partitions))
+    c.produce("orders", 6000, 3000, acks="all", partitions=partitions).wait()
+    usual = {"group_protocol": "consumer", "max_poll_records": 5, "processing": 100}
+    for number in range(1, 11):
+        group, members = f"billing-{number}", {}
+
+        def member(letter, waits_for="owns [orders", **config):
+            name = f"{group}-{letter}"
+            members[name] = c.member("orders", group, name, **usual | config)
+            c.until(f"{name}: {waits_for}", lambda: waits_for in c.told(name))
+            return members[name]
+
+        attempt(c, member)
+        for process in members.values():
+            process.kill()
+        owned, shown = {name: set() for name in members}, set()
+        for line, name in sorted((line, name) for name in members for line in c.told(name).splitlines()):
+            at, what = line.split()[:2]
+            named = set(re.findall(r"orders-\d+", line))
+            shared = named & {partition for other in owned if other != name for partition in owned[other]}
+            if what in ("assigned", "revoked", "lost"):
+                owned[name] = owned[name] | named if what == "assigned" else owned[name] - named
+            text = f"{name} {what} {sorted(shared)}, which another member owns"
+            if shared and what != "owns" and text not in shown:
+                c.say(f"at {int(at) / 1000 - c.t0:.2f} {text}")
+                shown.add(text)
+        if shown:
+            break
+    c.say(f"RESULT two owners in try {number}" if shown else "RESULT never two owners in ten tries")
+    c.stop()
+
+
+def slow_first_member(c, member):
+    """It needs 5 s for a batch. It is static, so the range assignor puts it first."""
+    slow = {"max_poll_records": 10, "processing": 500, "request_timeout_ms": 3000}
+    return member("a", "polled", group_instance_id="a", pause=c.dir / "pause", **slow)
+
+
+@claim
+def late_assignment_ack():
+    """late-assignment-ack"""
+
+    def attempt(c, member):
+        leaving = [member("b"), member("c")]
+        slow_first_member(c, member)
+        (c.dir / "pause").touch()
+        (c.dir / "wait").touch()
+        member("d", "", pause=c.dir / "wait")
+        for process in leaving:
+            process.terminate()
+            time.sleep(random.uniform(6, 9))
+        # It must poll after the new member has joined, and before its own next heartbeat.
+        (c.dir / "wait").unlink()
+        time.sleep(1)
+        c.proxy.rules["client>1", 1] = {"back": 0.6}
+        (c.dir / "pause").unlink()
+        time.sleep(2)
+        c.proxy.release()
+        time.sleep(20)
+
+    two_owners("late_assignment_ack", attempt, partitions=6, heartbeat_ms=4000)
+
+
+@claim
+def lost_revocation():
+    """lost-revocation"""
+
+    def attempt(c, member):
+        leaving = member("b")
+        slow_first_member(c, member)
+        (c.dir / "pause").touch()
+        leaving.terminate()
+        time.sleep(5)
+        member("c", "owns")
+        # A heartbeat of the slow member times out, so the next one has its full state.
+        c.proxy.rules["client>1", 1] = HOLD
+        time.sleep(6)
+        c.proxy.release()
+        time.sleep(5)
+        (c.dir / "pause").unlink()
+        time.sleep(15)
+
+    two_owners("lost_revocation", attempt, partitions=2)
+
+
+@claim
+def expired_classic_member():
+    """expired-classic-member"""
+
+    def attempt(c, member):
+        sticky = "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"
+        times = {"max_poll_records": 60, "processing": 100, "max_poll_interval_ms": 9000, "heartbeat_interval_ms": 4000}
+        member("a", "polled", group_protocol="classic", partition_assignment_strategy=sticky, enable_auto_commit="true", **times)
+        time.sleep(random.uniform(0, 12))
+        member("b")
+        time.sleep(15)
+
+    two_owners("expired_classic_member", attempt, partitions=2)
+
+
+@claim
+def rebootstrap_rewinds():
+    """rebootstrap-rewinds"""
+    config = QUICK | {"offsets.topic.replication.factor": 2}
+    c = Cluster("rebootstrap_rewinds", n=2, config=config, features=features)
+    c.topic("orders", "1:2")
+    strategies = ("rebootstrap", "none")
+    polled = lambda name: sum(map(int, re.findall(r"polled {orders-0=(\d+)", c.told(name))))
+    for name in strategies:
+        c.member("orders", name, name, enable_auto_commit="true", request_timeout_ms=2000, metadata_recovery_strategy=name)
+    c.produce("orders", 100, 100, acks="all").wait()
+    c.until("both have read 100", lambda: min(map(polled, strategies)) >= 100)
+    cut_off(c, 1, 2, CONTROLLER)
+    c.signal(1, signal.SIGSTOP)
+    c.boot = c.boot.split(",")[1]
+    c.in_sync([2], "orders")
+    c.produce("orders", 100, 100, acks="all", first=100).wait()
+    c.until("both have read 200", lambda: min(map(polled, strategies)) >= 200)
+    # Broker 1 would find the controller's own address, and bypass the proxy.
+    c.signal(CONTROLLER, signal.SIGSTOP)
+    c.signal(1, signal.SIGCONT)
+    c.kill(2)
+    time.sleep(10)
+    c.signal(CONTROLLER, signal.SIGCONT)
+    c.start(2)
+    c.proxy.release()
+    c.in_sync([1, 2], "orders")
+    time.sleep(15)
+    for name in strategies:
+        c.say(f"RESULT metadata.recovery.strategy={name}: {polled(name)} records polled, of 200")
+    c.stop()
+
+
+CLEANS_AT_ONCE = {"log.cleaner.backoff.ms": 500, "log.cleaner.min.cleanable.ratio": 0.01}
+
+
+def wait_cleaned(c, broker):
+    checkpoint = c.dir / f"data-{broker}/cleaner-offset-checkpoint"
+    c.until(f"{broker} has compacted its log", lambda: re.search("orders 0 [1-9]", checkpoint.read_text()))
+
+
+@claim
+def cleaned_segment_grows():
+    """cleaned-segment-grows"""
+    c = Cluster("cleaned_segment_grows", n=2, config=QUICK | CLEANS_AT_ONCE | {"replica.fetch.max.bytes": 10 << 20}, features=features)
+    c.topic("orders", "1:2", cleanup_policy="compact", segment_bytes=1 << 20)
+    c.kill(2)
+    c.in_sync([1], "orders")
+    c.produce("orders", 80_000, 40_000, acks="all", keys=80_000, tombstones=2, linger_ms=500).wait()
+    wait_cleaned(c, 1)
+    c.say("bytes of the segments:", [file.stat().st_size for file in sorted(c.dir.glob("data-1/orders-0/*.log"))])
+    c.start(2)
+    c.wait_started(2)
+    time.sleep(30)
+    c.say("RESULT ISR", c.state("orders")["isr"], *re.findall(r"RecordBatchTooLargeException.*", c.log(2))[:1])
+    c.stop()
+
+
+@claim
+def hidden_epoch_start():
+    """hidden-epoch-start"""
+    config = QUICK | CLEANS_AT_ONCE | {"replica.lag.time.max.ms": 60_000, "auto.leader.rebalance.enable": "false"}
+    c = Cluster("hidden_epoch_start", config=config, features=features)
+    c.topic("orders", "3:2:1", cleanup_policy="compact")
+
+    def write(first, records, **config):
+        c.produce("orders", records, 100, first=first, **{"enable_idempotence": "false", "keys": 1000} | config).wait()
+
+    def read(leader):
+        c.until(f"{leader} leads", lambda: c.state("orders")["leader"] == leader)
+        c.java("Client", "read", c.boot, "orders", c.dir / "read").wait()
+        c.say(f"RESULT broker {leader} serves", [int(value) for value in re.findall(r"\[\d+,(\d+)\]", c.told("read"))])
+
+    write(1, 3, acks="all")
+    c.kill(1)
+    c.in_sync([2, 3], "orders")
+    cut_off(c, 3, 2)
+    time.sleep(1)
+    # Only broker 3 gets them, and none is acknowledged.
+    write(101, 3, acks="all", retries=0, request_timeout_ms=1000, linger_ms=200)
+    c.kill(3)
+    c.in_sync([2], "orders")
+    c.proxy.release()
+    write(200, 50, acks="all", keys=1, linger_ms=0, batch_size=1)
+    c.tool("configs", "--alter", "--topic", "orders", "--add-config", "segment.ms=1000")
+    write(300, 1, acks="all")
+    wait_cleaned(c, 2)
+    c.start(1)
+    c.in_sync([1, 2], "orders")
+    c.terminate(2)
+    read(1)
+    c.start(3)
+    c.in_sync([1, 3], "orders")
+    c.ask("elect", "orders", 0)
+    read(3)
+    c.stop()
+
+
 def finish(c, clients, *topics, isr=[1, 2, 3]):
     for client in clients:
         client.wait()
