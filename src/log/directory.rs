@@ -171,12 +171,24 @@ impl LogDirectory {
             log_start: log.log_start(),
             high_watermark: log.high_watermark(),
         };
-        let config = log.config().clone();
+        let (config, epoch, log_end) = (log.config().clone(), log.latest_epoch(), log.log_end());
         drop(log);
         let dir = self.entry(&partition.to_string());
         self.disk.rename(&self.entry(&self.special_name(partition, FUTURE_SUFFIX)), &dir)?;
         self.disk.sync_dir(&self.path)?;
-        Ok(Log::open(self.disk.clone(), dir, config, checkpoints)?.0)
+        let (mut log, _) = Log::open(self.disk.clone(), dir, config, checkpoints)?;
+        if log.log_end() < log_end {
+            self.delete_log(partition)?;
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("the disk has damaged the copy of {partition}"),
+            ));
+        }
+        // Loading drops an epoch without records, but its leader needs it to say where earlier epochs end.
+        if log.latest_epoch() < epoch {
+            log.assign_epoch_start(epoch)?;
+        }
+        Ok(log)
     }
 
     /// Removes a log that was not adopted.
