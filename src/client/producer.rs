@@ -427,7 +427,7 @@ impl Producer {
         }
     }
 
-    /// A batch has failed for good: so has its transaction.
+    /// A record or a batch has failed for good, and so has its transaction (`maybeTransitionToErrorState`).
     fn fail_transaction(&mut self, error: ClientError) {
         if let Some(coordination) = &mut self.coordination {
             coordination.fail(error, true);
@@ -467,6 +467,7 @@ impl Producer {
                 self.waiting.push_front(waiting);
                 break;
             }
+            self.fail_transaction(error);
             self.report(waiting.id, None, Outcome::Failed { error });
         }
         has_placed
@@ -490,6 +491,7 @@ impl Producer {
         let is_too_large = bytes_max > self.config.max_request_size || bytes_max > self.config.buffer_memory;
         if let Some(error) = fatal.or(is_too_large.then_some(ClientError::RecordTooLarge)) {
             let id = *id;
+            self.fail_transaction(error);
             self.report(id, None, Outcome::Failed { error });
             return Ok(false);
         }
