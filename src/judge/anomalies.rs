@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 use super::{Acknowledged, Cause, Judge, Ruling};
 use crate::check::{
-    AbortedRead, CommittedTooFar, Duplicate, Evidence, InconsistentOffsets, Jump, LostLatest, LostWrite,
+    AbortedRead, Because, CommittedTooFar, Duplicate, Evidence, InconsistentOffsets, Jump, LostLatest, LostWrite,
     TombstoneMissed, Unseen,
 };
 use crate::history::{EventType, Function, HistoryEvent, MicroOp};
@@ -126,17 +126,26 @@ impl Judge<'_> {
             // Cycles that need a read are found by what was read too early; sends alone are never isolated.
             Evidence::Cycle(_) if name.starts_with("G0") => Ruling::Expected(Cause::NotIsolated),
             Evidence::AbortedRead(AbortedRead { key, value, writer, reader, .. }) => {
-                let event = |index: u64| self.history.get(usize::try_from(index).ok()?);
                 // Of other sends that failed nothing is in any log.
-                let is_aborted = event(*writer).is_some_and(|event| event.f == Function::Txn);
-                let reader = event(*reader).filter(|_| is_aborted);
-                let excuse = reader.and_then(|event| self.clients.excuse_aborted_read(event.process));
-                let excuse = excuse.or_else(|| self.transactions.excuse_outcome(key, value.as_u64()?));
-                // Without the record of its coordinator, a transaction ends with the next one of the same producer.
-                ruling(excuse.or_else(|| self.excuse_torn_transactions(self.partition(key)?)))
+                let is_aborted = self.history.get(*writer as usize).is_some_and(|event| event.f == Function::Txn);
+                ruling(self.excuse_uncommitted_read(key, value, is_aborted.then_some(*reader)))
             }
-            Evidence::Cycle(_) | Evidence::PrecommittedRead(_) | Evidence::Phantom(_) => Ruling::Bug(String::new()),
+            Evidence::Cycle(cycle) => ruling(cycle.steps.iter().find_map(|step| match &step.because {
+                Because::Wr { key, value } => self.excuse_uncommitted_read(key, value, Some(step.to)),
+                Because::Ww { .. } | Because::Process | Because::Realtime => None,
+            })),
+            Evidence::PrecommittedRead(read) => ruling(self.excuse_uncommitted_read(&read.key, &read.value, None)),
+            Evidence::Phantom(_) => Ruling::Bug(String::new()),
         }
+    }
+
+    /// Why the operation `reader` may have got a record that its producer had not committed.
+    fn excuse_uncommitted_read(&self, key: &str, value: &Json, reader: Option<u64>) -> Option<Cause> {
+        let reader = reader.filter(|_| self.has_transactions).and_then(|index| self.history.get(index as usize));
+        let excuse = reader.and_then(|event| self.clients.excuse_aborted_read(event.process));
+        let excuse = excuse.or_else(|| self.transactions.excuse_outcome(key, value.as_u64()?));
+        // Without the record of its coordinator, a transaction ends with the next one of the same producer.
+        excuse.or_else(|| self.excuse_torn_transactions(self.partition(key)?))
     }
 
     /// Rules on an acknowledged record that nobody finds any more, or that somebody read at `offset` before.
@@ -209,10 +218,11 @@ impl Judge<'_> {
         if *distance > 1 && !skipped.is_empty() && committed.is_empty() {
             return Some(Cause::Aborted);
         }
-        // A late request has aborted what the producer believes to be committed, or it never reached the log.
+        // The producer believes that they are committed, but they were aborted or never reached the log.
         let excuse = |value: &Json| {
             let not_appended = || self.excuse_not_appended(self.partition(key)?, self.acks.of_value(key, value)?);
-            self.transactions.excuse_outcome(key, value.as_u64()?).or_else(not_appended)
+            let aborted = || self.excuse_aborted(key, self.acks.of_value(key, value)?.offset, value);
+            self.transactions.excuse_outcome(key, value.as_u64()?).or_else(not_appended).or_else(aborted)
         };
         let misjudged: Option<Vec<Cause>> = committed.iter().map(excuse).collect();
         if let Some(cause) = misjudged.and_then(|mut causes| causes.pop()).filter(|_| *distance > 1) {

@@ -122,6 +122,8 @@ pub enum Cause {
     SequenceNotReset,
     /// A leader appended a late batch without asking whether its transaction is still open (KAFKA-14402).
     NotVerified,
+    /// Each attempt of a transaction has a batch that no segment can hold.
+    BatchTooLarge,
 }
 
 impl Cause {
@@ -142,7 +144,7 @@ impl Cause {
             Cause::NoOffsetsTopic => "offsets.topic.replication.factor",
             Cause::Expired => "retention or DeleteRecords",
             Cause::TopicDeleted | Cause::TopicRecreated => "a deleted topic",
-            Cause::Compacted | Cause::GrownByCleaning | Cause::EpochHidden => "cleanup.policy=compact",
+            Cause::Compacted => "cleanup.policy=compact",
             Cause::RetryAppendedTwice | Cause::RetryOvertaken => "enable.idempotence=false",
             Cause::NewProducerEpoch => "a new epoch of an idempotent producer",
             Cause::ProducerForgotten => "producer.id.expiration.ms",
@@ -158,6 +160,7 @@ impl Cause {
             Cause::EndedByLateRequest | Cause::JoinedNextTransaction | Cause::SequenceNotReset => {
                 "transaction.version=0"
             }
+            Cause::BatchTooLarge => "segment.bytes below batch.size",
             Cause::NotVerified => "transaction.partition.verification.enable=false",
             Cause::Unregistered => "an unregistered broker",
             Cause::LockedOut
@@ -169,6 +172,8 @@ impl Cause {
             | Cause::BegunAnew
             | Cause::GrantedLate
             | Cause::BeginsEarlier
+            | Cause::GrownByCleaning
+            | Cause::EpochHidden
             | Cause::EpochForgotten
             | Cause::LateResponse => "a known weakness of Kafka",
         }
@@ -179,7 +184,7 @@ impl Cause {
         match self {
             Cause::NothingPromised => "acks=0 promises nothing, because the producer does not wait for any broker",
             Cause::NotAcknowledged => "a record is promised to nobody until it is acknowledged",
-            Cause::LeadershipMoved => "only the leader had the record (acks=1), and another broker became the leader",
+            Cause::LeadershipMoved => "only the leader had the record, and another broker became the leader",
             Cause::UncleanElection => "an unclean election made a replica the leader that lacked committed records",
             Cause::LastReplicaLostPower => {
                 "the last replica that could lead lost power before it had flushed the records"
@@ -266,6 +271,7 @@ impl Cause {
             Cause::SequenceNotReset => {
                 "the producer keeps its epoch after a failed commit, so later batches are out of sequence, or count as duplicates"
             }
+            Cause::BatchTooLarge => "the leader rejects the same batch in every attempt of the transaction",
             Cause::NotVerified => "a late batch opened a transaction that no coordinator knows, so nobody ends it",
             Cause::NotIsolated => "Kafka does not isolate writes, so sends of several producers interleave",
         }

@@ -267,7 +267,8 @@ impl<'a> Judge<'a> {
         let excuse = self.excuse_stuck(partition).or(led_in_vain.then_some(Cause::UntrustedDisk));
         let excuse = excuse.or_else(|| self.transactions.excuse_hanging(key));
         let excuse = excuse.or(partition.awaits_clock.then_some(Cause::BeganInFuture));
-        let excuse = excuse.or_else(|| self.excuse_unwritable(coordinator::TRANSACTION_TOPIC));
+        let excuse =
+            excuse.or_else(|| self.excuse_unwritable(coordinator::TRANSACTION_TOPIC).filter(|_| self.has_transactions));
         excuse.or_else(|| self.excuse_torn_transactions(partition))
     }
 
@@ -309,6 +310,10 @@ impl<'a> Judge<'a> {
 
     /// Why some partition of a topic commits nothing any more.
     fn excuse_unwritable(&self, topic: &str) -> Option<Cause> {
+        // Too few brokers may be left to create it.
+        if self.partitions_of(topic).next().is_none() && self.replay.registrations.is_any_removed() {
+            return Some(Cause::Unregistered);
+        }
         self.partitions_of(topic)
             .find_map(|partition| self.excuse_stuck(partition).or_else(|| self.excuse_standstill(topic, partition)))
     }
@@ -451,7 +456,7 @@ impl<'a> Judge<'a> {
             }
             // A broker cannot lead with a disk that it has lost.
             "no-election" => {
-                let mut assigned = partition.assigned.iter();
+                let mut assigned = partition.assigned.iter().chain(partition.replicas.keys());
                 let has_lost_disk = assigned.any(|machine| !self.replay.disks.keeps_flushed(machine));
                 return self.excuse_stuck(partition).or(has_lost_disk.then_some(Cause::UntrustedDisk));
             }
@@ -478,7 +483,9 @@ impl<'a> Judge<'a> {
                     let offset = violation.offset.filter(|offset| partition.is_aborted(*offset))?;
                     let acknowledged = self.acks.at(&violation.partition, offset)?;
                     let excuse = self.transactions.excuse_outcome(&violation.partition, acknowledged.value?);
-                    excuse.or_else(|| self.excuse_not_appended(partition, acknowledged))
+                    excuse
+                        .or_else(|| self.excuse_not_appended(partition, acknowledged))
+                        .or_else(|| self.excuse_forgetful_transactions())
                 };
                 return partition.gap().or_else(|| partition.resets.excuse_skip(violation.at)).or_else(misjudged);
             }

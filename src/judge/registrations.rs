@@ -73,6 +73,10 @@ impl Registrations {
         self.0.get(machine).is_some_and(|of| of.own.is_some() && of.own <= of.removed)
     }
 
+    pub fn is_any_removed(&self) -> bool {
+        self.0.keys().any(|machine| self.is_removed(machine))
+    }
+
     /// It was once, perhaps until everything was healed.
     pub fn was_locked_out(&self, machine: &str) -> bool {
         self.0.get(machine).is_some_and(|registration| registration.was_locked_out)

@@ -547,7 +547,8 @@ impl Replay {
                     partition.expiries.push(Expiry { at, to: *to, reason: *reason, log_bytes: *log_bytes });
                     partition.expired_to = partition.expired_to.max(*to);
                 }
-                LogStartReason::Leader => {}
+                // A follower that begins again with an empty log knows no producer (`truncateFullyAndStartAt`).
+                LogStartReason::Leader => partition.has_restarted_after_deletion |= *log_bytes == 0,
             },
             LogEvent::Compacted { .. } => {
                 changed.into_iter().for_each(|(from, to)| partition.note_compacted(from, to));

@@ -10,7 +10,7 @@ use super::Cause;
 use crate::coordinator::BUMPS_EPOCH;
 use crate::name::Name;
 use crate::observe::{EndedBy, LogEvent, Observation, ResponseEvent, TransactionEvent};
-use crate::protocol::TopicPartition;
+use crate::protocol::{ErrorCode, TopicPartition};
 use crate::scenario::Variant;
 use crate::trace::{TraceEvent, TraceKind, TransactionCall};
 use crate::world::Time;
@@ -38,6 +38,8 @@ pub(super) struct Transactions {
     verifies: bool,
     /// When a leader last rejected a batch as out of sequence.
     out_of_sequence_at: Option<Time>,
+    /// When a leader last rejected a batch that is larger than a segment.
+    too_large_at: Option<Time>,
     /// When an application first had to abort a transaction that it was committing.
     commit_failed_at: Option<Time>,
 }
@@ -46,7 +48,15 @@ impl Transactions {
     /// Looks only for what the settings allow.
     pub fn of(variant: &Variant, trace: &[TraceEvent]) -> Transactions {
         let config = &variant.cluster.config;
-        let mut transactions = Transactions::default();
+        let is_too_large = |event: &&TraceEvent| match &event.what {
+            TraceKind::Observed(Observation::Response(_, ResponseEvent::Refused { error_code })) => {
+                *error_code == ErrorCode::RecordListTooLarge.code()
+            }
+            _ => false,
+        };
+        let too_large_at =
+            variant.has_transactions().then(|| trace.iter().rfind(is_too_large)).flatten().map(|event| event.at);
+        let mut transactions = Transactions { too_large_at, ..Transactions::default() };
         if config.transactions.transaction_version < BUMPS_EPOCH && variant.has_transactions() {
             transactions.find_misjudged(trace);
             transactions.verifies = config.log.transaction_verification;
@@ -94,16 +104,21 @@ impl Transactions {
         // The partitions of each producer's open transaction.
         let mut open: BTreeMap<i64, BTreeSet<TopicPartition>> = BTreeMap::new();
         let mut producers: BTreeMap<&str, i64> = BTreeMap::new();
-        let (mut sent, mut aborted, mut committing) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let (mut sent, mut committing) = (BTreeMap::new(), BTreeSet::new());
+        let (mut begun, mut aborted) = (BTreeMap::new(), BTreeMap::new());
         for event in trace {
             match &event.what {
                 TraceKind::Observed(Observation::Response(_, ResponseEvent::OutOfSequence { .. })) => {
                     self.out_of_sequence_at = Some(event.at)
                 }
                 TraceKind::BatchSent { crc, values, .. } => {
-                    sent.entry(*crc).or_insert((event.machine, event.at, values));
+                    let began_at = begun.get(&event.machine).copied().unwrap_or(event.at);
+                    sent.insert(*crc, (event.machine, began_at, values));
                 }
-                TraceKind::Transaction { call: TransactionCall::Begin, .. } => drop(committing.remove(&event.machine)),
+                TraceKind::Transaction { call: TransactionCall::Begin, .. } => {
+                    committing.remove(&event.machine);
+                    begun.insert(event.machine, event.at);
+                }
                 TraceKind::Transaction { call: TransactionCall::Commit, .. } => drop(committing.insert(event.machine)),
                 TraceKind::Transaction { call: TransactionCall::Abort, .. } => {
                     aborted.insert(event.machine, event.at);
@@ -136,9 +151,9 @@ impl Transactions {
                     self.late.extend(is_outside.then_some(partition.name));
                     // Verification only shows that some transaction is open.
                     if !(is_outside && self.verifies)
-                        && let Some((producer, sent_at, values)) =
+                        && let Some((producer, began_at, values)) =
                             batches.first().and_then(|batch| sent.get(&batch.crc))
-                        && aborted.get(producer).is_some_and(|aborted_at| sent_at < aborted_at)
+                        && aborted.get(producer).is_some_and(|aborted_at| began_at < aborted_at)
                     {
                         self.strays.extend(values.iter().map(|value| (partition.name, *value)));
                     }
@@ -162,7 +177,8 @@ impl Transactions {
 
     /// Why a member may still abort every transaction at this time. It tries again within seconds.
     pub fn excuse_endless_aborts(&self, at: Time) -> Option<Cause> {
-        self.out_of_sequence_at.filter(|last| at.since(*last).as_secs() < 30).map(|_| Cause::SequenceNotReset)
+        let refusals = [(self.out_of_sequence_at, Cause::SequenceNotReset), (self.too_large_at, Cause::BatchTooLarge)];
+        refusals.into_iter().find_map(|(last, cause)| (at.since(last?).as_secs() < 30).then_some(cause))
     }
 
     /// Why a transaction may stay open in a partition, so that consumers with `read_committed` wait there.

@@ -143,6 +143,9 @@ pub struct MemberProcess {
     deeds: VecDeque<(Time, Deed)>,
     /// What its workers have committed, by partition.
     done: BTreeMap<TopicPartition, Offset>,
+    /// The leader epoch of the last polled record. A transaction commits it with the offset, so that the next owner does not
+    /// believe a deposed leader (`ConsumerRecords.nextOffsets`, KIP-1094).
+    epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     rng: Rng,
     /// What it has processed since it last printed.
     window: Vec<(TopicPartition, Offset, bool)>,
@@ -183,6 +186,7 @@ impl MemberProcess {
             endings,
             deeds,
             done: BTreeMap::new(),
+            epochs: BTreeMap::new(),
             rng,
             window: Vec::new(),
             back_at: None,
@@ -247,6 +251,7 @@ impl MemberProcess {
         if self.writer.is_some() && self.recorder.state().unread.is_some() {
             return true;
         }
+        self.epochs.extend(records.iter().map(|record| (record.partition, record.leader_epoch)));
         let samples: Vec<Option<u64>> = match self.spec.membership.window {
             Some(_) => records.iter().map(sample_of).collect(),
             None => Vec::new(),
@@ -452,7 +457,8 @@ impl MemberProcess {
         };
         while writer.send(now, record, net) {}
         let group = self.consumer.group_metadata().cloned();
-        let offset = |(partition, next): (TopicPartition, Offset)| (partition.plain(), next, LeaderEpoch::NONE);
+        let offset =
+            |(partition, next): (TopicPartition, Offset)| (partition.plain(), next, self.epochs[&partition.plain()]);
         let offsets = next.into_iter().map(offset).collect();
         let is_exact = self.spec.membership.commit == CommitStyle::Transaction;
         writer.end(now, End::Committed, group.filter(|_| is_exact).map(|group| (group, offsets)), net);

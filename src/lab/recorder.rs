@@ -302,6 +302,19 @@ impl RunState {
         self.history.last_mut().expect("just pushed")
     }
 
+    /// A producer has chosen the partition of a record.
+    pub fn check_key(&mut self, at: Time, machine: Name, partition: &TopicPartition, sent: &Sent) {
+        if let Some(record_key) = sent.record_key.as_ref().filter(|_| self.keys_stay) {
+            let place = (partition.topic.0.to_string(), record_key.clone());
+            let known = *self.key_places.entry(place).or_insert(partition.partition);
+            if known != partition.partition {
+                let detail =
+                    format!("{machine} sent a record of {record_key} there, and earlier ones to partition {known}");
+                self.ghost.violate("key-moved", at, partition, detail);
+            }
+        }
+    }
+
     pub fn send_invoked(
         &mut self,
         at: Time,
@@ -312,15 +325,6 @@ impl RunState {
     ) {
         let key = partition.name;
         self.tallies.entry(*partition).or_default().sent += 1;
-        if let Some(record_key) = sent.record_key.as_ref().filter(|_| self.keys_stay) {
-            let place = (partition.topic.0.to_string(), record_key.clone());
-            let known = *self.key_places.entry(place).or_insert(partition.partition);
-            if known != partition.partition {
-                let detail =
-                    format!("{machine} sent a record of {record_key} there, and earlier ones to partition {known}");
-                self.ghost.violate("key-moved", at, partition, detail);
-            }
-        }
         self.push(at, machine, TraceKind::Sent { partition: key, value: sent.value });
         let op = sent.micro_op(key, None);
         self.event(at, process, EventType::Invoke, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));

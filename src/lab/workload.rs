@@ -290,6 +290,7 @@ impl ProduceProcess {
         for (id, partition) in self.producer.take_assigned() {
             let partition = state.topics.latest(partition);
             if let Some((sent, process, chosen)) = self.outstanding.get_mut(id) {
+                state.check_key(now, machine, &partition, sent);
                 state.send_invoked(now, machine, *process, &partition, sent);
                 *chosen = Some(partition);
             }

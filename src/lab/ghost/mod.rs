@@ -89,6 +89,8 @@ pub struct PartitionGhost {
     /// Who may lead if nobody is eligible either.
     last_known_leader: Option<BrokerId>,
     pub replicas: Vec<BrokerId>,
+    /// The lowest replication factor so far. A leader may not have heard that it has grown.
+    replicas_min: usize,
     /// The highest high watermark that a leader ever reached.
     pub true_high_watermark: Offset,
     committed: Vec<BatchInfo>,
@@ -124,6 +126,7 @@ impl Default for PartitionGhost {
             elr: Vec::new(),
             last_known_leader: None,
             replicas: Vec::new(),
+            replicas_min: usize::MAX,
             true_high_watermark: Offset::ZERO,
             committed: Vec::new(),
             producers: ProducerGhost::default(),
@@ -412,6 +415,7 @@ impl Ghost {
                 let is_new_reign = std::mem::replace(&mut ghost.leader_epoch, *leader_epoch) != *leader_epoch;
                 ghost.lags.retain(|lag| !is_new_reign && isr.contains(&lag.follower));
                 ghost.replicas.clone_from(replicas);
+                ghost.replicas_min = ghost.replicas_min.min(replicas.len());
                 if *partition_epoch <= before {
                     let detail = format!("the controller's partition epoch went from {before} to {partition_epoch}");
                     self.violate("partition-epoch-went-back", at, partition, detail);
@@ -610,7 +614,11 @@ impl Ghost {
 
     /// A consumer that starts at the beginning gets as far as here; zero where nothing is left to read.
     pub fn readable_end(&self, partition: &TopicPartition) -> Offset {
-        let end = self.partitions.get(partition).filter(|p| p.expired_to < p.true_high_watermark);
+        // After a loss, new records can have offsets that another replica had already deleted.
+        let is_refilled = |p: &PartitionGhost| {
+            p.true_high_watermark < p.expired_to && !self.has_nothing_from(partition, Offset::ZERO)
+        };
+        let end = self.partitions.get(partition).filter(|p| p.expired_to < p.true_high_watermark || is_refilled(p));
         end.map_or(Offset::ZERO, |p| p.true_high_watermark)
     }
 
@@ -759,7 +767,7 @@ impl Ghost {
         let replica = ghost.logs.entry(machine);
         let before = Offset(replica.high_watermark);
         replica.high_watermark = offset.0;
-        let copies = (replica.isr_size, ghost.replicas.len());
+        let copies = (replica.isr_size, ghost.replicas.len().min(ghost.replicas_min));
         // A replica's own may go back when it restarts or begins to lead, but not while it leads.
         let went_back = as_leader && replica.reigns_with.replace(offset).is_some_and(|highest| offset < highest);
         // One that only followed the log down shows nothing new, because truncation can take several rounds.

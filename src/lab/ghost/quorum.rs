@@ -71,6 +71,7 @@ impl Ghost {
         let limit = variant.cluster.config.quorum.fetch_timeout * 2;
         // Active controllers, and when another one was elected after each.
         let mut active: BTreeMap<Name, Option<Time>> = BTreeMap::new();
+        let mut latest = LeaderEpoch::NONE;
         let mut slowed: BTreeSet<&str> = BTreeSet::new();
         for TraceEvent { at, machine, what } in trace {
             match what {
@@ -89,7 +90,10 @@ impl Ghost {
                         .filter(|since| at.since(**since) <= limit)
                         .for_each(|since| *since = *at);
                 }
-                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })) => {
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { leader_epoch, .. }))
+                    if *leader_epoch > latest =>
+                {
+                    latest = *leader_epoch;
                     active.values_mut().for_each(|since| *since = since.or(Some(*at)));
                     active.insert(*machine, None);
                 }
@@ -111,14 +115,19 @@ impl Ghost {
         let quorum = &mut self.quorum;
         let wrong = match event {
             QuorumEvent::Elected { leader_epoch, log_end, last_epoch } => {
-                quorum.leader = Some(machine);
+                // Late votes can elect a candidate whose epoch is over. It can commit nothing.
+                if quorum.leaders.last_key_value().is_none_or(|(latest, _)| *latest <= leader_epoch) {
+                    quorum.leader = Some(machine);
+                }
                 quorum.named.remove(&machine);
                 let other = quorum.leaders.insert(leader_epoch, machine).filter(|other| *other != machine);
                 let lost = quorum.committed.last_key_value().map(|(offset, epoch)| (*epoch, *offset + 1));
                 if let Some(other) = other {
                     let detail = format!("{other} and {machine} were both elected in epoch {leader_epoch}");
                     Some(("one-leader-per-epoch", detail))
-                } else if let Some((_, end)) = lost.filter(|lost| (last_epoch, log_end) < *lost) {
+                } else if let Some((_, end)) =
+                    lost.filter(|lost| lost.0 <= leader_epoch && (last_epoch, log_end) < *lost)
+                {
                     quorum.committed.split_off(&log_end);
                     let detail = format!("{machine} was elected with log end {log_end}, and {end} was committed");
                     Some(("metadata-lost", detail))
