@@ -217,6 +217,9 @@ fn human(outcome: &Outcome, look: Look) -> String {
     let (problems, told) = (outcome.problems(), outcome.told());
     let is_whole = told.is_empty() && outcome.skipping().next().is_none();
     let verdict = match (problems.is_empty(), is_whole) {
+        (true, true) if outcome.measured.groups.iter().any(|group| group.reprocessed > 0) => {
+            look.paint("33", "valid, but some records were processed again")
+        }
         (true, true) => look.paint("32", "valid: no anomaly"),
         (true, false) => look.paint("33", "valid: only allowed anomalies"),
         (false, _) => look.paint("1;31", &format!("not valid: {}", problems.join(", "))),

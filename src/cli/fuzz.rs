@@ -247,7 +247,7 @@ fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
     let stem = file.name.trim_end_matches(".toml");
     for number in 1.. {
-        let name = if number == 1 { file.name.clone() } else { format!("{stem}_{number}.toml") };
+        let name = if number == 1 { file.name.clone() } else { format!("{stem}-{number}.toml") };
         let path = directory.join(name);
         if std::fs::read_to_string(&path).is_ok_and(|old| old == file.text) {
             return Ok(path);

@@ -165,7 +165,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 
     if !tally.found.is_empty() {
-        let _ = writeln!(io::stderr(), "shrinking {} failures, up to a minute each", tally.found.len());
+        let _ = writeln!(io::stderr(), "failures to shrink: {}, up to a minute each", tally.found.len());
     }
     let tasks: Vec<Task> = (0..tally.found.len()).map(|scenario| Task { scenario, variant: 0, seed: 0 }).collect();
     let shrunk = pool::run_all(&tasks, args.jobs, |at, _| FailureReport::shrunk(&tally.found[at], campaign));
@@ -174,7 +174,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
         let count = names.entry(file.name.clone()).or_insert(0);
         *count += 1;
         let stem = file.name.trim_end_matches(".toml");
-        let name = if *count == 1 { stem.to_owned() } else { format!("{stem}_{count}") };
+        let name = if *count == 1 { stem.to_owned() } else { format!("{stem}-{count}") };
         show(&mut failure, out, &name, &file).with_context(|| format!("cannot write to {}", out.display()))?;
         failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
         failures.push(failure);

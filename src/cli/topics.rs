@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use kafka_protocol::messages::DescribeTopicPartitionsRequest;
 use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use serde_json::{Value, json};
 
 use super::Exit;
@@ -237,8 +239,25 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
     metadata.topics.sort_by(|a, b| a.name.cmp(&b.name));
     let names: Vec<TopicName> = metadata.topics.iter().filter_map(|topic| topic.name.clone()).collect();
     let configs = if names.is_empty() { BTreeMap::new() } else { configs(cluster, names)? };
-    let topics: Vec<Value> = metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
+    let mut topics: Vec<Value> = metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
+    topics.iter_mut().for_each(|topic| add_eligible(cluster, topic));
     cluster.print(|| topics.iter().map(|topic| human(topic, only)).collect(), &json!({ "topics": topics }))
+}
+
+/// Adds the eligible leader replicas (KIP-966), as far as the broker tells them. One before Kafka 3.8 does not.
+fn add_eligible(cluster: &Cluster, topic: &mut Value) {
+    let wanted = TopicRequest::default().with_name(name_of(topic["topic"].as_str().unwrap_or_default()));
+    let Ok(response) = cluster.ask(None, &DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0)
+    else {
+        return;
+    };
+    for partition in topic["partitions"].as_array_mut().into_iter().flatten() {
+        let mut all = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let Some(found) = all.find(|found| partition["partition"] == found.partition_index) else { continue };
+        for (key, ids) in [("elr", &found.eligible_leader_replicas), ("last-known-elr", &found.last_known_elr)] {
+            partition[key] = ids.iter().flatten().map(|id| id.0).collect();
+        }
+    }
 }
 
 fn described(
@@ -275,8 +294,8 @@ fn described(
 fn human(topic: &Value, only: Only) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let list = |value: &Value| {
-        let items = value.as_array().into_iter().flatten();
-        items.map(Value::to_string).collect::<Vec<_>>().join(",")
+        let Some(items) = value.as_array() else { return "N/A".to_owned() };
+        items.iter().map(Value::to_string).collect::<Vec<_>>().join(",")
     };
     let mut out = String::new();
     let name = text(&topic["topic"]);
@@ -294,10 +313,12 @@ fn human(topic: &Value, only: Only) -> String {
     for partition in topic["partitions"].as_array().into_iter().flatten() {
         let leader = partition["leader"].as_i64().map_or_else(|| "none".to_owned(), |leader| leader.to_string());
         out += &format!(
-            "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: N/A\tLastKnownElr: N/A\n",
+            "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}\n",
             partition["partition"],
             list(&partition["replicas"]),
-            list(&partition["isr"])
+            list(&partition["isr"]),
+            list(&partition["elr"]),
+            list(&partition["last-known-elr"])
         );
     }
     out

@@ -150,6 +150,12 @@ impl Facts<'_> {
         all.extend(self.explain_violations());
         all.extend(self.explain_clients());
         all.extend(self.explain_unavailability());
+        // A record whose key has a later value is not lost.
+        let is_compacted = |explanation: &Explanation| explanation.ruling == Some(Ruling::Expected(Cause::Compacted));
+        all.sort_by_key(is_compacted);
+        for explanation in all.iter_mut().filter(|one| is_compacted(one) && LOSSES.contains(&one.kind.as_str())) {
+            explanation.kind = "compacted".to_owned();
+        }
         self.name_defects(all)
     }
 

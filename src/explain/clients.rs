@@ -201,7 +201,7 @@ impl Facts<'_> {
             settings: setting("retries", "2147483647".to_owned()),
             why: "the producer would have sent the records again, until delivery.timeout.ms is over".to_owned(),
         };
-        let longer = if retries == 0 && error != "TimeoutException" { Some(retried()) } else { longer };
+        let longer = if error == "TimeoutException" { longer } else { (retries == 0).then(retried) };
         let reaches_others = trace[sent..failed]
             .iter()
             .any(|event| *event.machine == *producer && matches!(event.what, TraceKind::Acked { .. }));
@@ -236,6 +236,7 @@ impl Facts<'_> {
             ("MESSAGE_TOO_LARGE", ..) => {
                 ("The leader refuses batches above max.message.bytes (message.max.bytes of the broker).".to_owned(), None)
             }
+            ("RECORD_LIST_TOO_LARGE", ..) => ("The leader refuses batches above segment.bytes.".to_owned(), None),
             ("BufferExhaustedException", ..) => (
                 "buffer.memory was full of records that waited for their leaders, and send() waits only max.block.ms for \
                  space."

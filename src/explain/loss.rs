@@ -546,10 +546,10 @@ fn decision(life: &Life) -> String {
         Fate::Election(election) => {
             let Election { leader, leader_epoch, unclean, held_once, log_end, before, .. } = election;
             let how = if *unclean { "unclean election" } else { "election" };
-            let lost = if *held_once { "no longer held it" } else { "did not hold it" };
+            let lost = if *held_once { "no longer had the record" } else { "did not have the record" };
             format!(
-                "the {how} of broker-{leader} in epoch {leader_epoch} from {}: it {lost} (log end {log_end}), {} did, \
-                 and every log follows the leader's",
+                "the {how} of broker-{leader} in epoch {leader_epoch} from {}. It {lost} (log end {log_end}), so {} \
+                 had to truncate it",
                 before.electorate(),
                 machines(&before.holders)
             )

@@ -91,6 +91,9 @@ pub struct Moment {
     pub text: String,
     /// It sealed the fate.
     pub decisive: bool,
+    /// A machine lost power or stopped, which even a short account should mention.
+    #[serde(skip)]
+    pub is_stop: bool,
 }
 
 /// One setting, under Kafka's name.
@@ -190,7 +193,8 @@ impl<'a> Facts<'a> {
         let event = &self.case.trace[at];
         let ns = u64::try_from(event.at.since(self.started_at).as_nanos()).unwrap_or(u64::MAX);
         let machine = if *event.machine == *trace::SUPERVISOR { String::new() } else { event.machine.to_string() };
-        Moment { event: at + 1, ns, machine, text, decisive: false }
+        let is_stop = matches!(self.case.trace[at].what, TraceKind::Stopped { .. });
+        Moment { event: at + 1, ns, machine, text, decisive: false, is_stop }
     }
 }
 

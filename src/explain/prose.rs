@@ -116,6 +116,11 @@ impl Explanation {
         lines.extend(self.same_fate_text());
         (lines, events)
     }
+
+    /// The lines of the time line that the shortest account keeps.
+    pub fn key_events(&self) -> Vec<String> {
+        shortened(&self.timeline, 0).into_iter().map(moment_text).collect()
+    }
 }
 
 fn moment_text(moment: &Moment) -> String {
@@ -124,11 +129,15 @@ fn moment_text(moment: &Moment) -> String {
     format!("{} {machine}{}", seconds(moment.ns), moment.text)
 }
 
-/// The decisive event, and of the others the first and the last ones.
+/// The decisive event, the last stop before it, and of the others the first and the last ones.
 fn shortened(timeline: &[Moment], moments_max: usize) -> Vec<&Moment> {
     let keep_first = moments_max / 2;
     let keep_last = timeline.len().saturating_sub(moments_max - keep_first);
-    let kept = |at: usize, moment: &Moment| moment.decisive || at < keep_first || at >= keep_last;
+    let stop = timeline
+        .iter()
+        .position(|moment| moment.decisive)
+        .and_then(|at| timeline[..=at].iter().rposition(|moment| moment.is_stop));
+    let kept = |at: usize, moment: &Moment| moment.decisive || Some(at) == stop || at < keep_first || at >= keep_last;
     timeline.iter().enumerate().filter(|(at, moment)| kept(*at, moment)).map(|(_, moment)| moment).collect()
 }
 

@@ -26,7 +26,7 @@ impl Facts<'_> {
         let (first, last) = (operations.first()?, operations.last()?);
         let reader = self.records.client(*process);
         let [from, to] = [first, last].map(|op| self.event_of_operation(*op));
-        let place = |offset: Option<i64>| offset.map_or_else(String::new, |offset| format!("@{offset}"));
+        let place = |offset: Option<i64>| offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
         let what = if *distance > 1 {
             format!("skipped {}", count(distance.unsigned_abs() - 1, "record"))
         } else {

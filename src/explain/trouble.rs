@@ -78,8 +78,10 @@ impl Facts<'_> {
             summary: format!("At {}: {detail}.", when(at)),
             timeline: self.slice(moments, Some(cause)),
             decision: match self.any_moment(partition, cause) {
-                Some(moment) => format!("{}, which {}", who(&trace[cause].machine), moment.text),
-                None => format!("what {} did at that moment", trace[cause].machine),
+                Some(moment) if *trace[cause].machine != *trace::SUPERVISOR => {
+                    format!("{}, which {}", who(&trace[cause].machine), moment.text)
+                }
+                Some(_) | None => String::new(),
             },
             why: ruled(&ruling, rule(name)),
             ruling: Some(ruling),
@@ -135,7 +137,7 @@ impl Facts<'_> {
             moments.push(Ranked::new(at, 1, format!("refused a produce request with {}", kafka_error(*error_code))));
         }
         let sent = self.successful_send(to);
-        let (ended_by, by_producer) = self.what_ended(&moments, sent, to);
+        let (ended_by, by_producer) = self.what_ended(&moments, from, sent, to);
         if by_producer && let TraceKind::BatchSent { broker, attempt, .. } = &trace[sent].what {
             moments.push(Ranked::new(sent, 0, format!("sent to broker-{broker} (attempt {attempt})")));
         }
@@ -341,7 +343,7 @@ impl Facts<'_> {
 
     /// What ended the wait for the send at event `sent`, acknowledged at `acked`: a change of the partition while it was
     /// on its way or shortly before it, otherwise the producer, which sent it at last.
-    fn what_ended(&self, moments: &[Ranked], sent: usize, acked: usize) -> (Option<usize>, bool) {
+    fn what_ended(&self, moments: &[Ranked], began: usize, sent: usize, acked: usize) -> (Option<usize>, bool) {
         let trace = self.case.trace;
         let waited = |from: usize, to: usize| trace[to].at.since(trace[from].at);
         let long = |from: usize, to: usize| waited(from, to) > check::PAUSE_BEYOND;
@@ -354,7 +356,9 @@ impl Facts<'_> {
         // A new leader ends it, unless what it lacked was a quorum of replicas in sync.
         let change = election.filter(|at| !self.lacks_replicas(*at, acked)).or(change);
         match change {
-            Some(at) if until == acked || !long(at, sent) => (Some(at), false),
+            Some(at) if until == acked || !long(at, sent) || waited(at, sent) * 10 < waited(began, at) => {
+                (Some(at), false)
+            }
             Some(_) | None if sent != acked => (Some(sent), true),
             Some(_) | None => (change, false),
         }
@@ -434,10 +438,16 @@ impl Facts<'_> {
                     });
                 }
                 Observation::Group(group, GroupEvent::Unclaimed { partition }) if is_it(partition) => {
-                    (0, format!("gave the partition to another member of {group} before it was let go of"))
+                    (0, format!("gave the partition to another member of {group} before its owner had released it"))
                 }
                 Observation::Group(group, GroupEvent::OffsetExpired { partition, offset, .. }) if is_it(partition) => {
                     (0, format!("forgot the commit of {offset} by group {group}"))
+                }
+                Observation::Replica(partition, ReplicaEvent::BeyondSegment) if is_it(partition) => {
+                    (0, "stopped replicating, because a fetch returned more than segment.bytes".to_owned())
+                }
+                Observation::Controller(ControllerEvent::Unregistered { broker }) => {
+                    (0, format!("unregistered broker-{broker}"))
                 }
                 Observation::Group(group, GroupEvent::Deleted) => (1, format!("deleted group {group}")),
                 Observation::Broker(BrokerEvent::LogDirFailed { log_dir }) => {

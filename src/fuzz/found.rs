@@ -113,16 +113,10 @@ fn stem(shrunk: &Shrunk, defects: Defects) -> String {
         true => format!("{} {}", signature.rule, signature.site),
         false => format!("{} {}", names(defects), signature.rule),
     };
-    let mut stem = String::new();
-    for c in what.chars() {
-        match c {
-            c if c.is_ascii_alphanumeric() => stem.push(c.to_ascii_lowercase()),
-            _ if stem.ends_with('_') => {}
-            _ => stem.push('_'),
-        }
-    }
-    stem.truncate(80);
-    stem.trim_matches('_').to_owned()
+    let words: Vec<&str> = what.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    // A name has at most 32 characters, and a number may follow.
+    let mut stems = (1..=words.len()).rev().map(|count| words[..count].join("-").to_ascii_lowercase());
+    stems.find(|stem| stem.len() <= 30).unwrap_or_else(|| "failure".to_owned())
 }
 
 fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<String> {
@@ -151,8 +145,7 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
     }
     if let Some(account) = report.accounts.first() {
         lines.push(String::new());
-        let place = account.offset.map_or_else(String::new, |offset| format!(", offset {offset}"));
-        lines.push(format!("The record {} of {}{place}:", account.value, account.partition));
+        lines.push(format!("{}, {}:", account.partition, account.title));
         for line in &account.lines {
             lines.extend(wrapped(line));
         }

@@ -11,7 +11,7 @@ use super::campaign::{Campaign, Found, Tally};
 use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::defect::Defect;
-use crate::report::{SCHEMA, Verdict};
+use crate::report::{Look, SCHEMA, Verdict, wrap};
 use crate::shard::Plan as _;
 
 /// Seeds that a report names of each failure.
@@ -71,6 +71,8 @@ pub struct FailureReport {
     pub explanation: Vec<String>,
 }
 
+const LOOK: Look = Look { color: false, width: 80 };
+
 /// The scenario of a failure as it was drawn, to look into it.
 pub fn as_drawn(found: &Found, campaign: &Campaign) -> found::File {
     let (seed, rule) = (found.seed(), &found.failure.signature.rule);
@@ -127,12 +129,13 @@ impl FailureReport {
         let mark = if self.is_new == Some(true) { "new: " } else { "" };
         let _ = writeln!(text, "\n{mark}{} (seed {}, {} runs)", self.signature, self.seed, self.runs);
         for (rule, detail) in &self.broken {
-            let _ = writeln!(text, "  {rule}: {detail}");
+            wrap(&mut text, &format!("{rule}: {detail}"), "  ", LOOK);
         }
         if let (Some(scenario), Some(certificate)) = (&self.scenario, self.certificate) {
+            let needed = if certificate == "complete" && self.faults_after > 0 { ", and each is needed" } else { "" };
             let _ = writeln!(
                 text,
-                "  shrunk from {} to {} faults in {:.1} s, certificate {certificate}\n  faultline run {scenario}",
+                "  shrunk from {} to {} faults in {:.1} s{needed}\n  faultline run {scenario}",
                 self.faults_before,
                 self.faults_after,
                 self.shrink_ms as f64 / 1000.0
@@ -198,7 +201,7 @@ impl Report {
                 // The rule of three: 95 % certain.
                 format!("Fewer than one in {} such runs fails.", (self.seeds_run / 3).max(1))
             }
-            0 => "Every failure was seen more than once: more seeds will hardly find another.".to_owned(),
+            0 => format!("Fewer than one in {} further runs would show another failure.", (self.seeds_run / 3).max(1)),
             _ => format!("More seeds will find more: about one run in {} shows a new failure.", self.seeds_run / once),
         }
     }
@@ -221,7 +224,9 @@ impl Report {
         let failures: String = self.failures.iter().map(FailureReport::text).collect();
         // A campaign that ended early says little of what is left.
         let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
-        format!("{} in {}\n{outlook}{failures}", self.verdict(), self.what())
+        let mut text = String::new();
+        wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
+        text + &outlook + &failures
     }
 
     /// A page without a request to anywhere. `command`: makes it again.
@@ -271,7 +276,7 @@ mod tests {
     #[test]
     fn a_report_says_whether_more_seeds_are_worth_their_time() {
         assert!(merged(&[]).text().ends_with("Fewer than one in 1000 such runs fails.\n"));
-        assert!(merged(&[2, 9]).text().contains("more seeds will hardly find another"));
+        assert!(merged(&[2, 9]).text().contains("Fewer than one in 1000 further runs would show another"));
         assert!(merged(&[1, 9, 1]).text().contains("about one run in 1500 shows a new failure"));
     }
 

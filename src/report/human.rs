@@ -174,11 +174,15 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
 /// The account of the run that needs attention most, as far as there is room for it. Whether there is more to tell.
 fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a RunReport>, look: Look) -> bool {
     let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
-    let Some(worst) = with_account
-        .iter()
-        .rev()
-        .max_by_key(|run| (run.verdict, run.destroyed(), run.groups.map(|groups| groups.skipped), run.counts.failed))
-    else {
+    let Some(worst) = with_account.iter().rev().max_by_key(|run| {
+        (
+            run.verdict,
+            run.destroyed(),
+            run.groups.map(|groups| groups.skipped),
+            run.broken_rule().is_some(),
+            run.counts.failed,
+        )
+    }) else {
         return false;
     };
     // What follows the account: what is left out, how to reproduce it, the sum of all.
@@ -188,12 +192,15 @@ fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a Run
     let is_cut = loop {
         let mut written = String::new();
         write_account(&mut written, worst, &account, look);
-        if written.lines().count() <= room || account.events.len() <= 1 {
+        // The first events say how it began, the last ones how it ended.
+        let middle = account.events.start + account.events.len() / 2;
+        let dispensable = account.events.clone().filter(|at| !account.key_events.contains(&account.lines[*at]));
+        let is_long = written.lines().count() > room && account.events.len() > 1;
+        let Some(dropped) = dispensable.min_by_key(|at| at.abs_diff(middle)).filter(|_| is_long) else {
             text.push_str(&written);
             break account.events.len() < worst.accounts[0].events.len();
-        }
-        // The first events say how it began, the last ones how it ended.
-        account.lines.remove(account.events.start + account.events.len() / 2);
+        };
+        account.lines.remove(dropped);
         account.events.end -= 1;
     };
     is_cut || with_account.len() > 1 || worst.accounts.len() > 1

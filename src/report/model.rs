@@ -123,6 +123,9 @@ pub struct Account {
     /// Which of them are events.
     #[serde(skip)]
     pub events: Range<usize>,
+    /// Those of them that must stay when there is little room.
+    #[serde(skip)]
+    pub key_events: Vec<String>,
     /// The same as events, for the player.
     #[serde(skip)]
     pub story: Story,
@@ -250,6 +253,9 @@ impl RunReport {
             (false, true) => "unreadable",
             (false, false) => "lost, expected",
         };
+        if let Some(finding) = self.broken_rule() {
+            return format!("{}, {}", finding.rule, if finding.ruling.is_bug() { "a bug" } else { "expected" });
+        }
         let harm = [
             (self.destroyed(), lost),
             (self.counts.sent_and_missing, "missing, expected"),

@@ -66,6 +66,14 @@ impl RunReport {
         let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
         report.tell_harm(point, outcome);
         report.conclude(outcome, &point.expect);
+        if let Some(rule) = report.broken_rule().map(|finding| finding.rule) {
+            let all = Facts::of(&Case::of_run(point, outcome)).explain_violations();
+            let first = all
+                .into_iter()
+                .filter(|explanation| explanation.kind == rule)
+                .min_by_key(|explanation| !explanation.is_bug());
+            report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
+        }
         report
     }
 
@@ -234,6 +242,20 @@ impl RunReport {
         harm.iter().any(|count| *count > 0) || self.has_rewound()
     }
 
+    /// The invariant that this run is about: a bug broke it, or the scenario claims that it breaks. `None` if records were lost,
+    /// skipped or duplicated, because that matters more.
+    pub fn broken_rule(&self) -> Option<&judge::Finding> {
+        let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
+        if self.destroyed() + self.groups.unwrap_or_default().skipped + duplicated > 0 {
+            return None;
+        }
+        let is_claimed = |rule| self.expectations.iter().any(|claim| claim.metric == rule && claim.is_positive);
+        let invariants = self.findings.iter().filter(|finding| !check::ANOMALIES.contains(&finding.rule));
+        invariants
+            .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule))
+            .min_by_key(|finding| !finding.ruling.is_bug())
+    }
+
     /// Whether a consumer went back in a partition on its own.
     pub fn has_rewound(&self) -> bool {
         self.findings.iter().any(|finding| finding.rule == "nonmonotonic-poll" && !finding.ruling.is_wanted_move())
@@ -265,8 +287,17 @@ impl Account {
             _ => "the longest pause",
         };
         let ((lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
-        let value = explanation.value.unwrap_or_default();
-        Account { title, partition: explanation.partition, offset: explanation.offset, value, lines, events, story }
+        let (key_events, value) = (explanation.key_events(), explanation.value.unwrap_or_default());
+        Account {
+            title,
+            partition: explanation.partition,
+            offset: explanation.offset,
+            value,
+            lines,
+            events,
+            key_events,
+            story,
+        }
     }
 }
 
@@ -283,7 +314,7 @@ fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
 fn account(facts: &Facts<'_>) -> Option<Account> {
     let (explanation, all) = explain::first_lost(facts)?;
     let ((mut lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
-    let partition = explanation.partition;
+    let (key_events, partition) = (explanation.key_events(), explanation.partition);
     let is_kept = explanation.ruling == Some(Ruling::Unknown);
     let deleted = match explanation.ruling {
         Some(Ruling::Expected(judge::Cause::Expired)) => Some("Deleted"),
@@ -293,9 +324,9 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
     let title = if deleted.is_some() { "the first deleted record" } else { "the first lost record" };
     lines.push(match (all.text(), is_kept) {
         (Some(offsets), _) if let Some(deleted) = deleted => {
-            format!("{deleted} were the acknowledged offsets {offsets} of {partition}.")
+            format!("{deleted}: offsets {offsets} of {partition}.")
         }
-        (Some(lost), false) => format!("Lost were the acknowledged offsets {lost} of {partition}."),
+        (Some(lost), false) => format!("Lost in all: offsets {lost} of {partition}."),
         (None, false) => format!("It is the only acknowledged record of {partition} that was lost."),
         (Some(unread), true) => {
             format!("The final read did not return the acknowledged offsets {unread} of {partition}.")
@@ -305,7 +336,7 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
         }
     });
     let (offset, value) = (explanation.offset, explanation.value.unwrap_or_default());
-    Some(Account { title, partition, offset, value, lines, events, story })
+    Some(Account { title, partition, offset, value, lines, events, key_events, story })
 }
 
 fn judge_expectation(expectation: &Expectation, report: &RunReport) -> ExpectationReport {
