@@ -173,7 +173,8 @@ impl Store {
                 drawn < sum
             })?;
             let (_, base) = point.best.iter().nth(draw(1, point.best.len() as u64)? as usize)?;
-            Some(generate::variation(*base, 1 + draw(2, u16::MAX.into())? as u16))
+            // The seed must fit a scenario file, whose integers are signed.
+            Some(generate::variation(*base, 1 + draw(2, i16::MAX as u64)? as u16))
         };
         vary().unwrap_or(seed)
     }
@@ -211,6 +212,7 @@ mod tests {
         let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed, Defects::NONE)).collect();
         let of = |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
         assert_eq!(steered.range(1_000..1_400).count(), 100);
+        assert!(steered.iter().all(|seed| i64::try_from(*seed).is_ok()));
         assert!(of(7) > 90 && of(9) > 190, "{} and {}", of(7), of(9));
     }
 
