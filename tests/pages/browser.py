@@ -115,6 +115,9 @@ class Browser:
 
     def click(self, selector, nth=0):
         """As a mouse does, so that something in front of the element is noticed."""
+        # A page that is still loading may scroll to its anchor between the measurement and the click.
+        self.wait("document.readyState === 'complete'")
+        self.run("new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
         place = self.run(
             f"(() => {{ const e = document.querySelectorAll({json.dumps(selector)})[{nth}]; if (!e) return null;"
             "e.scrollIntoView({ block: 'center' }); const r = e.getBoundingClientRect();"
