@@ -258,7 +258,7 @@ impl Broker {
 }
 
 /// `AutoTopicCreationManager.creatableTopic`
-fn creatable_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
+pub(crate) fn creatable_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
     let topic = CreatableTopic::default().with_name(name.clone());
     let (groups, transactions) = (&config.groups, &config.transactions);
     let (partitions, replicas, configs) = match name.as_str() {

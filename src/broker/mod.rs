@@ -48,6 +48,8 @@ use kafka_protocol::protocol::StrBytes;
 use rustc_hash::FxBuildHasher;
 use uuid::Uuid;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use self::admin::creatable_topic;
 use self::assignments::Assignments;
 use self::background::{Background, Tasks};
 use self::delayed::Purgatory;

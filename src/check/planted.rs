@@ -25,7 +25,7 @@ impl Pick {
     }
 
     fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        assert!(!of.is_empty(), "an honest history begins with a place foreverything");
+        assert!(!of.is_empty(), "an honest history begins with a place for everything");
         of[self.below(of.len())].clone()
     }
 }

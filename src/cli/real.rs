@@ -100,15 +100,19 @@ struct Pair {
 impl Pair {
     fn done(&self) -> DoneVariant {
         let Pair { simulated, real } = self;
-        let (remarks, not_observed) = match real {
+        let (mut remarks, not_observed) = match real {
             Ok(real) => (real.problems.clone(), real.not_observed.clone()),
             Err(missing) => (vec![format!("needs {missing}")], Vec::new()),
         };
+        let loses_alike = |real: &RunReport| (real.destroyed() > 0) == (simulated.destroyed() > 0);
+        if remarks.is_empty() && !real.as_ref().is_ok_and(loses_alike) {
+            remarks.push("only one of the two runs lost acknowledged records".to_owned());
+        }
         DoneVariant {
             label: simulated.label.clone(),
             simulated: simulated.headline(),
             real: real.as_ref().ok().map(RunReport::headline),
-            is_same: real.as_ref().is_ok_and(|real| real.verdict == simulated.verdict),
+            is_same: real.as_ref().is_ok_and(|real| real.verdict == simulated.verdict && loses_alike(real)),
             remarks,
             not_observed,
         }

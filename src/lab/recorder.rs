@@ -126,7 +126,7 @@ impl Recorder {
                 return;
             }
             let matters = match &observation {
-                // What is recorded forevery record.
+                // What is recorded for every record.
                 Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
                     *as_leader && !state.ignores_progress
                 }

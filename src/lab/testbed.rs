@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::client::NewTopic;
 use crate::protocol::BrokerId;
 use crate::scenario::Topic;
 use crate::trace::Phase;
@@ -64,6 +65,16 @@ pub trait Testbed {
     /// The replicas that each partition of a new topic must get. Empty: the controller decides.
     fn assignments(&self, _topic: &Topic) -> Vec<Vec<BrokerId>> {
         Vec::new()
+    }
+
+    /// The topics of coordinators that are created before clients start. Otherwise brokers create them on demand.
+    fn internal_topics(&self) -> Vec<NewTopic> {
+        Vec::new()
+    }
+
+    /// Whether the brokers have had the time to load the first topics.
+    fn has_loaded_topics(&self) -> bool {
+        true
     }
 
     /// How long faults have waited so far for servers that were starting. In a simulated world that takes no time.

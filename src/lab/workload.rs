@@ -645,7 +645,14 @@ impl Process for ConsumeProcess {
         let from_beginning = self.until.is_some();
         self.consumer.assign(self.partitions.clone(), net);
         if from_beginning {
-            self.consumer.seek_to_beginning(&self.partitions);
+            if self.recorder.state().ghost.is_outside {
+                // The reset that follows is the only sign of deleted records.
+                for partition in &self.partitions {
+                    self.consumer.seek(partition, Offset::ZERO);
+                }
+            } else {
+                self.consumer.seek_to_beginning(&self.partitions);
+            }
             let is_unknown = |partition: &&TopicPartition| {
                 self.until.as_ref().is_some_and(|until| until.get(*partition).is_some_and(Option::is_none))
             };

@@ -14,6 +14,7 @@ use crate::explain::{self, Case, Explanation, Facts, Settings};
 use crate::history::{EventType, MicroOp};
 use crate::judge::{self, Keys, Ruling};
 use crate::lab::outcome::{ABORTED, End, RunOutcome, Violation};
+use crate::lab::run::FINAL_READER;
 use crate::observe::{LogEvent, Observation};
 use crate::player::Story;
 use crate::scenario::{self, Expectation, Scenario, Variant, Workload, metric};
@@ -92,6 +93,7 @@ impl RunReport {
         let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = point.expect.iter().cloned().partition(is_seen);
         let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
         report.on = Some(on);
+        report.counts.deleted = below_log_start(outcome).min(report.counts.lost);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
         report.conclude(outcome, &expect);
         report
@@ -524,6 +526,19 @@ pub fn lost_times(outcome: &RunOutcome) -> Vec<Time> {
     }
     let values = Values::of(outcome);
     gone::lost_times(outcome, &values.lost())
+}
+
+/// How many lost records lie below the offset at which the final reader had to begin.
+fn below_log_start(outcome: &RunOutcome) -> u64 {
+    let mut starts = BTreeMap::new();
+    for event in outcome.trace.iter().filter(|event| event.machine.as_str() == FINAL_READER) {
+        if let TraceKind::PositionReset { partition, to, .. } = &event.what {
+            starts.insert(partition.as_str(), *to);
+        }
+    }
+    let is_below =
+        |lost: &&LostRecord<'_>| lost.offset.zip(starts.get(lost.key)).is_some_and(|(at, start)| at < *start);
+    Values::of(outcome).lost().iter().filter(is_below).count() as u64
 }
 
 fn was_compacted(trace: &[TraceEvent]) -> bool {

@@ -280,6 +280,22 @@ fn an_anomaly_that_nothing_explains_is_unexpected() {
 }
 
 #[test]
+fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
+    let scenario = scenario();
+    let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
+    outcome.history.pop();
+    let records = (5..10).map(|value| (Some(value), value.into())).collect();
+    let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
+    push(&mut outcome.history, EventType::Ok, 8_000, poll);
+    let reason = crate::client::ResetReason::OutOfRange;
+    let reset = TraceKind::PositionReset { partition: orders().name, from: 0, to: 3, reason };
+    outcome.trace.push(at(8_000, "final-reader", reset));
+    let variant = (&scenario, variant_of(&scenario, "all"));
+    let report = RunReport::on_real_processes(variant, &outcome, &judged("all", false), "Kafka".to_owned());
+    assert_eq!((report.counts.deleted, report.destroyed()), (3, 2));
+}
+
+#[test]
 fn retention_excuses_what_it_deleted_and_no_other_loss() {
     let scenario = scenario::parse("retention", "", SCENARIO.split("[expect]").next().expect("a scenario"));
     let scenario = scenario.expect("a good scenario");

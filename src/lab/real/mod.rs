@@ -38,6 +38,9 @@ use super::outcome::{End, RunOutcome};
 use super::recorder::Recorder;
 use super::run::{Facts, Programs, blank_state, run_in_thread, supervise};
 use super::testbed::{Boot, Testbed};
+use crate::broker::creatable_topic;
+use crate::client::NewTopic;
+use crate::coordinator;
 use crate::name::Name;
 use crate::observe::{ControllerEvent, Observation};
 use crate::protocol::{BrokerId, TopicPartition};
@@ -57,6 +60,11 @@ pub const NODE_STARTED: &str = "the node has started";
 
 /// How often somebody looks at the disks and the processes. Conditions hold so much later at most.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a new broker of Kafka gets to start its fetchers and coordinators, after it has created their logs.
+const LOADING: Duration = Duration::from_secs(3);
+
+const INTERNAL_TOPICS: [&str; 2] = [coordinator::TOPIC, coordinator::TRANSACTION_TOPIC];
 
 /// Plays a variant on real processes, with their files in `directory`. `say` is called when a phase begins.
 pub fn play(
@@ -94,10 +102,11 @@ pub fn play(
 type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
 
 /// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of `broker(1)`
-/// would not hit the role that the scenario means.
+/// would not hit the role that the scenario means. A topic that was created after the first fault is left to Kafka.
 fn placement(simulated: &RunOutcome) -> Placement {
     let mut placement = Placement::new();
-    for event in &simulated.trace {
+    let first_fault = simulated.faults.iter().map(|fault| simulated.started_at + fault.at.since(Time::ZERO)).min();
+    for event in simulated.trace.iter().take_while(|event| first_fault.is_none_or(|at| event.at <= at)) {
         if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
             partition,
             replicas,
@@ -130,6 +139,9 @@ struct Processes {
     /// When it was looked last, and how long servers have been starting since the workloads began.
     looked_at: Cell<Time>,
     time_to_start: Cell<Duration>,
+    /// When every replica of the first topics had a log, and how long brokers need after that.
+    logs_created_at: Cell<Option<Time>>,
+    loading: Duration,
     say: Box<dyn Fn(Phase)>,
 }
 
@@ -191,6 +203,8 @@ impl Processes {
             failure: RefCell::default(),
             disk_faults: Cell::default(),
             time_to_start: Cell::default(),
+            logs_created_at: Cell::default(),
+            loading: software.release().map_or(Duration::ZERO, |_| LOADING),
             say,
         }))
     }
@@ -381,6 +395,37 @@ impl Testbed for Processes {
     fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {
         let replicas = |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
         (0..topic.partitions).filter_map(replicas).collect()
+    }
+
+    /// Kafka needs seconds to create them, and a short scenario would be over by then.
+    fn internal_topics(&self) -> Vec<NewTopic> {
+        let new_topic = |name: &str| {
+            let replicas = |index| self.placement.get(&TopicPartition::new(name, index)).cloned();
+            let topic = creatable_topic(&TopicPartition::new(name, 0).topic, &self.configs.of("broker-1"));
+            let configs =
+                topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
+            Some(NewTopic {
+                name: name.to_owned(),
+                partitions: topic.num_partitions,
+                replication_factor: topic.replication_factor,
+                assignments: (0..topic.num_partitions).map(replicas).collect::<Option<_>>()?,
+                configs: configs.collect(),
+            })
+        };
+        INTERNAL_TOPICS.into_iter().filter_map(new_topic).collect()
+    }
+
+    fn has_loaded_topics(&self) -> bool {
+        let servers = self.servers.borrow();
+        let has_logs = |(partition, replicas): (&TopicPartition, &Vec<BrokerId>)| {
+            replicas.iter().all(|broker| servers.data_of(*broker).any(|data| data.join(partition.to_string()).exists()))
+        };
+        let is_created = |topic: &str| INTERNAL_TOPICS.contains(&topic) || self.topics.iter().any(|own| own == topic);
+        let mut created = self.placement.iter().filter(|(partition, _)| is_created(partition.topic.as_str()));
+        if self.logs_created_at.get().is_none() && created.all(has_logs) {
+            self.logs_created_at.set(Some(self.now()));
+        }
+        self.logs_created_at.get().is_some_and(|at| self.now() >= at + self.loading)
     }
 
     fn time_to_start(&self) -> Duration {
