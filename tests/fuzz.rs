@@ -109,6 +109,16 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     }
 }
 
+/// Each of these scenarios was drawn by the fuzzer, and the judge once reported it as a bug.
+#[test]
+fn former_false_alarms_stay_silent() {
+    for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist") {
+        let scenario = load(&file).expect("fixtures are valid");
+        let (variant, outcome) = (&scenario.variants[0], run_one(&scenario, 0, scenario.seed));
+        assert_eq!(examine(variant, &outcome), None, "{}", file.display());
+    }
+}
+
 #[test]
 fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {

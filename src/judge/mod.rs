@@ -441,6 +441,8 @@ impl<'a> Judge<'a> {
                     // It stays at a corrupt batch, also after the leader has changed.
                     .or(partition.is_served_spoiled.then_some(Cause::UntrustedDisk))
                     .or_else(|| self.excuse_stuck_coordinator())
+                    // The owner may die after the group has settled, and then its partitions need a new assignment.
+                    .or_else(|| self.excuse_clock_behind(violation))
                     .or_else(|| violation.group.as_ref().and(self.transactions.excuse_endless_aborts(violation.at)));
             }
             // A leader that has lost what it knew of a producer cannot be right about its sequences.
