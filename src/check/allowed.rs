@@ -9,6 +9,9 @@ use serde::Serialize;
 use super::context::Context;
 use crate::config::Acks;
 
+/// What no setting of Kafka prevents.
+pub const ALWAYS_ALLOWED: [&str; 4] = ["int-send-skip", "G0", "G0-process", "G0-realtime"];
+
 /// One line of the table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Allowance {
@@ -27,7 +30,7 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
         return expected.iter().map(row).collect();
     }
     let mut table = Table::default();
-    for name in ["int-send-skip", "G0", "G0-process", "G0-realtime"] {
+    for name in ALWAYS_ALLOWED {
         table.allow(name, "Kafka does not isolate writes: sends of several producers interleave");
     }
     allow_weak_acks(context, &mut table);

@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look};
 use crate::check::{
-    self, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Spread, Unseen, allowed,
-    records,
+    self, ALWAYS_ALLOWED, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Spread,
+    Unseen, allowed, records,
 };
 use crate::history::{self, HistoryConfig, HistoryEvent, Joined, MicroOp};
 use crate::name::Name;
@@ -248,10 +248,11 @@ fn human(outcome: &Outcome, look: Look) -> String {
         }
     }
     write_measured(&mut text, &outcome.measured, look);
-    if !outcome.table.is_empty() {
+    let table: Vec<&Allowance> = outcome.table.iter().filter(|row| !ALWAYS_ALLOWED.contains(&&*row.anomaly)).collect();
+    if !table.is_empty() {
         let _ = writeln!(text, "\nAllowed, and why");
     }
-    for rows in outcome.table.chunk_by(|a, b| a.reason == b.reason) {
+    for rows in table.chunk_by(|a, b| a.reason == b.reason) {
         let names: Vec<&str> = rows.iter().map(|row| row.anomaly.as_ref()).collect();
         wrap(&mut text, &format!("{}: {}", names.join(", "), rows[0].reason), "  - ", look);
     }

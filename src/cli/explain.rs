@@ -19,6 +19,8 @@ struct Explained<'a> {
     seed: u64,
     digest: &'a str,
     explanations: Vec<Explanation>,
+    /// How many more `--all` would add.
+    left_out: usize,
 }
 
 pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
@@ -30,12 +32,14 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         let Some((scenarios, tasks)) = saved::prepare([run], shipped)? else { return Ok(Exit::Usage) };
         let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
         let case = Case::of_run(&scenarios[0].variants[tasks[0].variant], &outcome);
+        let all = matches!(wanted, Wanted::First).then(|| explain::explain(&case, &Wanted::All)).transpose()?;
         match explain::explain(&case, &wanted) {
             Ok(explanations) => explained.push(Explained {
                 file: &run.file,
                 variant: &run.variant,
                 seed: run.seed,
                 digest: &run.digest,
+                left_out: all.map_or(0, |all| all.len() - explanations.len()),
                 explanations,
             }),
             Err(error) => {
@@ -138,6 +142,9 @@ fn human(explained: &[Explained<'_>]) -> String {
         }
         text += &format!("── {heading} ──\n\n");
         text += &explain::human(&run.explanations, look.color, look.width);
+        if run.left_out > 0 {
+            text += &format!("\nThis run has other cases too: --all explains {} more.\n", run.left_out);
+        }
         text.push('\n');
     }
     text.truncate(text.trim_end().len());

@@ -394,13 +394,13 @@ impl<'a> Facts<'a> {
             })
             .collect();
         let decisive = sent.last().map_or(sending.sent, |(at, _)| *at);
-        let mut decision = "the producer, which gave it up before it went out".to_owned();
+        let mut decision = "the producer, which dropped it before it was sent".to_owned();
         if let Some(((_, broker), offset)) = sent.last().zip(sending.offset) {
             decision = format!("broker-{broker}, which treated it as a duplicate of the record at offset {offset}");
         } else if let Some((at, broker)) = sent.last() {
-            decision = format!("the send to broker-{broker}, where no log ever had it");
+            decision = format!("broker-{broker} never appended it");
             if let Some((when, text)) = self.why_not_appended(partition, *broker, *at) {
-                decision += &format!(": {text}");
+                decision = format!("broker-{broker} {text}");
                 moments.push(Ranked::new(when, 0, text));
             }
         }
@@ -453,7 +453,7 @@ impl<'a> Facts<'a> {
                 }
                 TraceKind::Stopped { power_lost } => {
                     let how = if *power_lost { "lost power" } else { "stopped" };
-                    return Some((at + later, format!("{how} before the request was there")));
+                    return Some((at + later, format!("{how} before the request arrived")));
                 }
                 TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { as_leader: true, .. }))
                     if *partition == wanted =>

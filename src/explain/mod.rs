@@ -28,7 +28,7 @@ use serde_json::Value as Json;
 
 pub use cases::{Unknown, Wanted, deleted, explain, first_lost, noticed};
 pub use clients::out_of_order;
-pub use prose::human;
+pub use prose::{count, human};
 pub use replay::Replay;
 pub use settings::{ConsumerSettings, ProducerSettings, Settings, TopicSettings};
 

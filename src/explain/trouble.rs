@@ -507,7 +507,6 @@ impl Facts<'_> {
     }
 }
 
-/// Sends without an outcome, and the longest time they waited.
 fn reconnect_later() -> Remedy {
     let settings = vec![Setting { key: "reconnect.backoff.ms", value: "2000".to_owned() }];
     Remedy { settings, why: "the request for metadata would have come first".to_owned() }
@@ -548,7 +547,7 @@ fn rule(name: &str) -> &'static str {
             "within an epoch, the records of an idempotent producer stand in the order of their sends (KIP-98)"
         }
         "sequence-refused" => "an idempotent producer never sends a sequence that its leader has to refuse (KIP-360)",
-        "sequence-stuck" => "a producer whose sequences are refused bumps its epoch and begins anew (KIP-360)",
+        "sequence-stuck" => "a producer whose sequences are refused bumps its epoch and starts again (KIP-360)",
         "gave-up-early" => "a producer retries until delivery.timeout.ms is over (KIP-91)",
         "not-resigned" => "an active controller resigns when a majority has stopped fetching from it (KAFKA-15489)",
         "not-fenced" => "the controller fences a broker that it has not heard of for broker.session.timeout.ms",
@@ -590,6 +589,32 @@ fn rule(name: &str) -> &'static str {
         }
         "liveness" => "a cluster in which every fault has ended gets all replicas back in sync",
         "unreadable" => "a cluster in which every fault has ended can be read to the end",
+        "strong-isr" => "no member of the ISR has another record in the place of a committed one",
+        "quorum-superset" => "a leader waits for every replica that the controller has in the ISR (KIP-497)",
+        "committed-under-min-isr" => "the high watermark advances only while min.insync.replicas are in sync (KIP-966)",
+        "partition-epoch-went-back" => "every change of a partition gets a new partition epoch",
+        "broker-epoch-went-back" => "broker epochs never go back (KIP-380)",
+        "acknowledged-incomplete" => "with acks=all, a leader acknowledges only records that every in-sync replica has",
+        "served-uncommitted" => "consumers get only records below the high watermark",
+        "latest-offset-went-back" => "the end offset that clients see never goes back (KIP-207)",
+        "owned-twice" => "a partition has one owner in a group at a time",
+        "offset-rewind" => "a member continues at the offset that its group has committed",
+        "skipped-record" => "a group that commits after processing skips no record",
+        "stuck-group" => "after all faults have ended, every partition of a group gets exactly one owner",
+        "stuck-consumer" => "after all faults have ended, consumers read to the end",
         _ => "an invariant that the observer checks at every event",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::rule;
+    use crate::scenario::{METRICS, MetricKind};
+
+    #[test]
+    fn every_violation_has_a_sentence_for_its_rule() {
+        for metric in METRICS.iter().filter(|metric| metric.kind == MetricKind::Violation) {
+            assert_ne!(rule(metric.name), rule(""), "{}", metric.name);
+        }
     }
 }

@@ -11,6 +11,7 @@ use super::campaign::{Campaign, Found, Tally};
 use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::defect::Defect;
+use crate::explain::count;
 use crate::report::{Look, SCHEMA, Verdict, wrap};
 use crate::shard::Plan as _;
 
@@ -127,7 +128,7 @@ impl FailureReport {
     fn text(&self) -> String {
         let mut text = String::new();
         let mark = if self.is_new == Some(true) { "new: " } else { "" };
-        let _ = writeln!(text, "\n{mark}{} (seed {}, {} runs)", self.signature, self.seed, self.runs);
+        let _ = writeln!(text, "\n{mark}{} (seed {}, {})", self.signature, self.seed, count(self.runs as u64, "run"));
         for (rule, detail) in &self.broken {
             wrap(&mut text, &format!("{rule}: {detail}"), "  ", LOOK);
         }
@@ -188,7 +189,9 @@ impl Report {
             format!(" {:.1} s, {runs_per_second:.1} runs per second,", wall_ms as f64 / 1000.0)
         });
         format!(
-            "{seeds_run} runs of profile {profile}{with}, seeds from {first_seed} on:{speed} {failing_runs} failing runs"
+            "{} of profile {profile}{with}, seeds from {first_seed} on:{speed} {}",
+            count(*seeds_run, "run"),
+            count(*failing_runs as u64, "failing run")
         )
     }
 

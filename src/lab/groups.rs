@@ -481,7 +481,7 @@ impl Groups {
                 let end = ghost.readable_end(&existing).0;
                 let is_read = handed >= end || ghost.has_nothing_from(&existing, Offset(handed));
                 if !is_read && !group.is_forgotten(partition) {
-                    let detail = format!("group {id} was handed what is below {handed} of {end}");
+                    let detail = format!("group {id} stays at offset {handed}, and the log ends at {end}");
                     behind.push((existing, handed.abs_diff(end), GroupCase::of(id), detail));
                 }
             }

@@ -617,7 +617,7 @@
     });
     fill(lane, wanted);
     bar(lane, 'lso', b.up && leads && S.stable != null && S.stable < b.hw ? S.stable : null, t('lso'));
-    bar(lane, 'hw', b.up ? b.hw : null, leads ? `${run.from && b.hw === run.from ? '◂ ' : ''}${t('hw')}` : '');
+    bar(lane, 'hw', b.up ? b.hw : null, `${run.from && b.hw === run.from ? '◂ ' : ''}${leads ? t('hw') : ''}`);
     lane.bars.hw?.classList.toggle('late', b.hw < (S.brokers[S.leader]?.hw ?? 0));
   }
 
