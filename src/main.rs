@@ -296,6 +296,7 @@ const SCENARIOS: &[ShippedScenario] = scenarios! {
         "sends-and-polls",
         "transaction-coordinator-crash",
         "unverified-batch",
+        "upgrade-transactions",
     }
 };
 

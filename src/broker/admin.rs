@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
     DescribeTopicPartitionsResponseTopic,
@@ -20,12 +20,12 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
 use super::Broker;
-use super::security::{CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS};
+use super::security::TOPIC_OPERATIONS;
 use crate::config::BrokerConfig;
 use crate::coordinator;
 use crate::metadata::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
 use crate::protocol::{BrokerId, ErrorCode};
-use crate::server::ReplyTo;
+use crate::server::{CLUSTER_OPERATIONS, EndpointType, NOT_ASKED, ReplyTo};
 use crate::world::{Endpoint, Time};
 
 /// `max.request.partition.size.limit`
@@ -145,23 +145,6 @@ impl Broker {
         request: &DescribeClusterRequest,
         net: &mut Endpoint,
     ) {
-        const BROKERS: i8 = 1;
-        const CONTROLLERS: i8 = 2;
-        if request.endpoint_type != BROKERS {
-            let (error, message) = match request.endpoint_type {
-                CONTROLLERS => (
-                    ErrorCode::MismatchedEndpointType,
-                    "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"
-                        .to_owned(),
-                ),
-                other => (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {other}")),
-            };
-            let response = DescribeClusterResponse::default()
-                .with_error_code(error.code())
-                .with_error_message(Some(StrBytes::from_string(message)))
-                .with_controller_id(BrokerId::NONE.0.into());
-            return self.connections.respond::<DescribeClusterRequest>(to, &response, net);
-        }
         let broker = |b: &BrokerRegistration| {
             DescribeClusterBroker::default()
                 .with_broker_id(b.id.0.into())
@@ -171,13 +154,8 @@ impl Broker {
                 .with_is_fenced(b.fenced && to.api_version >= 2)
         };
         let brokers = self.env.image.brokers.values().filter(|b| !b.fenced || request.include_fenced_brokers);
-        let operations = if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { NOT_ASKED };
-        let response = DescribeClusterResponse::default()
-            .with_endpoint_type(BROKERS)
-            .with_cluster_id(StrBytes::from_string(self.options.cluster_id.clone()))
-            .with_brokers(brokers.map(broker).collect())
-            .with_cluster_authorized_operations(operations)
-            .with_controller_id(self.some_alive_broker().0.into());
+        let (brokers, controller) = (brokers.map(broker).collect(), self.some_alive_broker());
+        let response = self.node().describe_cluster(request, EndpointType::Broker, brokers, controller);
         self.connections.respond::<DescribeClusterRequest>(to, &response, net);
     }
 

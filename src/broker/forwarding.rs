@@ -1,45 +1,24 @@
 //! Requests that the controller decides: the broker hands them on in an envelope, and hands the responses back
-//! (`ForwardingManager`, KIP-590). A new one needs a [`Forward`] here, and its line in `requests.rs`.
+//! (`ForwardingManager`, KIP-590). A new one must be [`Rejectable`], and needs a line in `requests.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
-use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
-use kafka_protocol::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, AllocateProducerIdsRequest, AlterClientQuotasRequest,
-    AlterClientQuotasResponse, AlterConfigsRequest, AlterConfigsResponse, AlterPartitionReassignmentsRequest,
-    AlterPartitionReassignmentsResponse, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest,
-    CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DescribeQuorumRequest, DescribeQuorumResponse,
-    ElectLeadersRequest, ElectLeadersResponse, EnvelopeRequest, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-    RemoveRaftVoterRequest, RemoveRaftVoterResponse, TopicName, UnregisterBrokerRequest, UnregisterBrokerResponse,
-    UpdateFeaturesRequest, UpdateFeaturesResponse, alter_client_quotas_response, alter_configs_response,
-    incremental_alter_configs_response,
-};
-use kafka_protocol::protocol::{Message, Request, StrBytes};
+use kafka_protocol::messages::{AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName};
+use kafka_protocol::protocol::{Message, StrBytes};
 
 use super::{Broker, BrokerOptions, rpc_config};
 use crate::protocol::ErrorCode;
 use crate::protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcError};
 use crate::protocol::wire::{self, RequestFrame};
-use crate::server::{Connections, ReplyTo};
+use crate::server::{Connections, Rejectable, ReplyTo};
 use crate::world::{Endpoint, Rng, Time, World};
 
 /// How long a forwarded request is tried (the forwarding channel's `retryTimeoutMs`).
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The channel's reconnect backoff. It also disconnects from a controller that is not active.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
-
-const TIMED_OUT: i16 = ErrorCode::RequestTimedOut.code();
-
-/// A request that the controller decides.
-pub(super) trait Forward: Request {
-    /// The response if the controller has given none in time (`AbstractRequest.getErrorResponse`).
-    fn timed_out(&self, api_version: i16) -> Self::Response;
-}
 
 /// Who asks for something, and for what.
 enum Origin {
@@ -134,7 +113,13 @@ impl Forwarding {
 }
 
 impl Broker {
-    pub(super) fn forward<R: Forward>(&mut self, now: Time, to: ReplyTo, request: &RequestFrame, net: &mut Endpoint) {
+    pub(super) fn forward<R: Rejectable>(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        request: &RequestFrame,
+        net: &mut Endpoint,
+    ) {
         if self.decode::<R>(to, request, net).is_some() {
             let origin = Origin::Client { to, request: request.clone(), time_out: time_out::<R> };
             self.background.forwarding.begin(now, origin, net);
@@ -198,119 +183,7 @@ impl Broker {
     }
 }
 
-fn time_out<R: Forward>(request: &RequestFrame, to: ReplyTo, connections: &mut Connections, net: &mut Endpoint) {
+fn time_out<R: Rejectable>(request: &RequestFrame, to: ReplyTo, connections: &mut Connections, net: &mut Endpoint) {
     let request: R = request.body().expect("decoded when it came");
-    connections.respond::<R>(to, &request.timed_out(to.api_version), net);
-}
-
-impl Forward for CreateTopicsRequest {
-    fn timed_out(&self, _: i16) -> CreateTopicsResponse {
-        let failed = CreatableTopicResult::default().with_error_code(TIMED_OUT).with_configs(None);
-        let topics = self.topics.iter().map(|topic| failed.clone().with_name(topic.name.clone()));
-        CreateTopicsResponse::default().with_topics(topics.collect())
-    }
-}
-
-impl Forward for DeleteTopicsRequest {
-    fn timed_out(&self, _: i16) -> DeleteTopicsResponse {
-        let failed = DeletableTopicResult::default().with_error_code(TIMED_OUT);
-        let by_name = self.topic_names.iter().map(|name| failed.clone().with_name(Some(name.clone())));
-        let by_state = self.topics.iter().map(|t| failed.clone().with_name(t.name.clone()).with_topic_id(t.topic_id));
-        DeleteTopicsResponse::default().with_responses(by_name.chain(by_state).collect())
-    }
-}
-
-impl Forward for CreatePartitionsRequest {
-    fn timed_out(&self, _: i16) -> CreatePartitionsResponse {
-        let failed = CreatePartitionsTopicResult::default().with_error_code(TIMED_OUT).with_error_message(None);
-        let topics = self.topics.iter().map(|topic| failed.clone().with_name(topic.name.clone()));
-        CreatePartitionsResponse::default().with_results(topics.collect())
-    }
-}
-
-impl Forward for AlterConfigsRequest {
-    fn timed_out(&self, _: i16) -> AlterConfigsResponse {
-        let failed = self.resources.iter().map(|resource| {
-            alter_configs_response::AlterConfigsResourceResponse::default()
-                .with_resource_type(resource.resource_type)
-                .with_resource_name(resource.resource_name.clone())
-                .with_error_code(TIMED_OUT)
-        });
-        AlterConfigsResponse::default().with_responses(failed.collect())
-    }
-}
-
-impl Forward for IncrementalAlterConfigsRequest {
-    fn timed_out(&self, _: i16) -> IncrementalAlterConfigsResponse {
-        let failed = self.resources.iter().map(|resource| {
-            incremental_alter_configs_response::AlterConfigsResourceResponse::default()
-                .with_resource_type(resource.resource_type)
-                .with_resource_name(resource.resource_name.clone())
-                .with_error_code(TIMED_OUT)
-        });
-        IncrementalAlterConfigsResponse::default().with_responses(failed.collect())
-    }
-}
-
-impl Forward for ElectLeadersRequest {
-    fn timed_out(&self, api_version: i16) -> ElectLeadersResponse {
-        ElectLeadersResponse::default().with_error_code(if api_version >= 1 { TIMED_OUT } else { 0 })
-    }
-}
-
-impl Forward for AlterPartitionReassignmentsRequest {
-    fn timed_out(&self, _: i16) -> AlterPartitionReassignmentsResponse {
-        AlterPartitionReassignmentsResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for ListPartitionReassignmentsRequest {
-    fn timed_out(&self, _: i16) -> ListPartitionReassignmentsResponse {
-        ListPartitionReassignmentsResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for UpdateFeaturesRequest {
-    fn timed_out(&self, _: i16) -> UpdateFeaturesResponse {
-        UpdateFeaturesResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for UnregisterBrokerRequest {
-    fn timed_out(&self, _: i16) -> UnregisterBrokerResponse {
-        UnregisterBrokerResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for AddRaftVoterRequest {
-    fn timed_out(&self, _: i16) -> AddRaftVoterResponse {
-        AddRaftVoterResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for RemoveRaftVoterRequest {
-    fn timed_out(&self, _: i16) -> RemoveRaftVoterResponse {
-        RemoveRaftVoterResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for DescribeQuorumRequest {
-    fn timed_out(&self, _: i16) -> DescribeQuorumResponse {
-        DescribeQuorumResponse::default().with_error_code(TIMED_OUT)
-    }
-}
-
-impl Forward for AlterClientQuotasRequest {
-    fn timed_out(&self, _: i16) -> AlterClientQuotasResponse {
-        let entries = self.entries.iter().map(|entry| {
-            let entity = entry.entity.iter().map(|part| {
-                alter_client_quotas_response::EntityData::default()
-                    .with_entity_type(part.entity_type.clone())
-                    .with_entity_name(part.entity_name.clone())
-            });
-            let failed = alter_client_quotas_response::EntryData::default().with_error_code(TIMED_OUT);
-            failed.with_entity(entity.collect())
-        });
-        AlterClientQuotasResponse::default().with_entries(entries.collect())
-    }
+    connections.respond::<R>(to, &request.rejected(ErrorCode::RequestTimedOut, to.api_version), net);
 }

@@ -13,7 +13,6 @@ mod admin;
 mod assignments;
 mod background;
 mod cleaner;
-mod configs;
 mod coordinator_log;
 mod delayed;
 mod delete_records;

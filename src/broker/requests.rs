@@ -133,7 +133,8 @@ impl Broker {
             }
             ApiKey::DescribeConfigs => {
                 if let Some(body) = self.decode::<DescribeConfigsRequest>(to, request, net) {
-                    self.handle_describe_configs(to, &body, net);
+                    let response = self.node().describe_configs(&body, self.identity());
+                    self.connections.respond::<DescribeConfigsRequest>(to, &response, net);
                 }
             }
             ApiKey::DescribeLogDirs => {
@@ -182,7 +183,8 @@ impl Broker {
             }
             ApiKey::ListConfigResources => {
                 if let Some(body) = self.decode::<ListConfigResourcesRequest>(to, request, net) {
-                    self.handle_list_config_resources(to, &body, net);
+                    let response = self.node().list_config_resources(&body, to.api_version);
+                    self.connections.respond::<ListConfigResourcesRequest>(to, &response, net);
                 }
             }
             ApiKey::AlterReplicaLogDirs => {
@@ -190,20 +192,10 @@ impl Broker {
                     self.handle_alter_replica_log_dirs(to, &body, net);
                 }
             }
-            ApiKey::ApiVersions => {
-                let (options, image) = (&self.options, &self.env.image);
-                let node = Node {
-                    served: &SERVED,
-                    cluster_id: &options.cluster_id,
-                    id: options.id,
-                    image,
-                    config: &options.config,
-                };
-                match node.api_versions(request) {
-                    Ok(response) => self.connections.respond_with(to, response.into(), net),
-                    Err(_) => self.connections.close(to.conn, net),
-                }
-            }
+            ApiKey::ApiVersions => match self.node().api_versions(request) {
+                Ok(response) => self.connections.respond_with(to, response.into(), net),
+                Err(_) => self.connections.close(to.conn, net),
+            },
             ApiKey::FindCoordinator => {
                 if let Some(body) = self.decode::<FindCoordinatorRequest>(to, request, net) {
                     self.handle_find_coordinator(now, to, &body, net);
@@ -218,6 +210,26 @@ impl Broker {
                 }
             }
         }
+    }
+
+    pub(super) fn node(&self) -> Node<'_> {
+        let (cluster_id, id) = (&self.options.cluster_id, self.options.id);
+        Node { served: &SERVED, cluster_id, id, image: &self.env.image, config: &self.file_config }
+    }
+
+    /// The settings that are no part of its `BrokerConfig`.
+    fn identity(&self) -> Vec<(&'static str, String)> {
+        let options = &self.options;
+        let dirs = options.log_dirs.iter().map(|dir| self.world.disk().volume(dir).path);
+        let is_combined = options.controllers.iter().any(|(id, _)| *id == options.id);
+        let mut identity = server::identity(options.id, &options.controllers);
+        identity.extend([
+            ("process.roles", if is_combined { "broker,controller" } else { "broker" }.to_owned()),
+            ("listeners", format!("PLAINTEXT://{}:{}", options.listen.host, options.listen.port)),
+            ("log.dirs", dirs.collect::<Vec<_>>().join(",")),
+        ]);
+        identity.extend(options.rack.clone().map(|rack| ("broker.rack", rack)));
+        identity
     }
 
     pub(super) fn decode<R: Request>(&mut self, to: ReplyTo, request: &RequestFrame, net: &mut Endpoint) -> Option<R> {

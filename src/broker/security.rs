@@ -22,12 +22,8 @@ use crate::server::ReplyTo;
 use crate::world::Endpoint;
 
 /// All operations that there are on a kind of resource, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
-pub(super) const CLUSTER_OPERATIONS: i32 = 8_096;
 pub(super) const TOPIC_OPERATIONS: i32 = 3_576;
 pub(super) const GROUP_OPERATIONS: i32 = 3_400;
-
-/// Operations that nobody asked for.
-pub(super) const NOT_ASKED: i32 = i32::MIN;
 
 /// The user that every client is without authentication (`KafkaPrincipal.ANONYMOUS`).
 pub(super) const ANONYMOUS: &str = "ANONYMOUS";

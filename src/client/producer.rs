@@ -208,7 +208,8 @@ impl Producer {
 
     /// `commitTransaction` or `abortTransaction`. Its end shows in [`Producer::transaction`].
     pub fn end_transaction(&mut self, now: Time, is_commit: bool, net: &mut Endpoint) {
-        self.coordination.as_mut().expect("it has a transactional.id").end(is_commit);
+        let version = self.rpc.transaction_version();
+        self.coordination.as_mut().expect("it has a transactional.id").end(is_commit, version);
         self.run_once(now, net);
     }
 

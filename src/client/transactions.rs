@@ -111,6 +111,8 @@ pub(super) struct Transactions {
     state: TransactionPhase,
     /// `transaction.version` 2: brokers add partitions, and every transaction has an epoch of its own.
     is_version_2: bool,
+    /// The same for the next transaction; `None` before the first one.
+    is_next_version_2: Option<bool>,
     coordinator: Option<PeerId>,
     group_coordinator: Option<PeerId>,
     /// Written to, and not yet known to the coordinator.
@@ -139,6 +141,7 @@ impl Transactions {
             retry_backoff,
             state: TransactionPhase::Initializing,
             is_version_2: false,
+            is_next_version_2: None,
             coordinator: None,
             group_coordinator: None,
             new_partitions: BTreeSet::new(),
@@ -186,12 +189,15 @@ impl Transactions {
     pub fn begin(&mut self, version: i16) {
         assert!(self.state == TransactionPhase::Ready, "a transaction begins when the last one has ended");
         self.state = TransactionPhase::InTransaction;
-        self.is_version_2 = version >= 2;
+        self.is_version_2 = self.is_next_version_2.unwrap_or(version >= 2);
         self.has_asked_to_commit = false;
     }
 
-    /// `commitTransaction` and `abortTransaction`, without waiting for them.
-    pub fn end(&mut self, is_commit: bool) {
+    /// `commitTransaction` and `abortTransaction`, without waiting for them. If the cluster has been upgraded to `version` 2, the
+    /// next transaction uses it, with a new epoch that fences late requests (`maybeUpdateTransactionV2Enabled`).
+    pub fn end(&mut self, is_commit: bool, version: i16) {
+        self.needs_epoch |= !self.is_version_2 && version >= 2;
+        self.is_next_version_2 = Some(self.is_version_2 || version >= 2);
         match self.state {
             TransactionPhase::InTransaction if is_commit => self.state = TransactionPhase::Committing,
             TransactionPhase::InTransaction | TransactionPhase::AbortableError(_) if !is_commit => {

@@ -149,8 +149,6 @@ fn update_feature(
             level_name(METADATA_VERSION, MetadataVersion::ELR.0)
         )),
         KRAFT_VERSION if wanted < current => invalid("Can't downgrade the version of this feature."),
-        METADATA_VERSION | ELR_VERSION | KRAFT_VERSION => Ok(Some(feature_level(name, wanted))),
-        // The others are settings of the servers here, which do not change while they run.
-        _ => invalid("This server keeps the level that it was started with."),
+        _ => Ok(Some(feature_level(name, wanted))),
     }
 }

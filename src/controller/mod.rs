@@ -11,6 +11,7 @@
 //!
 //! It knows nothing of producers, consumers or replicas' logs. Brokers read its log with Fetch.
 
+mod clients;
 mod cluster;
 mod configs;
 mod features;
@@ -60,7 +61,7 @@ use crate::observe::{BrokerEvent, Observation, Observer, QuorumEvent};
 use crate::protocol::wire::{RequestFrame, WireError, encode_response};
 use crate::protocol::{BrokerId, LeaderEpoch, Offset, ReplicaKey, Voter};
 use crate::quorum::{Identity, LogEnd, Outgoing, Quorum};
-use crate::server::{self, Connections, Node, ReplyTo};
+use crate::server::{self, Connections, ReplyTo};
 use crate::world::{Chain, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World};
 use heartbeats::BrokerControlState;
 pub use metadata_log::inspect;
@@ -75,7 +76,7 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 pub const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
 /// Served APIs: (key, lowest, highest version).
-const SERVED: [(ApiKey, i16, i16); 27] = [
+const SERVED: [(ApiKey, i16, i16); 29] = [
     (ApiKey::Envelope, 0, 0),
     (ApiKey::Fetch, 12, 18),
     (ApiKey::FetchSnapshot, 0, 1),
@@ -103,6 +104,8 @@ const SERVED: [(ApiKey, i16, i16); 27] = [
     (ApiKey::UpdateFeatures, 0, 2),
     (ApiKey::UnregisterBroker, 0, 0),
     (ApiKey::AlterClientQuotas, 0, 1),
+    (ApiKey::DescribeCluster, 0, 2),
+    (ApiKey::DescribeConfigs, 1, 4),
 ];
 
 /// A check that had more to do than fits into one batch goes on after this (`QuorumController`).
@@ -180,10 +183,10 @@ pub fn nodes(count: u32) -> Vec<(BrokerId, String)> {
 }
 
 /// What a response needs to know of its request.
-#[derive(Clone, Copy)]
 struct Asked {
     key: ApiKey,
     to: ReplyTo,
+    request: RequestFrame,
 }
 
 /// A response that is given once everything up to `offset` is committed (`DeferredEventQueue`).
@@ -490,7 +493,7 @@ impl Controller {
     /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an envelope
     /// gets its response in an envelope.
     fn respond(&mut self, conn: ConnId, response: impl Into<Chain>, net: &mut Endpoint) {
-        let Some(Asked { key, to }) = self.asked.remove(&conn) else { return };
+        let Some(Asked { key, to, .. }) = self.asked.remove(&conn) else { return };
         let mut response = response.into();
         if key == ApiKey::Envelope {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
@@ -503,7 +506,7 @@ impl Controller {
     /// Responds that this controller is not active. The sender has to find the active one, and to ask again.
     fn refuse(&mut self, conn: ConnId, net: &mut Endpoint) {
         let Some(asked) = self.asked.remove(&conn) else { return };
-        let Some(response) = raft::not_controller(asked) else { return self.close(conn, net) };
+        let Some(response) = clients::not_controller(&asked) else { return self.close(conn, net) };
         self.connections.delay(conn, self.take_backlog());
         self.connections.respond_with(asked.to, response.into(), net);
     }
@@ -578,13 +581,11 @@ impl Controller {
         let key = server::api_of(&SERVED, &request).ok_or_else(unserved)?;
         let to = ReplyTo { conn, api_version: request.api_version, correlation_id: request.correlation_id };
         let is_in_envelope = self.asked.contains_key(&conn);
-        self.asked.entry(conn).or_insert(Asked { key, to });
+        self.asked.entry(conn).or_insert_with(|| Asked { key, to, request: request.clone() });
         match key {
-            ApiKey::ApiVersions => {
-                let ControllerConfig { cluster_id, node_id, broker: config, .. } = &self.config;
-                let node = Node { served: &SERVED, cluster_id, id: *node_id, image: &self.state.image, config };
-                Ok(Served::Response(node.api_versions(&request)?.into()))
-            }
+            ApiKey::ApiVersions => Ok(Served::Response(self.node().api_versions(&request)?.into())),
+            ApiKey::DescribeCluster => self.describe_cluster(&request),
+            ApiKey::DescribeConfigs => self.describe_configs(&request),
             // What a client has asked a broker (KIP-590).
             ApiKey::Envelope if !is_in_envelope => {
                 let envelope: EnvelopeRequest = request.body()?;

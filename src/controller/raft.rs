@@ -8,22 +8,19 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, SnapshotId};
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
-    ApiVersionsRequest, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BeginQuorumEpochRequest,
-    BeginQuorumEpochResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest,
-    BrokerRegistrationResponse, EndQuorumEpochRequest, EndQuorumEpochResponse, EnvelopeResponse,
-    FetchRequest as LibraryFetchRequest, FetchResponse as LibraryFetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, TopicName, UpdateRaftVoterRequest, VoteRequest, VoteResponse, begin_quorum_epoch_request,
-    begin_quorum_epoch_response, end_quorum_epoch_request, end_quorum_epoch_response, fetch_snapshot_request,
-    fetch_snapshot_response, update_raft_voter_request, vote_request, vote_response,
+    ApiKey, ApiVersionsRequest, BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest,
+    EndQuorumEpochResponse, FetchRequest as LibraryFetchRequest, FetchResponse as LibraryFetchResponse,
+    FetchSnapshotRequest, FetchSnapshotResponse, TopicName, UpdateRaftVoterRequest, VoteRequest, VoteResponse,
+    begin_quorum_epoch_request, begin_quorum_epoch_response, end_quorum_epoch_request, end_quorum_epoch_response,
+    fetch_snapshot_request, fetch_snapshot_response, update_raft_voter_request, vote_request, vote_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::metadata_log::{Fetched, LoggedRecord, SnapshotPiece};
 use super::{
-    Asked, Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID, MetadataRecord, ParkedFetch, ServeError,
-    Served, envelope, features,
+    Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID, MetadataRecord, ParkedFetch, ServeError, Served,
+    features,
 };
 use crate::observe::{Observation, QuorumEvent};
 use crate::protocol::fetch::{FetchResponse, FetchedTopic, PartitionResponse};
@@ -31,7 +28,6 @@ use crate::protocol::rpc::{Completion, Reply, RpcClient, RpcConfig};
 use crate::protocol::wire::{RequestFrame, encode_response};
 use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, ReplicaKey, Voter};
 use crate::quorum::{LogEnd, Outgoing, Request, RequestBody, Response};
-use crate::server::ReplyTo;
 use crate::world::{Chain, Endpoint, Event, Time, World};
 
 /// `KafkaRaftClient.MAX_FETCH_WAIT_MS`
@@ -245,42 +241,6 @@ impl MetadataFetch {
 
 /// Responses to Fetch have not changed since this version.
 const FETCH_RESPONSE_VERSION: i16 = 16;
-
-/// NOT_CONTROLLER in response to what brokers ask: for themselves, or for clients in an envelope.
-pub(super) fn not_controller(asked: Asked) -> Option<Bytes> {
-    let Asked { key, to: ReplyTo { api_version: version, correlation_id: id, .. } } = asked;
-    let error = ErrorCode::NotController.code();
-    let response = match key {
-        ApiKey::Envelope => return Some(envelope(&EnvelopeResponse::default().with_error_code(error), id)),
-        ApiKey::AllocateProducerIds => encode_response::<AllocateProducerIdsRequest>(
-            &AllocateProducerIdsResponse::default().with_error_code(error),
-            version,
-            id,
-        ),
-        ApiKey::BrokerRegistration => encode_response::<BrokerRegistrationRequest>(
-            &BrokerRegistrationResponse::default().with_error_code(error),
-            version,
-            id,
-        ),
-        ApiKey::BrokerHeartbeat => encode_response::<BrokerHeartbeatRequest>(
-            &BrokerHeartbeatResponse::default().with_error_code(error),
-            version,
-            id,
-        ),
-        ApiKey::AlterPartition => encode_response::<AlterPartitionRequest>(
-            &AlterPartitionResponse::default().with_error_code(error),
-            version,
-            id,
-        ),
-        ApiKey::AssignReplicasToDirs => encode_response::<AssignReplicasToDirsRequest>(
-            &AssignReplicasToDirsResponse::default().with_error_code(error),
-            version,
-            id,
-        ),
-        _ => return None,
-    };
-    response.ok()
-}
 
 impl Controller {
     /// The quorum's state is on disk before anybody hears of it: a vote must not be given twice.

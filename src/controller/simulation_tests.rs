@@ -694,6 +694,28 @@ fn only_the_active_one_of_three_controllers_decides() {
     });
 }
 
+/// As a tool with `--bootstrap-controller` does (KIP-919).
+#[test]
+fn every_controller_names_the_active_one_and_the_others_reject_changes() {
+    use kafka_protocol::messages::DescribeClusterRequest;
+
+    as_client_of(3, |mut client| async move {
+        client.sleep(10_000 * MS).await;
+        for (id, controller) in nodes(3) {
+            (client.controller, client.conn) = (controller, None);
+            let of_brokers = DescribeClusterRequest::default();
+            let rejected = client.call(1, &of_brokers).await.expect("a response");
+            assert_eq!(rejected.error_code, ErrorCode::MismatchedEndpointType.code());
+            let cluster = client.call(1, &of_brokers.with_endpoint_type(2)).await.expect("a response");
+            assert_eq!(cluster.brokers.iter().map(|node| node.broker_id.0).collect::<Vec<_>>(), [3001, 3002, 3003]);
+            let created = client.call(7, &create_topic("orders")).await.expect("a response");
+            let is_active = cluster.controller_id.0 == id.0;
+            let expected = if is_active { ErrorCode::InvalidReplicationFactor } else { ErrorCode::NotController };
+            assert_eq!(created.topics[0].error_code, expected.code());
+        }
+    });
+}
+
 #[test]
 fn responses_of_a_connection_come_in_the_order_of_its_requests() {
     as_client(|mut client| async move {

@@ -202,7 +202,7 @@ pub struct MetadataImage {
     pub brokers: BTreeMap<BrokerId, BrokerRegistration>,
     pub topics: BTreeMap<Uuid, TopicImage>,
     pub topic_ids: BTreeMap<String, Uuid>,
-    /// Finalized levels of features.
+    /// Finalized levels of features. Unlike Kafka's, it keeps a level of 0, which overrides the configuration.
     pub features: BTreeMap<String, i16>,
     /// `None` with `kraft.version` 0, where the voters are configured.
     pub voters: Option<Vec<Voter>>,
@@ -269,7 +269,6 @@ impl MetadataImage {
                 assert!(*next_producer_id > self.next_producer_id, "producer ids are given out once");
                 self.next_producer_id = *next_producer_id;
             }
-            MetadataRecord::FeatureLevel { name, level: 0 } => drop(self.features.remove(name)),
             MetadataRecord::FeatureLevel { name, level } => drop(self.features.insert(name.clone(), *level)),
             MetadataRecord::ClientQuota { entity, key, value: Some(value) } => {
                 self.client_quotas.entry(entity.clone()).or_default().insert(key.clone(), *value);
@@ -445,13 +444,14 @@ impl MetadataImage {
         self.features.get(METADATA_VERSION).map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
     }
 
-    /// The level of a feature. Those of the coordinators are settings of the servers here.
+    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with the configured levels.
     pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
+        let finalized = self.features.get(feature).copied();
         match feature {
-            GROUP_VERSION => 1,
-            TRANSACTION_VERSION => config.transactions.transaction_version,
+            GROUP_VERSION => finalized.unwrap_or(1),
+            TRANSACTION_VERSION => finalized.unwrap_or(config.transactions.transaction_version),
             KRAFT_VERSION => self.voters.is_some().into(),
-            feature => self.features.get(feature).copied().unwrap_or(0),
+            _ => finalized.unwrap_or(0),
         }
     }
 

@@ -1,23 +1,43 @@
 //! What brokers and controllers have in common as servers (`SocketServer`, `ApiVersionManager`): connections with one
-//! request at a time, responses that wait for the disk, and ApiVersions. It does not know what the other requests mean.
+//! request at a time, responses that wait for the disk, and the requests that describe a node: ApiVersions,
+//! DescribeCluster and DescribeConfigs. It does not know what the other requests mean.
 
+mod configs;
 mod connections;
+mod rejections;
 
 use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 
+pub use self::configs::identity;
 pub use self::connections::{Connections, Received, ReplyTo};
+pub use self::rejections::Rejectable;
 use crate::config::BrokerConfig;
 use crate::config::features::FEATURES;
 use crate::metadata::MetadataImage;
 use crate::protocol::newer::ApiVersionsBody;
-use crate::protocol::wire::{RequestFrame, WireError, encode_response};
+use crate::protocol::wire::{RequestFrame, WireError, encode_response, error_message};
 use crate::protocol::{BrokerId, ErrorCode};
 
 /// An API that is served, with its lowest and highest version.
 type Api = (ApiKey, i16, i16);
+
+/// All operations that there are on a cluster, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+pub const CLUSTER_OPERATIONS: i32 = 8_096;
+/// Operations that nobody asked for.
+pub const NOT_ASKED: i32 = i32::MIN;
+
+/// Whether a server is a broker or a controller, with the numbers of `EndpointType` (KIP-919).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EndpointType {
+    Broker = 1,
+    Controller = 2,
+}
 
 /// What a server says of itself.
 pub struct Node<'a> {
@@ -25,6 +45,7 @@ pub struct Node<'a> {
     pub cluster_id: &'a str,
     pub id: BrokerId,
     pub image: &'a MetadataImage,
+    /// What it was started with.
     pub config: &'a BrokerConfig,
 }
 
@@ -56,6 +77,42 @@ impl Node<'_> {
             self.describe(version)
         };
         encode_response::<ApiVersionsRequest>(&response, version, request.correlation_id)
+    }
+
+    /// The response to DescribeCluster, which names only `nodes` of this server's own type (`AuthHelper.computeDescribeClusterResponse`).
+    pub fn describe_cluster(
+        &self,
+        request: &DescribeClusterRequest,
+        own: EndpointType,
+        nodes: Vec<DescribeClusterBroker>,
+        controller: BrokerId,
+    ) -> DescribeClusterResponse {
+        let response = DescribeClusterResponse::default();
+        if request.endpoint_type == own as i8 {
+            let operations = if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { NOT_ASKED };
+            return response
+                .with_endpoint_type(own as i8)
+                .with_cluster_id(StrBytes::from_string(self.cluster_id.to_owned()))
+                .with_brokers(nodes)
+                .with_cluster_authorized_operations(operations)
+                .with_controller_id(controller.0.into());
+        }
+        let name = |number: i8| ["BROKER", "CONTROLLER"].get(usize::try_from(number).ok()?.checked_sub(1)?).copied();
+        let (error, message) = match name(own as i8).zip(name(request.endpoint_type)) {
+            Some((own, wanted)) => (
+                ErrorCode::MismatchedEndpointType,
+                format!(
+                    "The request was sent to an endpoint of type {own}, but we wanted an endpoint of type {wanted}"
+                ),
+            ),
+            None => {
+                (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {}", request.endpoint_type))
+            }
+        };
+        response
+            .with_error_code(error.code())
+            .with_error_message(Some(error_message(message)))
+            .with_controller_id(BrokerId::NONE.0.into())
     }
 
     fn describe(&self, version: i16) -> ApiVersionsResponse {

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::responses::UNKNOWN_ID;
 use super::{Gathering, Refused, TransactionalCommit, Waiting};
 use crate::broker::Broker;
+use crate::config::features::GROUP_VERSION;
 use crate::coordinator::{
     GroupRequest, RequestContext, Response, Ticket, by_partition, partition_for, transactional_commit_failed,
 };
@@ -22,7 +23,7 @@ use crate::protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OF
 use crate::protocol::primitives::DecodeError;
 use crate::protocol::wire::RequestFrame;
 use crate::protocol::{ErrorCode, newer};
-use crate::server::ReplyTo;
+use crate::server::{Rejectable, ReplyTo};
 use crate::world::{Endpoint, Time};
 
 /// Version 0 of JoinGroup knows one timeout only.
@@ -64,7 +65,7 @@ impl Broker {
                 }
             }
             ApiKey::ConsumerGroupHeartbeat => {
-                if let Some(body) = self.decode::<ConsumerGroupHeartbeatRequest>(to, frame, net) {
+                if let Some(body) = self.decode_in_group_version::<ConsumerGroupHeartbeatRequest>(to, frame, net) {
                     self.ask_coordinator(now, to, frame, GroupRequest::ConsumerHeartbeat(body), Refused::new());
                 }
             }
@@ -130,7 +131,7 @@ impl Broker {
                 }
             }
             ApiKey::ConsumerGroupDescribe => {
-                if let Some(body) = self.decode::<ConsumerGroupDescribeRequest>(to, frame, net) {
+                if let Some(body) = self.decode_in_group_version::<ConsumerGroupDescribeRequest>(to, frame, net) {
                     self.ask_by_partition(now, to, (key, frame), &body.group_ids, GroupRequest::ConsumerDescribe, net);
                 }
             }
@@ -145,6 +146,21 @@ impl Broker {
             _ => return false,
         }
         true
+    }
+
+    /// A request of KIP-848. It is rejected while `group.version` is 0 (`KafkaApis.isConsumerGroupProtocolEnabled`).
+    fn decode_in_group_version<R: Rejectable>(
+        &mut self,
+        to: ReplyTo,
+        frame: &RequestFrame,
+        net: &mut Endpoint,
+    ) -> Option<R> {
+        let request = self.decode::<R>(to, frame, net)?;
+        if self.env.image.level_of(GROUP_VERSION, &self.file_config) == 0 {
+            self.connections.respond::<R>(to, &request.rejected(ErrorCode::UnsupportedVersion, to.api_version), net);
+            return None;
+        }
+        Some(request)
     }
 
     /// The request, or an end of its connection.

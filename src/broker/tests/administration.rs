@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
 };
 
 use super::*;
-use crate::config::features::ELR_VERSION;
+use crate::config::features::{ELR_VERSION, GROUP_VERSION, TRANSACTION_VERSION};
 use crate::metadata::{GROUP_RESOURCE, TOPIC_RESOURCE};
 
 #[test]
@@ -85,6 +85,37 @@ fn a_feature_changes_only_the_way_that_is_asked_for() {
         ] {
             let response = client.call(1, 2, &request(name, level, upgrade_type)).await.unwrap();
             assert_eq!(response.error_code, error, "{name} {level}");
+        }
+    });
+}
+
+#[test]
+fn brokers_follow_the_features_of_their_coordinators() {
+    use kafka_protocol::messages::{ApiVersionsRequest, ConsumerGroupHeartbeatRequest};
+
+    with_cluster(40, quick(), |mut client| async move {
+        const UNSUPPORTED: i16 = ErrorCode::UnsupportedVersion.code();
+        // A safe downgrade, then an upgrade.
+        for (upgrade_type, group, transaction) in [(2, 0, 0), (1, 1, 2)] {
+            let update = |(name, level)| {
+                FeatureUpdateKey::default()
+                    .with_feature(StrBytes::from_static_str(name))
+                    .with_max_version_level(level)
+                    .with_upgrade_type(upgrade_type)
+            };
+            let updates = [(GROUP_VERSION, group), (TRANSACTION_VERSION, transaction)].map(update);
+            let request = UpdateFeaturesRequest::default().with_feature_updates(updates.to_vec());
+            assert_eq!(client.call(1, 2, &request).await.unwrap().error_code, 0);
+            client.sleep(Duration::from_secs(1)).await;
+            let software = StrBytes::from_static_str("test");
+            let request = ApiVersionsRequest::default()
+                .with_client_software_name(software.clone())
+                .with_client_software_version(software);
+            let features = client.call(2, 4, &request).await.unwrap().finalized_features;
+            let level = features.iter().find(|feature| feature.name.as_str() == TRANSACTION_VERSION);
+            assert_eq!(level.map_or(0, |feature| feature.max_version_level), transaction);
+            let heartbeat = client.call(2, 0, &ConsumerGroupHeartbeatRequest::default()).await.unwrap();
+            assert_eq!(heartbeat.error_code == UNSUPPORTED, group == 0);
         }
     });
 }

@@ -20,6 +20,7 @@ pub(super) use self::verification::Verified;
 pub(super) use self::write_markers::DelayedMarkers;
 use super::coordinator_log::Logs;
 use super::{Broker, BrokerOptions, Key};
+use crate::config::features::TRANSACTION_VERSION;
 use crate::coordinator::{
     self, TRANSACTION_TOPIC, Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionNews,
     TransactionStep,
@@ -209,8 +210,10 @@ impl Broker {
         self.send_markers(now, net);
     }
 
-    /// What new metadata means for the coordinator: elections and resignations.
+    /// What new metadata means for the coordinator: its feature's level, elections and resignations.
     pub(super) fn publish_to_transactions(&mut self, now: Time, changes: &ImageChanges, net: &mut Endpoint) {
+        let level = self.env.image.level_of(TRANSACTION_VERSION, &self.file_config);
+        self.background.transactions.coordinator.set_transaction_version(level);
         let topic = self.env.image.topic_ids.get(TRANSACTION_TOPIC).copied();
         if topic != self.background.transactions.topic {
             for partition in self.background.transactions.coordinator.partitions().collect::<Vec<_>>() {

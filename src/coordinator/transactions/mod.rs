@@ -132,6 +132,12 @@ impl TransactionCoordinator {
         &self.config
     }
 
+    /// The feature `transaction.version` has this level from now on. It decides the format of records, and how a producer is fenced.
+    pub fn set_transaction_version(&mut self, level: i16) {
+        self.config.transaction_version = level;
+        self.runtime.all_mut().for_each(|context| context.shard.config.transaction_version = level);
+    }
+
     /// This broker leads `partition` since `leader_epoch`.
     pub fn on_election(
         &mut self,

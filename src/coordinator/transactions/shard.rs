@@ -111,7 +111,7 @@ pub(super) enum Then {
 }
 
 pub(super) struct Shard {
-    config: TransactionCoordinatorConfig,
+    pub(super) config: TransactionCoordinatorConfig,
     partition: i32,
     coordinator_epoch: LeaderEpoch,
     entries: BTreeMap<StrBytes, Entry>,

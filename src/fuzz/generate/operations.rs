@@ -8,7 +8,7 @@ use proptest::sample::select;
 
 use super::Pace;
 use crate::config::MetadataVersion;
-use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level_name};
+use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION, level_name};
 use crate::scenario::disk::DiskAction;
 use crate::scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant, When};
 use crate::world::sim::DiskScope;
@@ -63,6 +63,8 @@ pub(super) fn operations() -> BoxedStrategy<Operations> {
 
 impl Operations {
     pub fn happen(self, variant: &mut Variant, pace: Pace) {
+        let has_old_transactions =
+            variant.has_transactions() && variant.cluster.config.transactions.transaction_version < 2;
         let Variant { cluster, faults, topics, .. } = variant;
         let at = |step: u64| (When::At(pace.time(self.times.0 + step * self.times.1)), Duration::ZERO);
         let ask = |step, action| Fault::generated(at(step), Action::Admin(action), None, None);
@@ -104,6 +106,9 @@ impl Operations {
                 ask(1, upgrade(METADATA_VERSION, MetadataVersion::NEWEST.0)),
                 ask(2, upgrade(ELR_VERSION, 1)),
             ]);
+        }
+        if has_old_transactions && self.number == 1 {
+            faults.push(ask(0, upgrade(TRANSACTION_VERSION, 2)));
         }
         if self.moves_replicas && has_several_dirs {
             let to = |log_dir| AdminAction::MoveReplica {

@@ -17,7 +17,7 @@ use super::super::table::{Section, Text};
 use super::{Action, Entry, Names, Read, note};
 use crate::client::{Admin, HIGH_WATERMARK, NewTopic};
 use crate::config::Scope;
-use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, parse_level};
+use crate::config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION, parse_level};
 use crate::protocol::{BrokerId, Offset, TopicPartition};
 use crate::world::{Endpoint, HostPort, Time};
 
@@ -67,7 +67,7 @@ pub struct AdminContext {
 const BROKERS: &str = "brokers";
 
 /// The features that can change while a cluster runs.
-const FEATURES: [&str; 3] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION];
+const FEATURES: [&str; 4] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION, TRANSACTION_VERSION];
 
 pub(super) const ENTRIES: &[Entry] = &[
     Entry::new("elect-preferred", &["target"], &[]),

@@ -8,13 +8,12 @@ use kafka_protocol::messages::list_config_resources_response::ConfigResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, ListConfigResourcesRequest, ListConfigResourcesResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::Broker;
+use super::Node;
 use crate::config::reference::{self, Described, Settings, Source};
 use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE};
-use crate::protocol::ErrorCode;
 use crate::protocol::wire::{error_message, message_of};
-use crate::server::ReplyTo;
-use crate::world::Endpoint;
+use crate::protocol::{BrokerId, ErrorCode};
+use crate::world::HostPort;
 
 /// `ConfigResource.Type`, with [`TOPIC_RESOURCE`] and [`BROKER_RESOURCE`].
 const LOGGER_RESOURCE: i8 = 8;
@@ -33,38 +32,45 @@ fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
     Err((ErrorCode::InvalidRequest, message.into()))
 }
 
-impl Broker {
-    pub(super) fn handle_describe_configs(
-        &mut self,
-        to: ReplyTo,
+/// The settings that say which node this is, and where its controllers are.
+pub fn identity(id: BrokerId, controllers: &[(BrokerId, HostPort)]) -> Vec<(&'static str, String)> {
+    let voters: Vec<String> = controllers.iter().map(|(id, at)| format!("{id}@{}:{}", at.host, at.port)).collect();
+    vec![("node.id", id.to_string()), ("broker.id", id.to_string()), ("controller.quorum.voters", voters.join(","))]
+}
+
+impl Node<'_> {
+    /// `identity`: the settings that are no part of a `BrokerConfig`, such as the node's id and addresses.
+    pub fn describe_configs(
+        &self,
         request: &DescribeConfigsRequest,
-        net: &mut Endpoint,
-    ) {
+        identity: Vec<(&'static str, String)>,
+    ) -> DescribeConfigsResponse {
+        let configs = &self.image.broker_configs;
+        let (broker, all_brokers) = (configs.get(&self.id.to_string()), configs.get(""));
+        let settings = Settings { broker, all_brokers, file: self.config, identity };
         let describe = |resource: &DescribeConfigsResource| {
             let result = DescribeConfigsResult::default()
                 .with_resource_type(resource.resource_type)
                 .with_resource_name(resource.resource_name.clone());
-            match self.describe_resource(resource, request) {
+            match self.describe_resource(&settings, resource, request) {
                 Ok(configs) => result.with_configs(configs),
                 Err((error, message)) => {
                     result.with_error_code(error.code()).with_error_message(Some(error_message(message)))
                 }
             }
         };
-        let results = request.resources.iter().map(describe).collect();
-        let response = DescribeConfigsResponse::default().with_results(results);
-        self.connections.respond::<DescribeConfigsRequest>(to, &response, net);
+        DescribeConfigsResponse::default().with_results(request.resources.iter().map(describe).collect())
     }
 
     fn describe_resource(
         &self,
+        settings: &Settings<'_>,
         resource: &DescribeConfigsResource,
         request: &DescribeConfigsRequest,
     ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
         let name = resource.resource_name.as_str();
-        let settings = self.settings();
         let described = match resource.resource_type {
-            TOPIC_RESOURCE => match self.env.image.topic(name) {
+            TOPIC_RESOURCE => match self.image.topic(name) {
                 Some(topic) => settings.of_topic(&topic.config),
                 None => return Err((ErrorCode::UnknownTopicOrPartition, String::new())),
             },
@@ -83,7 +89,7 @@ impl Broker {
             }
             CLIENT_METRICS_RESOURCE => reference::of_client_metrics(),
             GROUP_RESOURCE if name.is_empty() => return invalid("Group name must not be empty"),
-            GROUP_RESOURCE => settings.of_group(self.env.image.group_configs.get(name).unwrap_or(&Default::default())),
+            GROUP_RESOURCE => settings.of_group(self.image.group_configs.get(name).unwrap_or(&Default::default())),
             _ => return invalid(message_of(ErrorCode::InvalidRequest)),
         };
         let is_broker = resource.resource_type == BROKER_RESOURCE;
@@ -93,7 +99,7 @@ impl Broker {
 
     /// Only a broker itself knows its configuration. `or`: what else the name could have been.
     fn check_broker_name(&self, name: &str, or: &str) -> Result<(), Refusal> {
-        let own = self.env.id;
+        let own = self.id;
         match name.parse::<i32>() {
             Err(_) => invalid(format!("Broker id must be an integer, but it is: {name}")),
             Ok(id) if id != own.0 => invalid(format!("Unexpected broker id, expected {own}{or} but received {name}")),
@@ -101,37 +107,13 @@ impl Broker {
         }
     }
 
-    fn settings(&self) -> Settings<'_> {
-        let configs = &self.env.image.broker_configs;
-        let address = |host: &str, port: u16| format!("PLAINTEXT://{host}:{port}");
-        let controllers = self.options.controllers.iter().map(|(id, at)| format!("{id}@{}:{}", at.host, at.port));
-        let dirs = self.options.log_dirs.iter().map(|dir| self.world.disk().volume(dir).path);
-        let is_combined = self.options.controllers.iter().any(|(id, _)| *id == self.env.id);
-        let mut identity = vec![
-            ("node.id", self.env.id.to_string()),
-            ("broker.id", self.env.id.to_string()),
-            ("process.roles", if is_combined { "broker,controller" } else { "broker" }.to_owned()),
-            ("listeners", address(&self.options.listen.host, self.options.listen.port)),
-            ("controller.quorum.voters", controllers.collect::<Vec<_>>().join(",")),
-            ("log.dirs", dirs.collect::<Vec<_>>().join(",")),
-        ];
-        identity.extend(self.options.rack.clone().map(|rack| ("broker.rack", rack)));
-        Settings {
-            broker: configs.get(&self.env.id.to_string()),
-            all_brokers: configs.get(""),
-            file: &self.file_config,
-            identity,
-        }
-    }
-
     /// Names of resources that have a configuration of their own, or that exist (KIP-1142).
-    pub(super) fn handle_list_config_resources(
-        &mut self,
-        to: ReplyTo,
+    pub fn list_config_resources(
+        &self,
         request: &ListConfigResourcesRequest,
-        net: &mut Endpoint,
-    ) {
-        let (_, known) = LISTED[usize::from(to.api_version > 0)];
+        api_version: i16,
+    ) -> ListConfigResourcesResponse {
+        let (_, known) = LISTED[usize::from(api_version > 0)];
         let mut kinds = request.resource_types.clone();
         if kinds.is_empty() {
             kinds = known.to_vec();
@@ -139,9 +121,9 @@ impl Broker {
         let mut response = ListConfigResourcesResponse::default();
         if kinds.iter().any(|kind| !known.contains(kind)) {
             response.error_code = ErrorCode::UnsupportedVersion.code();
-            return self.connections.respond::<ListConfigResourcesRequest>(to, &response, net);
+            return response;
         }
-        let image = &self.env.image;
+        let image = self.image;
         for kind in kinds {
             let names: Vec<String> = match kind {
                 TOPIC_RESOURCE => image.topic_ids.keys().cloned().collect(),
@@ -153,7 +135,7 @@ impl Broker {
                 ConfigResource::default().with_resource_name(StrBytes::from_string(name)).with_resource_type(kind)
             }));
         }
-        self.connections.respond::<ListConfigResourcesRequest>(to, &response, net);
+        response
     }
 }
 
