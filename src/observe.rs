@@ -316,6 +316,8 @@ pub enum GroupEvent {
     UnawaitedSync,
     /// A joining member of a consumer group was refused with FENCED_MEMBER_EPOCH, which only tells it to join.
     RefusedJoin,
+    /// A member's session ended less than a session timeout after the coordinator had accepted its heartbeat.
+    ExpiredEarly,
     /// The last member that spoke the consumer protocol (KIP-848) has left, so the group becomes a classic group of this
     /// generation, whose members are to join again. The stored record does not say that they are.
     Downgraded { generation: i32 },
@@ -560,6 +562,9 @@ impl GroupEvent {
                 write!(f, "got a SyncGroup of group {group} after it had stopped waiting for it")
             }
             GroupEvent::RefusedJoin => write!(f, "refused a joining member of group {group} by telling it to join"),
+            GroupEvent::ExpiredEarly => {
+                write!(f, "ended the session of a member of group {group} that sent heartbeats")
+            }
             GroupEvent::AssignmentAwaitsClock => {
                 write!(f, "postponed a new assignment of group {group}, because its clock is behind the last one")
             }

@@ -119,6 +119,17 @@ fn former_false_alarms_stay_silent() {
     }
 }
 
+/// In each of these scenarios a defect loses records, and the judge once accepted an unrelated event as the reason.
+#[test]
+fn unrelated_events_excuse_no_loss() {
+    for file in find_files(&["tests/fixtures/bugs".into()]).expect("fixtures exist") {
+        let scenario = load(&file).expect("fixtures are valid");
+        let failure = examine(&scenario.variants[0], &run_one(&scenario, 0, scenario.seed));
+        let is_loss = |rule: &String| rule == "lost-write" || rule == "unseen";
+        assert!(failure.is_some_and(|failure| failure.broken.keys().any(is_loss)), "{}", file.display());
+    }
+}
+
 #[test]
 fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {

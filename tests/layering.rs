@@ -74,6 +74,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "coordinator",
             "history",
             "lab",
+            // Whose clock stamps a record.
+            "log",
             "name",
             "observe",
             "protocol",

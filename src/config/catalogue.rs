@@ -517,6 +517,7 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("log.initial.task.delay.ms", "30000", millis(0), log_initial_task_delay),
     key!("log.dir.failure.timeout.ms", "30000", millis(1), log_dir_failure_timeout),
     key!("producer.id.expiration.ms", "86400000", millis(1), producer_id_expiration),
+    key!("producer.id.block.size", "1000", int(1), producer_id_block_size),
     key!("producer.id.expiration.check.interval.ms", "600000", millis(1), producer_id_expiration_check_interval),
     key!("broker.session.timeout.ms", "9000", millis(1), broker_session_timeout),
     key!("broker.heartbeat.interval.ms", "2000", millis(1), broker_heartbeat_interval),

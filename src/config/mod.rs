@@ -72,6 +72,8 @@ pub struct BrokerConfig {
     pub log_dir_failure_timeout: Duration,
     /// `producer.id.expiration.ms` (86400000): how long a leader remembers a producer that is silent (KIP-854).
     pub producer_id_expiration: Duration,
+    /// `producer.id.block.size` (1000): a constant in Kafka (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+    pub producer_id_block_size: i32,
     /// `producer.id.expiration.check.interval.ms` (600000)
     pub producer_id_expiration_check_interval: Duration,
     /// `broker.session.timeout.ms` (9000)
@@ -146,6 +148,7 @@ impl Default for BrokerConfig {
             log_initial_task_delay: ms(30_000),
             log_dir_failure_timeout: ms(30_000),
             producer_id_expiration: ms(86_400_000),
+            producer_id_block_size: 1_000,
             producer_id_expiration_check_interval: ms(600_000),
             broker_session_timeout: ms(9_000),
             broker_heartbeat_interval: ms(2_000),

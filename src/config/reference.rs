@@ -260,9 +260,10 @@ mod tests {
 
     #[test]
     fn every_modelled_key_is_in_the_table() {
-        // Feature levels, which Kafka sets with its storage tool, a key that Kafka 4.4 has no more, and keys that it has at run
+        // Feature levels, which Kafka sets with its storage tool, a constant, a key that Kafka 4.4 has no more, and keys that it has at run
         // time only.
-        const OTHERS: [&str; 8] = [
+        const OTHERS: [&str; 9] = [
+            "producer.id.block.size",
             "metadata.version",
             "kraft.version",
             "eligible.leader.replicas.version",

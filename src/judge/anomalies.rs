@@ -232,7 +232,12 @@ impl Judge<'_> {
         if *distance < 1 && self.clients.may_go_back(*process) {
             return Some(Cause::Sought);
         }
-        self.excuse_gap(key).or_else(moved).or_else(by_client).or_else(removed)
+        // A broker that has not heard of the deletion still serves the topic, and the replay ignores it.
+        let deleted = || {
+            let polled_at = Time::from_nanos(self.history.get(*operations.last()? as usize)?.time);
+            (self.partition(key)?.deleted_at? <= polled_at).then_some(Cause::TopicDeleted)
+        };
+        self.excuse_gap(key).or_else(moved).or_else(by_client).or_else(removed).or_else(deleted)
     }
 
     /// Why nobody may have been handed the `skipped` records before offset `next`.

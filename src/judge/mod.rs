@@ -2,11 +2,12 @@
 //!
 //! Detecting is not judging. [`crate::check`] finds anomalies in the history of the clients, and the observer of the
 //! laboratory finds broken invariants. Each of these cases gets one [`Ruling`] here, made from the life of that record,
-//! partition or group: nothing that happened elsewhere excuses it. `run`, `explain`, `fuzz` and `shrink` all ask this judge.
+//! partition or group. Only transactions are judged more loosely: a legitimate loss in any coordinator's log excuses them.
+//! `run`, `explain`, `fuzz` and `shrink` all ask this judge.
 //!
 //! Kafka may lose
 //! - a record that only had acks=1 and that no high watermark ever covered, once leadership has moved;
-//! - what an unclean election (`unclean.leader.election.enable`) left behind;
+//! - what the leader of an unclean election (`unclean.leader.election.enable`) lacked when it took over;
 //! - what the last replica that could lead had not flushed when it lost power: it was in the ISR then, or eligible (KIP-966),
 //!   and was elected alone;
 //! - what a leader acknowledged that had not heard of such a loss yet, if the loss had taken just that;
@@ -18,6 +19,7 @@
 mod anomalies;
 mod cause;
 mod clients;
+mod clocks;
 mod disks;
 mod downgrades;
 mod findings;
@@ -45,8 +47,9 @@ use crate::world::Time;
 
 use anomalies::Acks;
 use clients::Clients;
+use clocks::Clocks;
 use downgrades::{Downgrade, Members};
-use replay::{Ack, ClientProcess, Loss, Partition, Replay};
+use replay::{Ack, ClientProcess, Expiry, Loss, Partition, Replay};
 use transactions::Transactions;
 
 pub use cause::Cause;
@@ -120,13 +123,14 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Who leads in which epoch, who counts, and what is handed out must be right whatever is lost; so must recovery once all
 /// is healed.
-const NEVER_EXCUSED: [&str; 16] = [
+const NEVER_EXCUSED: [&str; 17] = [
     "broker-epoch-went-back",
     "committed-under-min-isr",
     "compacted-uncommitted",
     "fenced-in-isr",
     "fenced-leader",
     "gave-up-early",
+    "isr-shrunk-early",
     "key-moved",
     "laggard-in-isr",
     "leader-epoch-went-back",
@@ -150,8 +154,7 @@ struct TopicRules {
 pub struct Judge<'a> {
     replay: Replay,
     topics: BTreeMap<String, TopicRules>,
-    /// Records are as old as the time since they were sent.
-    has_plain_time: bool,
+    clocks: Clocks,
     has_transactions: bool,
     /// `__consumer_offsets` can be created, and written to.
     has_offsets: bool,
@@ -208,7 +211,7 @@ impl<'a> Judge<'a> {
         Judge {
             replay: Replay::of(&outcome.trace, &variant.faults, &may_elect_uncleanly),
             topics,
-            has_plain_time: has_plain_time(variant),
+            clocks: Clocks::of(variant, &outcome.trace),
             has_transactions: variant.has_transactions(),
             has_offsets: has_offsets(variant),
             static_members: variant.workloads.iter().filter_map(static_member).collect(),
@@ -353,12 +356,13 @@ impl<'a> Judge<'a> {
         self.replay.awaiting_clock.contains(group).then_some(Cause::CoordinatorClockBehind)
     }
 
-    /// Why a group may start over, or go back: what `__consumer_offsets` held is lost, or was not what its coordinator read
-    /// when it took over.
-    fn excuse_forgetful_coordinator(&self, by: Time) -> Option<Cause> {
-        let has_misread = |partition: &Partition| partition.led_spoiled_at.is_some_and(|since| since <= by);
-        let misread = || self.offsets_partitions().any(has_misread).then_some(Cause::UntrustedDisk);
-        self.offsets_partitions().find_map(Partition::gap).or_else(misread)
+    /// Why a group may start over, or go back: what its partition of `__consumer_offsets` held is lost, or was not what its
+    /// coordinator read when it took over.
+    fn excuse_forgetful_coordinator(&self, violation: &Violation) -> Option<Cause> {
+        let partitions = i32::try_from(self.offsets_partitions().count()).ok().filter(|count| *count > 0)?;
+        let index = coordinator::partition_for(&violation.group.as_ref()?.group, partitions);
+        let own = self.replay.partitions.get(&TopicPartition::new(coordinator::TOPIC, index))?;
+        own.gap().or(own.led_spoiled_at.filter(|since| *since <= violation.at).map(|_| Cause::UntrustedDisk))
     }
 
     /// Why a transaction may be open in some partitions forever, or committed in only some: its coordinator, or one of them,
@@ -472,6 +476,13 @@ impl<'a> Judge<'a> {
                 let machine = violation.machine.as_ref()?;
                 return self.replay.disks.may_keep_marker(machine).then_some(Cause::UntrustedDisk);
             }
+            // A log that its disk has spoiled may have other epochs than its checkpoint says.
+            "endless-truncation" => {
+                let mut involved = violation.machine.iter().chain(&partition.assigned);
+                return involved
+                    .any(|machine| !self.replay.disks.keeps_flushed(machine))
+                    .then_some(Cause::UntrustedDisk);
+            }
             "corrupt-copy" | "log-start-went-back" | "unflushed" => {
                 let machine = violation.machine.as_ref()?;
                 let was_read =
@@ -499,7 +510,7 @@ impl<'a> Judge<'a> {
                 };
                 return partition
                     .gap()
-                    .or_else(|| self.excuse_forgetful_coordinator(violation.at))
+                    .or_else(|| self.excuse_forgetful_coordinator(violation))
                     .or(is_unclaimed.then_some(Cause::NotLetGo))
                     .or_else(|| partition.resets.excuse_rewind(violation.at, begins));
             }
@@ -512,7 +523,7 @@ impl<'a> Judge<'a> {
             return partition.spoiled_views.contains(&violation.at).then_some(Cause::UntrustedDisk);
         }
         // Whatever was lost, who follows the leader that lost it has its log.
-        if violation.name != "log-matching" && partition.unclean_at.is_some_and(|at| at <= violation.at) {
+        if violation.name != "log-matching" && partition.unclean_views.contains(&violation.at) {
             return Some(Cause::UncleanElection);
         }
         let is_late = partition.proposals.is_late(violation.at);
@@ -604,17 +615,19 @@ impl<'a> Judge<'a> {
     /// (`UnifiedLog.deleteRetentionSizeBreachedSegments`).
     fn has_expired(&self, key: &str, partition: &Partition, offset: Offset, sent_at: Time) -> bool {
         let Some(rules) = self.topics.get(topic_of(key)) else { return false };
-        let is_old = |at: Time| {
-            let age_ms = at.as_nanos().saturating_sub(sent_at.as_nanos()) / 1_000_000;
-            !self.has_plain_time || u64::try_from(rules.retention_ms).is_ok_and(|retention_ms| age_ms >= retention_ms)
+        let is_old = |expiry: &Expiry| {
+            let age = expiry.at.as_nanos().saturating_sub(sent_at.as_nanos());
+            // Timestamps are whole milliseconds.
+            let age_ms = age.saturating_add(self.clocks.extra_age(&expiry.machine, expiry.at)).div_ceil(1_000_000);
+            u64::try_from(rules.retention_ms).is_ok_and(|retention_ms| age_ms >= retention_ms)
         };
         let deleted = partition.expiries.iter().filter(|expiry| offset < expiry.to);
         deleted.into_iter().any(|expiry| match expiry.reason {
-            LogStartReason::RetentionTime => is_old(expiry.at),
+            LogStartReason::RetentionTime => is_old(expiry),
             // Old segments may have gone with it.
             LogStartReason::RetentionSize => {
                 let is_large = u64::try_from(rules.retention_bytes).is_ok_and(|bytes| bytes <= expiry.log_bytes);
-                is_large || is_old(expiry.at)
+                is_large || is_old(expiry)
             }
             LogStartReason::DeleteRecords | LogStartReason::Leader => true,
         })
@@ -622,11 +635,7 @@ impl<'a> Judge<'a> {
 
     /// Why a record that someone read at `offset` may be another one now, if it may.
     fn excuse_overwritten(&self, key: &str, offset: Offset) -> Option<Cause> {
-        let partition = self.partition(key)?;
-        if partition.unclean_at.is_some() {
-            return Some(Cause::UncleanElection);
-        }
-        partition.loss_of(offset, |_| true)
+        self.partition(key)?.loss_of(offset, |_| true)
     }
 
     /// Why a value was seen at several offsets, if it may: all copies but one were lost legitimately, and it was sent
@@ -681,9 +690,6 @@ impl<'a> Judge<'a> {
 impl Partition {
     /// Why the log may have been cut below what consumers have read, if it may.
     fn gap(&self) -> Option<Cause> {
-        if self.unclean_at.is_some() {
-            return Some(Cause::UncleanElection);
-        }
         let lost = self.losses.iter().find_map(|loss| loss.cause);
         lost.or(self.is_served_with_holes.then_some(Cause::UntrustedDisk))
     }
@@ -724,9 +730,9 @@ impl Partition {
         })
     }
 
-    /// An unclean election came after the acknowledgement, or its leader had not heard of it.
+    /// The record was not committed, and the next election was an unclean one. What was committed is lost in a [`Loss`].
     fn was_left_behind(&self, ack: &Ack) -> bool {
-        self.unclean_at.is_some_and(|_| ack.leader_epoch < self.unclean_epoch)
+        !self.was_committed(ack) && self.is_succeeded_uncleanly(ack.leader_epoch)
     }
 
     fn was_committed(&self, ack: &Ack) -> bool {
@@ -744,17 +750,6 @@ impl Partition {
             None => "never appended",
         }
     }
-}
-
-/// Whether the age of a record is the time since it was sent: wall clocks are right, and records say when they were
-/// sent.
-fn has_plain_time(variant: &Variant) -> bool {
-    let dates_records = |workload: &Workload| match workload {
-        Workload::Produce { load, .. } => load.timestamp_offset_ms != 0,
-        Workload::Consume { .. } => false,
-    };
-    let is_right = variant.cluster.clocks.is_empty() && !variant.faults.iter().any(|fault| fault.action.is_of_clocks());
-    is_right && !variant.workloads.iter().any(dates_records)
 }
 
 #[cfg(test)]

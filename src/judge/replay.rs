@@ -30,6 +30,7 @@ pub(super) struct DeafCommit {
 /// A log start that retention, or a client, moved.
 pub(super) struct Expiry {
     pub at: Time,
+    pub machine: String,
     pub to: Offset,
     pub reason: LogStartReason,
     /// What was left of the log.
@@ -126,10 +127,10 @@ pub(super) struct Partition {
     committed: Vec<BatchInfo>,
     high_watermark: Offset,
     pub ever_committed: BTreeSet<(i64, i32, u32)>,
-    /// The first unclean election that the configuration allows.
-    pub unclean_at: Option<Time>,
-    /// The epoch of the last one.
-    pub unclean_epoch: LeaderEpoch,
+    /// The epochs of the unclean elections that the configuration allows.
+    unclean_epochs: Vec<LeaderEpoch>,
+    /// When something happened before the leader of such an election had taken over, or on a broker that had not heard of it.
+    pub unclean_views: BTreeSet<Time>,
     /// Who was elected in which epoch, in their order.
     elections: Vec<(LeaderEpoch, String)>,
     /// Who leads, and has led since before another did, of which it has heard nothing.
@@ -211,8 +212,8 @@ impl Default for Partition {
             committed: Vec::new(),
             high_watermark: Offset::ZERO,
             ever_committed: BTreeSet::new(),
-            unclean_at: None,
-            unclean_epoch: LeaderEpoch::NONE,
+            unclean_epochs: Vec::new(),
+            unclean_views: BTreeSet::new(),
             elections: Vec::new(),
             deaf: None,
             deaf_commits: Vec::new(),
@@ -366,6 +367,9 @@ impl Replay {
         if self.has_deleted_topics && observation.partition().is_some_and(is_deleted) {
             return;
         }
+        if let Some(partition) = observation.partition().and_then(|of| self.partitions.get_mut(&of)) {
+            partition.note_unclean_view(at, machine);
+        }
         match observation {
             Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }) => {
                 self.has_deleted_topics = true;
@@ -433,8 +437,8 @@ impl Replay {
                 partition.last_leader_unknown.take_if(|_| *leader != BrokerId::NONE);
                 partition.changed(at, *leader, *leader_epoch, isr, &self.disks);
                 if unclean {
-                    partition.unclean_at.get_or_insert(at);
-                    partition.unclean_epoch = *leader_epoch;
+                    partition.unclean_epochs.push(*leader_epoch);
+                    partition.unclean_views.insert(at);
                 }
             }
             Observation::Controller(ControllerEvent::ElrCleared { partition }) => {
@@ -509,6 +513,7 @@ impl Replay {
                 GroupEvent::Deleted
                 | GroupEvent::UnawaitedSync
                 | GroupEvent::RefusedJoin
+                | GroupEvent::ExpiredEarly
                 | GroupEvent::OffsetExpired { .. },
             )
             | Observation::Transaction(..)
@@ -544,7 +549,13 @@ impl Replay {
             }
             LogEvent::StartMoved { to, reason, log_bytes, .. } => match reason {
                 LogStartReason::RetentionTime | LogStartReason::RetentionSize | LogStartReason::DeleteRecords => {
-                    partition.expiries.push(Expiry { at, to: *to, reason: *reason, log_bytes: *log_bytes });
+                    partition.expiries.push(Expiry {
+                        at,
+                        machine: machine.to_owned(),
+                        to: *to,
+                        reason: *reason,
+                        log_bytes: *log_bytes,
+                    });
                     partition.expired_to = partition.expired_to.max(*to);
                 }
                 // A follower that begins again with an empty log knows no producer (`truncateFullyAndStartAt`).
@@ -756,10 +767,35 @@ impl Partition {
         below.any(|batch| self.is_compacted(batch.base_offset) && !is_committed(batch))
     }
 
+    /// The epoch of the last unclean election.
+    fn unclean_epoch(&self) -> LeaderEpoch {
+        self.unclean_epochs.last().copied().unwrap_or(LeaderEpoch::NONE)
+    }
+
+    /// No leader has taken over since the last unclean election, so it is open what that loses.
+    fn awaits_unclean_leader(&self) -> bool {
+        self.led.as_ref().map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch) < self.unclean_epoch()
+    }
+
+    /// Whether the first other broker that led after the leader of `epoch` was elected uncleanly.
+    pub fn is_succeeded_uncleanly(&self, epoch: LeaderEpoch) -> bool {
+        let (before, after) = self.elections.split_at(self.elections.partition_point(|(of, _)| *of <= epoch));
+        let next = after.iter().find(|(_, leader)| before.last().is_none_or(|(_, last)| last != leader));
+        next.is_some_and(|(next, _)| self.unclean_epochs.contains(next))
+    }
+
+    fn note_unclean_view(&mut self, at: Time, machine: &str) {
+        let is_deposed = |replica: &Replica| replica.leads && replica.epoch < Some(self.unclean_epoch());
+        let is_stale = || self.awaits_unclean_leader() || self.replicas.get(machine).is_some_and(is_deposed);
+        if !self.unclean_epochs.is_empty() && is_stale() {
+            self.unclean_views.insert(at);
+        }
+    }
+
     fn note_stale_view(&mut self, at: Time, machine: &str) {
         let Some(epoch) = self.replicas.get(machine).and_then(|replica| replica.epoch) else { return };
         let is_lost = |loss: &Loss| loss.cause.is_some() && epoch < loss.epoch;
-        if epoch < self.unclean_epoch || self.losses.iter().any(is_lost) {
+        if epoch < self.unclean_epoch() || self.losses.iter().any(is_lost) {
             self.stale_views.insert(at);
         }
     }
@@ -870,6 +906,7 @@ impl Partition {
         (keeps_flushed, keeps_all, is_replaced): (bool, bool, bool),
     ) {
         let Some(leader) = self.replicas.get(machine).filter(|_| epoch >= self.elected_epoch()) else { return };
+        let is_unclean = self.awaits_unclean_leader();
         self.led = Some((epoch, machine.to_owned()));
         self.led_from = self.led_from.max(leader.log_start());
         // Compaction leaves holes, but never moves where a log ends.
@@ -896,7 +933,7 @@ impl Partition {
         let begins_behind =
             is_short.is_none() && self.missing(leader).all(|batch| batch.last_offset.0 < leader.begun_anew_at);
         let is_deaf_commit = self.deaf_commits.iter().any(|commit| commit.from <= from && from < commit.to);
-        let cause = if self.unclean_at.is_some() {
+        let cause = if is_unclean {
             Some(Cause::UncleanElection)
         } else if is_deaf_commit {
             Some(Cause::MissedDeposition)
@@ -912,7 +949,9 @@ impl Partition {
             None
         };
         if let Some(cause) = cause {
-            let lost = Forgotten { epoch, from, end: gone_to, gone, cause };
+            // A leader from outside the ISR has confirmed nothing, so a deposed one may commit any record without it.
+            let end = if is_unclean { Offset(i64::MAX) } else { gone_to };
+            let lost = Forgotten { epoch, from, end, gone, cause };
             let orphans = self.orphans.extract_if(.., |orphan| lost.covers(orphan));
             self.losses.extend(orphans.map(|orphan| lost.loss(at, &orphan)));
             self.forgotten.push(lost);

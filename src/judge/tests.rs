@@ -135,7 +135,7 @@ impl Told {
         Judge {
             replay: Replay::of(&self.0, &self.1, &|_| enabled),
             topics: ["orders", coordinator::TOPIC].map(rules).into(),
-            has_plain_time: true,
+            clocks: Clocks::default(),
             has_transactions: false,
             has_offsets: true,
             static_members: ["static-1".to_owned()].into(),
@@ -434,6 +434,18 @@ fn an_unclean_election_excuses_losses_but_no_second_leader() {
     assert_eq!(behind.breaks("log-matching"), Some(Cause::NotHeardOfLoss));
     assert_eq!(behind.high_watermark(3, 3).breaks("log-matching"), None, "its successor has heard of it");
     assert_eq!(healthy(-1).breaks("latest-offset-went-back"), None);
+}
+
+#[test]
+fn an_unclean_election_excuses_no_record_that_its_leader_had_or_that_came_later() {
+    // Broker 3 has everything when it is elected. Later broker 2 is elected from the ISR, and lacks a committed record.
+    let taken_over = healthy(-1).changes(3, 1, &[3], true).leads(3, 1).changes(3, 1, &[3, 2], false);
+    let committed = taken_over.appends(3, &[batch(2)]).high_watermark(3, 3);
+    assert_eq!(committed.breaks("candidate-completeness"), None);
+    let lost = committed.acknowledges(3, -1, 2).truncates(2, 1).elects(2, 2, &[2]);
+    assert_eq!(lost.breaks("leader-completeness"), None);
+    assert_eq!([lost.lost(1), lost.lost(2)], [None, None]);
+    assert_eq!(lost.judge().excuse_gap("orders-0"), None);
 }
 
 #[test]

@@ -258,6 +258,7 @@ impl RunState {
                     }
                     GroupEvent::UnawaitedSync
                     | GroupEvent::RefusedJoin
+                    | GroupEvent::ExpiredEarly
                     | GroupEvent::AssignmentAwaitsClock
                     | GroupEvent::Downgraded { .. }
                     | GroupEvent::Unclaimed { .. } => {}

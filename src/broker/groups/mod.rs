@@ -139,6 +139,7 @@ impl Broker {
                 GroupNews::Deleted(group) => Observation::Group(group.to_string(), GroupEvent::Deleted),
                 GroupNews::UnawaitedSync(group) => Observation::Group(group.to_string(), GroupEvent::UnawaitedSync),
                 GroupNews::RefusedJoin(group) => Observation::Group(group.to_string(), GroupEvent::RefusedJoin),
+                GroupNews::ExpiredEarly(group) => Observation::Group(group.to_string(), GroupEvent::ExpiredEarly),
                 GroupNews::AssignmentAwaitsClock(group) => {
                     Observation::Group(group.to_string(), GroupEvent::AssignmentAwaitsClock)
                 }

@@ -62,6 +62,8 @@ pub enum GroupNews {
     UnawaitedSync(StrBytes),
     /// A member of a consumer group that begins again is asked to begin again.
     RefusedJoin(StrBytes),
+    /// A member's session ends although its last heartbeat is less than a session timeout old.
+    ExpiredEarly(StrBytes),
     /// A consumer group becomes a classic one of this generation because a member is gone, and is to be shared out again:
     /// that is nowhere written, and the next coordinator treats it as stable.
     Downgraded { group: StrBytes, generation: i32 },

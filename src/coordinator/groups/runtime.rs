@@ -142,6 +142,10 @@ impl CoordinatorShard for Shard {
             Then::StaticMemberStored(replaced) => self.on_static_member_stored(moment, replaced, result),
             Then::Expired(key) => {
                 if result.is_err_and(|error| error != ErrorCode::NotCoordinator) {
+                    // As in Kafka, the retry replaces the session of a member that has been heard of meanwhile.
+                    if let TimerKey::Session { group, member } = &key {
+                        self.forget_heard(group, member);
+                    }
                     self.timers.set(key, moment.now + TIMER_RETRY_BACKOFF);
                 }
             }
@@ -212,14 +216,26 @@ impl Shard {
     ) -> Option<Result<Outcome, ErrorCode>> {
         let response = match request {
             GroupRequest::Join(request) => {
+                // It may ask for a shorter session.
+                self.forget_heard(&request.group_id.0, &request.member_id);
                 return Some(Ok(self.join_group(moment, context, request, new_member_id, ticket)));
             }
             GroupRequest::Sync(request) => return Some(self.sync_group(moment, request, ticket)),
-            GroupRequest::Heartbeat(request) => return Some(self.heartbeat(moment, request, ticket)),
+            GroupRequest::Heartbeat(request) => {
+                let accepted = self.heartbeat(moment, request, ticket);
+                return Some(accepted.inspect(|_| self.note_heard(moment, &request.group_id.0, &request.member_id)));
+            }
             GroupRequest::ConsumerHeartbeat(request) => {
                 let new_member_id = || new_member_id(&Default::default());
                 match self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket) {
-                    Ok(outcome) => return Some(Ok(outcome)),
+                    Ok(outcome) => {
+                        if request.member_epoch > 0 {
+                            self.note_heard(moment, &request.group_id.0, &request.member_id);
+                        } else {
+                            self.forget_heard(&request.group_id.0, &request.member_id);
+                        }
+                        return Some(Ok(outcome));
+                    }
                     Err(refusal) => refusal.into_response(),
                 }
             }

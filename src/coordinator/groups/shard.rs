@@ -24,7 +24,7 @@ use crate::config::GroupCoordinatorConfig;
 use crate::coordinator::runtime;
 use crate::defect::Defect;
 use crate::protocol::wire::error_message;
-use crate::protocol::{ErrorCode, Offset};
+use crate::protocol::{ErrorCode, Offset, duration_of};
 use crate::world::Time;
 
 /// What one step goes by: both clocks (deadlines go by the monotonic one, records by the wall clock), and the topics of
@@ -179,6 +179,8 @@ pub(super) struct Shard {
     /// Responses that wait for nothing.
     pub responses: Vec<(Ticket, Response)>,
     pub news: Vec<GroupNews>,
+    /// By group and member, when a session may end at the earliest. It decides nothing: it checks the timers.
+    pub heard_until: BTreeMap<(StrBytes, StrBytes), Time>,
 }
 
 impl Shard {
@@ -190,6 +192,7 @@ impl Shard {
             timers: Timers::default(),
             responses: Vec::new(),
             news: Vec::new(),
+            heard_until: BTreeMap::new(),
         }
     }
 
@@ -288,11 +291,35 @@ impl Shard {
         self.timers.set(TimerKey::Expiration, moment.now + self.config.offsets_retention_check_interval);
     }
 
+    /// A heartbeat of this member was accepted.
+    pub fn note_heard(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
+        let session = match self.groups.get(group) {
+            Some(Group::Classic(of)) => of.members.get(member).map(|member| duration_of(member.session_timeout_ms)),
+            Some(Group::Consumer(of)) => of.members.get(member).map(|member| match &member.metadata.classic {
+                Some(classic) => duration_of(classic.session_timeout_ms),
+                None => moment.configs.get(group).unwrap_or(&self.config).consumer_session_timeout,
+            }),
+            None => None,
+        };
+        self.heard_until.extend(session.map(|session| ((group.clone(), member.clone()), moment.now + session)));
+    }
+
+    /// The member's earlier heartbeats promise nothing any more. Returns until when they did.
+    pub fn forget_heard(&mut self, group: &StrBytes, member: &StrBytes) -> Option<Time> {
+        self.heard_until.remove(&(group.clone(), member.clone()))
+    }
+
     pub fn on_deadline(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
+        if let TimerKey::Heartbeat { group, member } | TimerKey::Session { group, member } = key
+            && self.forget_heard(group, member).is_some_and(|until| moment.now < until)
+        {
+            self.news.push(GroupNews::ExpiredEarly(group.clone()));
+        }
         match key {
             TimerKey::Expiration => {
                 self.schedule_expiration(moment);
                 self.offsets.prune();
+                self.heard_until.retain(|_, until| moment.now < *until);
                 let records = self.expired_records(moment.wall_ms);
                 self.tell_expired(&records);
                 Outcome { records, replay: true, ..Outcome::default() }

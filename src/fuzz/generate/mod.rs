@@ -12,6 +12,7 @@ mod aim;
 mod clients;
 mod cluster;
 mod controllers;
+mod corners;
 mod disks;
 mod episodes;
 mod faults;
@@ -126,8 +127,10 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     Scenario { seed, ..drawn.scenario(additions) }
 }
 
-fn additions() -> BoxedStrategy<(operations::Operations, clients::Clients)> {
-    (operations::operations(), clients::clients()).boxed()
+type Additions = (operations::Operations, clients::Clients, corners::Corners);
+
+fn additions() -> BoxedStrategy<Additions> {
+    (operations::operations(), clients::clients(), corners::corners()).boxed()
 }
 
 /// The seed of variation `number` of the scenario of `seed`: the same brokers, topics and clients under nearly the same
@@ -310,7 +313,7 @@ impl Draft {
             .boxed()
     }
 
-    fn scenario(mut self, (operations, clients): (operations::Operations, clients::Clients)) -> Scenario {
+    fn scenario(mut self, (operations, clients, corners): Additions) -> Scenario {
         if let Some(absence) = &self.absence {
             absence.configure(&mut self.cluster);
         }
@@ -333,6 +336,7 @@ impl Draft {
             Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
         operations.happen(&mut variant, shape.pace);
         clients.happen(&mut variant, shape.pace);
+        corners.happen(&mut variant, shape.pace);
         let drawn = Scenario {
             name: "generated".to_owned(),
             file: String::new(),

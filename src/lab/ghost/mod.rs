@@ -169,6 +169,11 @@ struct ReplicaGhost {
     maximal_isr: Vec<BrokerId>,
     /// It waits for the controller to accept another ISR.
     asks_for_isr: bool,
+    /// When it last appended as leader, and the same for the last append that all of its ISR has fetched.
+    appended_at: Option<Time>,
+    replicated_at: Option<Time>,
+    /// How often it was truncated since it was loaded or learnt of a leader epoch.
+    truncations: u32,
     flushed: i64,
     /// How many replicas are in the ISR, by its own belief while it leads.
     isr_size: usize,
@@ -319,6 +324,7 @@ impl Ghost {
                 replica.compared = 0;
                 replica.leads = None;
                 replica.known_from = log_end.0;
+                replica.truncations = 0;
             }
             Observation::Log(partition, LogEvent::Appended { as_leader, batches, sequences, .. }) => {
                 let ghost = self.partition_mut(partition);
@@ -327,6 +333,7 @@ impl Ghost {
                 replica.batches.extend_from_slice(batches);
                 replica.set_end();
                 if *as_leader {
+                    replica.appended_at = Some(at);
                     batches.iter().for_each(|batch| ghost.producers.appended(batch, *sequences));
                     self.check_laggards(at, machine, partition);
                 }
@@ -349,6 +356,7 @@ impl Ghost {
                 replica.high_watermark = replica.high_watermark.min(to.0);
                 replica.compared = replica.compared.min(to.0);
                 replica.known_from = to.0;
+                self.check_truncations(at, machine, partition);
             }
             Observation::Log(partition, LogEvent::StartMoved { to, reason, .. }) => {
                 self.log_start_moved(machine, partition, *to, *reason);
@@ -428,12 +436,20 @@ impl Ghost {
             }
             Observation::Replica(partition, ReplicaEvent::IsrView { isr, maximal_isr, pending, .. }) => {
                 let replica = self.replica(partition, machine);
+                let asks_now = *pending && !replica.asks_for_isr;
                 replica.asks_for_isr = *pending;
+                // A new member may not have fetched that.
+                if maximal_isr.iter().any(|member| !replica.maximal_isr.contains(member)) {
+                    (replica.appended_at, replica.replicated_at) = (None, None);
+                }
                 replica.maximal_isr.clone_from(maximal_isr);
                 replica.isr_size = isr.len();
                 // It wants to remove somebody. If an older request is still under way, it asks again at its next check.
                 if *pending && isr == maximal_isr {
                     self.noticed_laggards(machine, partition);
+                    if asks_now {
+                        self.check_shrink(at, machine, partition);
+                    }
                 }
                 self.quorum_superset(at, partition);
             }
@@ -517,6 +533,10 @@ impl Ghost {
             Observation::Group(group, GroupEvent::RefusedJoin) => {
                 let detail = format!("the coordinator on {machine} told a member to join that was joining");
                 self.violate_of("refused-join", at, group.clone(), detail);
+            }
+            Observation::Group(group, GroupEvent::ExpiredEarly) => {
+                let detail = format!("the coordinator on {machine} ended the session of a member that sent heartbeats");
+                self.violate_of("session-ended-early", at, group.clone(), detail);
             }
             Observation::Group(group, GroupEvent::OffsetExpired { partition, offset, is_rebalancing }) => {
                 if *is_rebalancing {
@@ -629,8 +649,8 @@ impl Ghost {
 
     /// The partitions that the controller has made for a topic so far, in order.
     pub fn partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
-        let of_topic = self.partitions.keys().filter(|partition| partition.topic.0.as_str() == topic);
-        let mut partitions: Vec<TopicPartition> = of_topic.cloned().collect();
+        let made = self.partitions.iter().filter(|(of, ghost)| of.topic.0.as_str() == topic && ghost.is_made());
+        let mut partitions: Vec<TopicPartition> = made.map(|(partition, _)| *partition).collect();
         partitions.sort();
         partitions
     }
@@ -767,6 +787,9 @@ impl Ghost {
         let replica = ghost.logs.entry(machine);
         let before = Offset(replica.high_watermark);
         replica.high_watermark = offset.0;
+        if as_leader && offset.0 == replica.log_end {
+            replica.replicated_at = replica.appended_at;
+        }
         let copies = (replica.isr_size, ghost.replicas.len().min(ghost.replicas_min));
         // A replica's own may go back when it restarts or begins to lead, but not while it leads.
         let went_back = as_leader && replica.reigns_with.replace(offset).is_some_and(|highest| offset < highest);
@@ -899,7 +922,9 @@ impl Ghost {
     }
 
     fn learnt_epoch(&mut self, at: Time, machine: Machine, partition: &TopicPartition, epoch: LeaderEpoch) {
-        let known = self.replica(partition, machine).leader_epoch.replace(epoch);
+        let replica = self.replica(partition, machine);
+        replica.truncations = 0;
+        let known = replica.leader_epoch.replace(epoch);
         if let Some(known) = known.filter(|known| epoch < *known) {
             let detail = format!("{machine} went from leader epoch {known} to {epoch}");
             self.violate("leader-epoch-went-back", at, partition, detail);
@@ -1022,6 +1047,11 @@ impl Ghost {
 }
 
 impl PartitionGhost {
+    /// Whether the controller has made it. A broker may load a stray log whose topic id never reached the disk.
+    fn is_made(&self) -> bool {
+        !self.replicas.is_empty()
+    }
+
     fn is_led(&self) -> bool {
         let leader = self.logs.get(Machine(self.leader));
         leader.is_some_and(|replica| replica.leads == Some(self.leader_epoch))

@@ -333,6 +333,7 @@ fn what_a_coordinator_does_to_a_member_against_the_protocol_breaks_a_rule() {
     let group = || "billing".to_owned();
     let told = |fact| Told::default().observes("broker-1", fact);
     assert_eq!(told(Observation::Group(group(), GroupEvent::UnawaitedSync)).violations(), ["unawaited-sync"]);
+    assert_eq!(told(Observation::Group(group(), GroupEvent::ExpiredEarly)).violations(), ["session-ended-early"]);
     assert_eq!(told(Observation::Group(group(), GroupEvent::RefusedJoin)).violations(), ["refused-join"]);
     let expired = |is_rebalancing| {
         Observation::Group(

@@ -1,5 +1,6 @@
 //! Waiting that Kafka's rules end: for an election, for a dead broker to be fenced, for a follower that fell behind to leave
-//! the ISR. Each is checked at the first event after its time is over.
+//! the ISR, for a truncation to end. Each is checked at the first event after its time is over. A follower that keeps up must
+//! not be removed before its time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,6 +12,9 @@ use crate::world::Time;
 
 /// What anything may take beside the time that is configured: heartbeats, round trips, checks at an interval.
 const SLACK: Duration = Duration::from_secs(10);
+
+/// Each truncation removes at least one of the follower's leader epochs (KIP-279), and few runs have so many.
+const TRUNCATIONS_MAX: u32 = 200;
 
 #[derive(Default)]
 pub struct Waiting {
@@ -89,7 +93,7 @@ impl Ghost {
             |broker: &BrokerId, since: Time| self.waiting.unfenced_at.get(broker).is_some_and(|at| since < *at);
         // The replica may be in a directory that has failed (KIP-858).
         let has_all_dirs = |broker: &BrokerId| !self.with_failed_dirs.contains(&Machine(*broker).to_string());
-        let wrong = self.partitions.iter().filter_map(|(partition, ghost)| {
+        let wrong = self.partitions.iter().filter(|(_, ghost)| ghost.is_made()).filter_map(|(partition, ghost)| {
             let PartitionGhost { leader, isr, elr, last_known_leader, leaderless_since, .. } = ghost;
             let (name, detail) = if let Some(since) = *leaderless_since {
                 let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
@@ -113,6 +117,27 @@ impl Ghost {
         let ghost = self.partition_mut(partition);
         if ghost.is_led_by(machine) {
             ghost.lags.clear();
+        }
+    }
+
+    /// A leader asks to shrink its ISR. Every member was caught up when it fetched all that the leader had, so none may leave
+    /// for `replica.lag.time.max.ms` after that append (`ReplicaState.isCaughtUp`).
+    pub(super) fn check_shrink(&mut self, at: Time, machine: Machine, partition: &TopicPartition) {
+        let ago = self.replica(partition, machine).replicated_at.map(|replicated_at| at.since(replicated_at));
+        if let Some(ago) = ago.filter(|ago| *ago < self.waiting.lag_time_max) {
+            let ms = ago.as_millis();
+            let detail = format!("{machine} wants to shrink its ISR, but all members were caught up {ms} ms ago");
+            self.violate("isr-shrunk-early", at, partition, detail);
+        }
+    }
+
+    /// A follower has truncated its log.
+    pub(super) fn check_truncations(&mut self, at: Time, machine: Machine, partition: &TopicPartition) {
+        let replica = self.replica(partition, machine);
+        replica.truncations += 1;
+        if replica.truncations == TRUNCATIONS_MAX {
+            let detail = format!("{machine} has truncated its log {TRUNCATIONS_MAX} times under the same leader");
+            self.violate_on_machine("endless-truncation", at, partition, &machine.to_string(), detail);
         }
     }
 
@@ -211,7 +236,9 @@ pub fn disturbed_within(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
+    use crate::observe::{
+        BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
+    };
     use crate::protocol::{BrokerEpoch, LeaderEpoch};
     use crate::trace::machine_of;
 
@@ -320,6 +347,36 @@ mod tests {
         let mut disturbed = died();
         disturbed.0.waiting.controller_fault(disturbed.1, true);
         assert!(disturbed.waits(40).violations().is_empty());
+    }
+
+    #[test]
+    fn a_follower_that_keeps_up_stays_in_the_isr() {
+        let replica = |told: Told, event| told.observes("broker-1", Observation::Replica(orders(), event));
+        let view = |pending| {
+            let isr = vec![BrokerId(1), BrokerId(2)];
+            ReplicaEvent::IsrView { maximal_isr: isr.clone(), isr, pending, refused: false }
+        };
+        let shrinks_after = |seconds| {
+            let led = ReplicaEvent::BecameLeader { leader_epoch: LeaderEpoch(2), log_end: Offset(0), isr: Vec::new() };
+            let fetched =
+                replica(replica(Told::new().changes(1, &[1, 2]), led), view(false)).appends(1, 0).appends(2, 0);
+            let committed = ReplicaEvent::HighWatermark { offset: Offset(1), as_leader: true, follower: None };
+            replica(replica(fetched, committed).appends(1, 1).waits(seconds), view(true)).violations()
+        };
+        assert_eq!(shrinks_after(20), ["isr-shrunk-early"]);
+        assert!(shrinks_after(30).is_empty());
+    }
+
+    #[test]
+    fn a_follower_truncates_only_a_few_times_for_one_leader() {
+        let reason = TruncationReason::DivergingEpoch;
+        let truncated = Observation::Log(orders(), LogEvent::Truncated { from: Offset(1), to: Offset(0), reason });
+        let truncates = |told: Told| (0..150).fold(told, |told, _| told.observes("broker-2", truncated.clone()));
+        assert_eq!(truncates(truncates(Told::new())).violations(), ["endless-truncation"]);
+        let next =
+            ReplicaEvent::BecameFollower { leader_epoch: LeaderEpoch(2), leader: BrokerId(3), log_end: Offset(0) };
+        let follows_another = truncates(Told::new()).observes("broker-2", Observation::Replica(orders(), next));
+        assert!(truncates(follows_another).violations().is_empty());
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Software;
 use super::durable::SyncFaults;
+use crate::config::BrokerConfig;
 use crate::defect::{Defect, Defects};
 use crate::scenario::disk::DiskAction;
 use crate::scenario::{Action, AdminAction, ProcessAction, Scenario, Variant, Workload};
@@ -47,6 +48,8 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
         return Some(format!("the program `{program}`, which a test has to run"));
     } else if cluster.config.kraft_version > 0 {
         "`kraft.version` 1: controllers that are formatted with their voters"
+    } else if cluster.config.producer_id_block_size != BrokerConfig::default().producer_id_block_size {
+        "`producer.id.block.size`, which is a constant in Kafka"
     } else if !cluster.clocks.is_empty() {
         "`[[clock]]`: a clock for each machine"
     } else if !cluster.event_cost.is_zero() {

@@ -1,0 +1,97 @@
+//! Settings and coincidences that the other parts never draw, and in which careless code goes wrong. They are drawn with the
+//! operations, so a seed keeps the rest of its scenario.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::ApiKey;
+use proptest::prelude::*;
+
+use super::Pace;
+use crate::scenario::{Action, AdminAction, Condition, Fault, Messages, NetworkAction, Target, Variant, When};
+use crate::world::sim::Direction;
+
+#[derive(Clone, Debug)]
+pub(super) struct Corners {
+    /// Which settings of the first topic contradict those of the brokers, one bit for each.
+    contradictions: Option<u8>,
+    /// `producer.id.block.size`
+    id_block: Option<i32>,
+    /// From when on, and for how long, in milliseconds of a brisk cluster.
+    unheard_change: Option<(u64, u64)>,
+    /// Bytes per second for replicas that a reassignment adds.
+    throttle: Option<u32>,
+}
+
+pub(super) fn corners() -> BoxedStrategy<Corners> {
+    let drawn = (
+        prop::option::weighted(0.1, 1..8_u8),
+        prop::option::weighted(0.1, 1..=2),
+        prop::option::weighted(0.05, (0..10_000_u64, 500..8_000_u64)),
+        prop::option::weighted(0.3, 500..20_000_u32),
+    );
+    let corners = |(contradictions, id_block, unheard_change, throttle)| Corners {
+        contradictions,
+        id_block,
+        unheard_change,
+        throttle,
+    };
+    drawn.prop_map(corners).boxed()
+}
+
+impl Corners {
+    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+        if let Some(bits) = self.contradictions {
+            contradict(variant, bits);
+        }
+        if let Some(size) = self.id_block {
+            variant.cluster.config.producer_id_block_size = size;
+        }
+        if let Some((at, lasts)) = self.unheard_change {
+            hide_isr_change(variant, pace.time(at), pace.time(lasts));
+        }
+        if let Some(rate) = self.throttle {
+            throttle_reassignments(variant, rate);
+        }
+    }
+}
+
+/// Code that reads the brokers' setting instead of the topic's gets another value.
+fn contradict(Variant { cluster, topics, .. }: &mut Variant, bits: u8) {
+    let (brokers, topic) = (&cluster.config, &mut topics[0]);
+    let min_isr = brokers.min_insync_replicas % i32::from(topic.replication_factor) + 1;
+    let flush_messages = if topic.effective_config(brokers).log.flush_messages > 20 { 1 } else { 1_000_000 };
+    let opposites = [
+        ("min.insync.replicas", min_isr.to_string()),
+        ("unclean.leader.election.enable", (!brokers.unclean_leader_election_enable).to_string()),
+        ("flush.messages", flush_messages.to_string()),
+    ];
+    let drawn = (0..).zip(opposites).filter(|(bit, _)| bits >> bit & 1 == 1);
+    topic.config.extend(drawn.map(|(_, (key, value))| (key.to_owned(), value)));
+}
+
+/// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes late.
+fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
+    let responses = |key: ApiKey, count| Messages {
+        request: (format!("{key:?}"), key as i16),
+        direction: Direction::Response,
+        from: Some(Target::Controllers),
+        to: Some(Target::Brokers),
+        count,
+    };
+    let drop = NetworkAction::DropMessage { messages: responses(ApiKey::AlterPartition, Some(1)) };
+    variant.faults.push(Fault::generated((When::At(at), Duration::ZERO), Action::Network(drop), None, None));
+    let when_dropped = When::Condition(Condition::Fault { index: variant.faults.len(), ended: false });
+    let delay = Action::Network(NetworkAction::DelayMessage { messages: responses(ApiKey::Fetch, None), by: lasts });
+    variant.faults.push(Fault::generated((when_dropped, Duration::ZERO), delay, None, Some(lasts)));
+}
+
+/// As `kafka-reassign-partitions --throttle` does (KIP-73).
+fn throttle_reassignments(Variant { cluster, topics, faults, .. }: &mut Variant, rate: u32) {
+    if !faults.iter().any(|fault| matches!(fault.action, Action::Admin(AdminAction::Reassign { .. }))) {
+        return;
+    }
+    for side in ["leader", "follower"] {
+        cluster.config.set(&format!("{side}.replication.throttled.rate"), &rate.to_string()).expect("a legal value");
+        topics[0].config.insert(format!("{side}.replication.throttled.replicas"), "*".to_owned());
+    }
+}
