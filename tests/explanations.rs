@@ -334,3 +334,19 @@ fn a_transaction_is_told_with_who_ended_it_and_who_waited() {
     let unknown = explain::explain(&Case::of_run(&scenario.variants[0], &outcome), &wanted("job-2"));
     assert_eq!(unknown.unwrap_err().to_string(), "there was no transaction of job-2; the run has job-1");
 }
+
+#[test]
+fn a_cause_names_what_happened() {
+    let scenarios = shipped();
+    for (name, kind, cause) in [
+        ("corrupt-time-index", "lost-write", "the deletion of a copy by broker-1 (retention.ms)."),
+        ("abandoned-transaction", "aborted-read", "did not commit its transaction"),
+        ("cleaned-segment-grows", "compacted", "compaction, which removed the record from its batch"),
+        ("full-producer-buffer", "unavailable", "the test, which stopped fault 1 on producer-1: isolate"),
+    ] {
+        let scenario = scenarios.iter().find(|scenario| scenario.name == name).expect("it is shipped");
+        let of_variant = |at| explained(scenario, at, &run_one(scenario, at, scenario.seed), &Wanted::All);
+        let mut all = (0..scenario.variants.len()).flat_map(of_variant);
+        assert!(all.any(|told| told.kind == kind && told.decision.contains(cause)), "{name}: {cause}");
+    }
+}

@@ -132,7 +132,7 @@ pub enum Fate {
     AppendedByDeposedLeader { by: BrokerId, leader_epoch: LeaderEpoch, now: Snapshot },
     /// A leader was elected that did not hold it, while others did.
     Election(Election),
-    /// The copy that was lost was the last one, or the leader's own.
+    /// The copy that was lost was the last one, or that of the broker that led from then on.
     CopyLost(LostCopy),
     /// Its topic was deleted. `now` is just before.
     TopicDeleted { now: Snapshot },
@@ -487,6 +487,7 @@ impl Follower<'_> {
             return Fate::AppendedByDeposedLeader { by, leader_epoch, now };
         }
         match elections.get(run) {
+            Some(election) if let Some(copy) = self.cleaned_up_before(election) => Fate::CopyLost(copy.clone()),
             Some(election) if !election.before.holders.is_empty() => Fate::Election((*election).clone()),
             Some(election) => {
                 let earlier = self.losses().filter(|copy| copy.after.at < election.before.at);
@@ -497,6 +498,14 @@ impl Follower<'_> {
             }
             None => of_the_leader().map_or(Fate::Kept, Fate::CopyLost),
         }
+    }
+
+    /// The new leader's copy, if that broker had deleted or compacted it while others still had theirs. Its log is
+    /// no shorter for that, so the election truncates nothing and is not the cause.
+    fn cleaned_up_before(&self, election: &Election) -> Option<&LostCopy> {
+        let own = self.losses().filter(|copy| copy.broker == election.leader && copy.after.at < election.before.at);
+        let is_cleanup = |copy: &&LostCopy| matches!(copy.loss, Loss::Deleted { .. } | Loss::Compacted);
+        own.last().filter(is_cleanup).filter(|_| !election.before.holders.is_empty())
     }
 
     fn losses(&self) -> impl Iterator<Item = &LostCopy> {

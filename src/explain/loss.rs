@@ -13,11 +13,14 @@ use super::{Explanation, Facts, Moment, ruled};
 use crate::judge::{Cause, Ruling};
 use crate::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use crate::protocol::{BrokerId, Offset, TopicPartition, topic_of};
+use crate::scenario::{Action, DiskAction};
 use crate::trace::{TraceKind, broker_of, machine_of};
 use crate::world::Time;
 
 /// Events of a time line, at most.
 pub const MOMENTS_MAX: usize = 20;
+
+const GONE: &str = "It no longer exists.";
 
 /// One record, as a checker or the user names it.
 #[derive(Clone, PartialEq, Debug)]
@@ -42,7 +45,7 @@ impl Ranked {
     }
 }
 
-/// What there is to say of a record that is still there, and that nobody could read.
+/// What there is to say of a record that nobody read, although its batch is still there.
 struct Unread {
     summary: &'static str,
     decision: String,
@@ -119,20 +122,27 @@ impl<'a> Facts<'a> {
         life.note_replaced_disks(|at, broker| self.is_disk_replaced(at, broker));
         let is_kept = matches!(life.fate, Fate::Kept);
         let unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
+            // The batch is still there, because compaction kept other records of it.
+            Some(ruling @ Ruling::Expected(Cause::Compacted)) => Unread {
+                summary: GONE,
+                decision: "compaction, which removed the record from its batch".to_owned(),
+                why: ruled(ruling, "compaction keeps the latest record of every key"),
+            },
             Some(ruling) if self.case.judge.is_aborted(partition, offset) => Unread {
-                summary: " Consumers with read_committed skip it.",
+                summary: "The last leader has it. Consumers with read_committed skip it.",
                 decision: "the marker that aborted its transaction".to_owned(),
                 why: ruled(ruling, "a transaction that was committed is committed in all of its partitions"),
             },
             _ => self.unread(&parsed, offset),
         });
-        let (summary, decision, why) = match (unread, &ruling) {
+        let end = if is_kept { "The last leader has it." } else { GONE };
+        let (end, decision, why) = match (unread, &ruling) {
             (Some(Unread { summary, decision, why }), _) => (summary, decision, why),
-            (None, None) => ("", decision(&life), "The last leader holds it.".to_owned()),
+            (None, None) => (end, decision(&life), "The last leader holds it.".to_owned()),
             (None, Some(ruling)) => {
                 let facts = promise.facts(&life).filter(|_| !ruling.is_bug());
                 let why = ruled(ruling, &remedies::rule(&life));
-                ("", decision(&life), facts.map_or(why.clone(), |facts| format!("{why} {facts}")))
+                (end, decision(&life), facts.map_or(why.clone(), |facts| format!("{why} {facts}")))
             }
         };
         let is_bug = ruling.as_ref().is_some_and(Ruling::is_bug);
@@ -143,7 +153,7 @@ impl<'a> Facts<'a> {
             partition: partition.clone(),
             offset: Some(offset.0),
             value: Some(value.clone()),
-            summary: self.summary(record, sending, &life, offset) + summary,
+            summary: format!("{} {end}", self.summary(record, sending, offset)),
             timeline: self.timeline(record, sending, &life, offset),
             decision,
             ruling,
@@ -158,7 +168,8 @@ impl<'a> Facts<'a> {
     /// Whether a fault replaced the broker's disk at the time of event `at`.
     fn is_disk_replaced(&self, at: usize, broker: BrokerId) -> bool {
         let (now, name) = (self.case.trace[at].at, machine_of(broker));
-        let replaces = |index: usize| self.case.faults.get(index).is_some_and(|text| text.starts_with("disk-replace"));
+        let replaces =
+            |index: usize| matches!(self.case.actions.get(index), Some(Action::Disk { what: DiskAction::Replace, .. }));
         let from = self.case.trace.partition_point(|event| event.at < now);
         self.case.trace[from..].iter().take_while(|event| event.at == now).any(|event| match &event.what {
             TraceKind::FaultStarted { index, targets } => replaces(*index) && targets.contains(&name),
@@ -166,7 +177,7 @@ impl<'a> Facts<'a> {
         })
     }
 
-    fn summary(&self, record: &NamedRecord, sending: &Sending, life: &Life, offset: Offset) -> String {
+    fn summary(&self, record: &NamedRecord, sending: &Sending, offset: Offset) -> String {
         let NamedRecord { partition, value } = record;
         let producer = &self.case.trace[sending.sent].machine;
         let outcome = match sending.outcome.map(|at| (at, &self.case.trace[at].what)) {
@@ -187,18 +198,12 @@ impl<'a> Facts<'a> {
         };
         let offset =
             if sending.offset.is_some() { String::new() } else { format!("; it was appended at offset {offset}") };
-        match &life.fate {
-            Fate::Kept => format!("{outcome}{offset}. The last leader has it."),
-            Fate::AppendedByDeposedLeader { .. }
-            | Fate::Election(_)
-            | Fate::CopyLost(_)
-            | Fate::TopicDeleted { .. } => format!("{outcome}{offset}. It no longer exists."),
-        }
+        format!("{outcome}{offset}.")
     }
 
     /// Why a record that the last leader holds was not read back.
     fn unread(&self, partition: &TopicPartition, offset: Offset) -> Unread {
-        let summary = " Nobody read it back.";
+        let summary = "The last leader has it. Nobody read it back.";
         let kept = "The last leader holds it: nothing was lost, but";
         let is_final = |at: Time| self.final_read_at.is_some_and(|from| at >= from);
         let place = format!("in {partition} at position");
@@ -306,12 +311,17 @@ impl<'a> Facts<'a> {
     }
 
     pub fn fault_text(&self, verb: &str, index: usize, targets: &[String]) -> String {
+        format!("fault {} {verb}{}", index + 1, self.fault_details(index, targets))
+    }
+
+    /// ` on broker-1: crash leader(orders-0)`
+    pub fn fault_details(&self, index: usize, targets: &[String]) -> String {
         let what = self.case.faults.get(index).map_or("", String::as_str);
         // A machine can be at both ends of a link.
         let targets: Vec<String> =
             indexmap::IndexSet::<_, rustc_hash::FxBuildHasher>::from_iter(targets).into_iter().cloned().collect();
         let on = if targets.is_empty() { String::new() } else { format!(" on {}", list(&targets)) };
-        format!("fault {} {verb}{on}: {what}", index + 1)
+        format!("{on}: {what}")
     }
 
     fn turn(&self, at: usize, turn: &Turn, life: &Life, sealed: usize) -> Option<Ranked> {
@@ -533,14 +543,14 @@ fn lost_text(copy: &LostCopy) -> String {
     }
 }
 
-/// What sealed the fate, fit to follow "Decided by"; empty if nothing did.
+/// What sealed the fate, fit to follow "Cause:"; empty if nothing did.
 fn decision(life: &Life) -> String {
     match &life.fate {
         Fate::Kept => String::new(),
         Fate::TopicDeleted { .. } => "the deletion of the topic".to_owned(),
         Fate::AppendedByDeposedLeader { by, leader_epoch, .. } => format!(
-            "the election of broker-{by} in epoch {leader_epoch}, of which broker-{} had not heard when it appended the \
-             record as leader in epoch {}: what a deposed leader has beyond the new leader's log is cut off when they meet",
+            "the election of broker-{by} in epoch {leader_epoch}. The old leader, broker-{}, did not know that yet, \
+             and appended the record in epoch {}. A deposed leader truncates the records that the new leader lacks",
             life.leader, life.batch.leader_epoch
         ),
         Fate::Election(election) => {
@@ -554,26 +564,26 @@ fn decision(life: &Life) -> String {
                 machines(&before.holders)
             )
         }
-        Fate::CopyLost(copy) => {
-            let broker = copy.broker;
-            let which = match copy.after.holders.as_slice() {
-                [] => "the last copy".to_owned(),
-                others => format!("the leader's own copy, and led on without it although {} held it", machines(others)),
-            };
-            match &copy.loss {
-                Loss::Power { .. } if copy.was_flushed => {
-                    format!("the power loss of broker-{broker}, whose disk did not keep {which}, flushed though it was")
+        Fate::CopyLost(LostCopy { broker, loss, was_flushed, after }) => {
+            let copy = if after.holders.is_empty() { "the last copy" } else { "a copy" };
+            let cause = match loss {
+                Loss::Power { .. } if *was_flushed => {
+                    format!("the power loss of broker-{broker}, whose disk lost {copy} although it was flushed")
                 }
-                Loss::Power { .. } => format!("the power loss of broker-{broker}, whose page cache had {which}"),
+                Loss::Power { .. } => format!("the power loss of broker-{broker}, whose page cache had {copy}"),
                 Loss::Truncated { from, to, .. } => {
-                    format!("broker-{broker}, which cut its log from {from} to {to} and with it {which}")
+                    format!("broker-{broker}, which truncated its log from {from} to {to} and so removed {copy}")
                 }
-                Loss::Replaced { .. } => format!("the loss of the log of broker-{broker}, and with it of {which}"),
-                Loss::Deleted { reason, .. } => {
-                    format!("the deletion of {which} by broker-{broker} ({})", reason)
+                Loss::Replaced { .. } => format!("the loss of broker-{broker}'s log, which had {copy}"),
+                Loss::Deleted { reason, .. } => format!("the deletion of {copy} by broker-{broker} ({reason})"),
+                Loss::Compacted => format!("compaction on broker-{broker}, which removed {copy}"),
+                Loss::Recovery { .. } => format!("the recovery of broker-{broker}, which dropped {copy}"),
+            };
+            match after.holders.as_slice() {
+                [] => cause,
+                others => {
+                    format!("{cause}. The record was still on {}, but broker-{broker} led without it", machines(others))
                 }
-                Loss::Compacted => format!("the compaction of broker-{broker}, which dropped {which}"),
-                Loss::Recovery { .. } => format!("the recovery of broker-{broker}, which dropped {which}"),
             }
         }
     }

@@ -142,6 +142,9 @@ pub struct Explanation {
     pub timeline: Vec<Moment>,
     /// What sealed its fate, in a sentence; `timeline` has the event.
     pub decision: String,
+    /// The event after which the observer saw a broken invariant, if the cause is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detected_after: Option<String>,
     /// The judge's; `None` if nothing happened to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ruling: Option<Ruling>,

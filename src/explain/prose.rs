@@ -92,6 +92,9 @@ impl Explanation {
 
     /// What sealed a record's fate is its cause. A pause has several, and the decision is what ended it.
     fn decision_text(&self) -> Option<String> {
+        if let Some(event) = &self.detected_after {
+            return Some(format!("Detected after {event}."));
+        }
         let begins = if self.kind == "unavailable" { "Ended by" } else { "Cause:" };
         (!self.decision.is_empty()).then(|| format!("{begins} {}.", self.decision))
     }

@@ -97,17 +97,17 @@ impl Facts<'_> {
             moments.push(Ranked::new(at, 0, format!("moved its position from {from} to {to}")));
             decision = match reason {
                 ResetReason::OutOfRange => {
-                    format!("the response OFFSET_OUT_OF_RANGE at position {from}, upon which {reader} went to {to}")
+                    format!("the response OFFSET_OUT_OF_RANGE at position {from}, so {reader} moved to offset {to}")
                 }
                 ResetReason::OutOfRangeAtFollower => format!(
                     "the response OFFSET_OUT_OF_RANGE at position {from} of a follower that it was sent to and does not read \
-                     from any more, upon which {reader} went to {to}"
+                     from any more, so {reader} moved to offset {to}"
                 ),
                 ResetReason::StaleLeader => format!(
-                    "the response of a deposed leader that lacked position {from}, upon which {reader} went to {to}"
+                    "the response of a deposed leader that lacked position {from}, so {reader} moved to offset {to}"
                 ),
                 ResetReason::Truncation => {
-                    format!("the truncation of the log below position {from}, upon which {reader} went to {to}")
+                    format!("the truncation of the log below position {from}, so {reader} moved to offset {to}")
                 }
             };
             if *reason == ResetReason::OutOfRange

@@ -6,6 +6,7 @@ use super::loss::{MOMENTS_MAX, NamedRecord, Ranked};
 use super::records::{Append, Sending};
 use super::{Explanation, Facts, Remedy, Setting, ruled};
 use crate::judge::{Cause, Ruling};
+use crate::lab::outcome::{ABANDONED, ABORTED};
 use crate::observe::{Observation, ReplicaEvent};
 use crate::protocol::Offset;
 use crate::trace::TraceKind;
@@ -181,6 +182,13 @@ impl Facts<'_> {
             Some(TraceKind::Failed { error, .. }) => error.as_str(),
             _ => "an error",
         };
+        let leader = &self.case.trace[append.at].machine;
+        let decision = match told {
+            ABORTED | ABANDONED => {
+                format!("{producer} did not commit its transaction, but {leader} had already appended the record")
+            }
+            _ => format!("{producer} reported the send as failed ({told}), although {leader} had appended the record"),
+        };
         Some(Explanation {
             kind: "aborted-read".to_owned(),
             partition: partition.clone(),
@@ -188,10 +196,7 @@ impl Facts<'_> {
             value: Some(value.clone()),
             summary: format!("{producer} learned that {value} definitely failed ({told}), and it was read."),
             timeline: self.slice(moments, sending.outcome),
-            decision: format!(
-                "the response {told}, treated as proof that nothing was appended, although {} had appended an attempt",
-                self.case.trace[append.at].machine
-            ),
+            decision,
             why: ruled(
                 &ruling,
                 "a send has failed only if no attempt of it is in any log; otherwise its outcome is unknown",

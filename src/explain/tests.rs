@@ -7,7 +7,8 @@ use crate::history::{EventType, Function, MicroOp, Value};
 use crate::judge::Cause;
 use crate::lab::outcome::{End, GroupCase};
 use crate::observe::{
-    BatchInfo, ControllerEvent, GroupEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
+    BatchInfo, ControllerEvent, GroupEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent,
+    TruncationReason,
 };
 use crate::protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use crate::scenario::{self, Scenario};
@@ -258,6 +259,27 @@ fn truncation_to_the_own_high_watermark_is_named_as_the_rule_before_kip_101() {
 }
 
 #[test]
+fn retention_is_the_cause_whether_the_broker_led_then_or_was_elected_later() {
+    let deletes = |broker| {
+        let moved = LogEvent::StartMoved {
+            from: Offset(0),
+            to: Offset(1),
+            reason: LogStartReason::RetentionTime,
+            log_bytes: 0,
+        };
+        Run::with("all").commits(0, 7).observes(broker, Observation::Log(orders(), moved))
+    };
+    let cause = |run: Run| run.reads_back(&[]).explain(&Wanted::All).expect("nothing is asked for").remove(0).decision;
+    assert_eq!(
+        cause(deletes(1)),
+        "the deletion of a copy by broker-1 (retention.ms). The record was still on broker-2 and broker-3, but \
+         broker-1 led without it"
+    );
+    let elected_later = cause(deletes(2).elects(2, 1, &[1, 2, 3]));
+    assert!(elected_later.starts_with("the deletion of a copy by broker-2 (retention.ms)."), "{elected_later}");
+}
+
+#[test]
 fn an_acknowledgement_without_an_append_breaks_the_promise() {
     let run = Run::with("1").sends(7, 1, 1).acknowledged(1, 7, 0, 1).reads_back(&[]);
     let lost = run.only("unseen");
@@ -354,12 +376,17 @@ fn a_skip_without_a_reason_breaks_a_rule() {
 }
 
 #[test]
-fn a_violation_has_its_cause_and_the_judges_ruling() {
+fn a_violation_has_the_event_that_revealed_it_and_the_judges_ruling() {
     let broken =
         Run::with("all").commits(0, 6).high_watermark(1, 2).violates("log-matching", None).only("log-matching");
     assert!(broken.is_bug(), "{:?}", broken.ruling);
-    let cause = broken.timeline.iter().find(|moment| moment.decisive).expect("the event before it");
-    assert_eq!(cause.text, "moved its high watermark to 2");
+    let marked = broken.timeline.iter().find(|moment| moment.decisive).expect("the event before it");
+    assert_eq!(marked.text, "moved its high watermark to 2");
+    let told = text(&broken);
+    assert!(
+        told.contains("Detected after broker-1 moved its high watermark to 2.") && !told.contains("Cause"),
+        "{told}"
+    );
     // The power loss of another replica excuses nothing.
     let dark = Run::with("all").commits(0, 6).event("broker-2", TraceKind::Stopped { power_lost: true });
     assert!(dark.high_watermark(1, 2).violates("log-matching", None).only("log-matching").is_bug());

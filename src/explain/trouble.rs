@@ -64,10 +64,19 @@ impl Facts<'_> {
         let skipped = moments.len().saturating_sub(LEADING_MAX);
         moments.drain(..skipped);
         let last = moments.last().map(|moment| moment.at).filter(|_| is_of_group);
-        let cause = unclaimed.or(last).unwrap_or(at.saturating_sub(1));
-        if moments.iter().all(|moment| moment.at != cause) {
-            moments.extend(self.any_moment(partition, cause));
+        let cause = unclaimed.or(last);
+        // The event before a violation may only reveal it. For example, batches are checked once they are committed.
+        let marked = cause.unwrap_or(at.saturating_sub(1));
+        if moments.iter().all(|moment| moment.at != marked) {
+            moments.extend(self.any_moment(partition, marked));
         }
+        let machine = &trace[marked].machine;
+        let event = self.any_moment(partition, marked).filter(|_| **machine != *trace::SUPERVISOR);
+        let (decision, detected_after) = match (event, cause) {
+            (Some(event), Some(_)) => (format!("{}, which {}", who(machine), event.text), None),
+            (Some(event), None) => (String::new(), Some(format!("{} {}", who(machine), event.text))),
+            (None, _) => (String::new(), None),
+        };
         for moment in &mut moments {
             moment.rank = 0;
         }
@@ -76,13 +85,9 @@ impl Facts<'_> {
             kind: (*name).to_owned(),
             partition: partition.to_owned(),
             summary: format!("At {}: {detail}.", when(at)),
-            timeline: self.slice(moments, Some(cause)),
-            decision: match self.any_moment(partition, cause) {
-                Some(moment) if *trace[cause].machine != *trace::SUPERVISOR => {
-                    format!("{}, which {}", who(&trace[cause].machine), moment.text)
-                }
-                Some(_) | None => String::new(),
-            },
+            timeline: self.slice(moments, Some(marked)),
+            decision,
+            detected_after,
             why: ruled(&ruling, rule(name)),
             ruling: Some(ruling),
             same_fate: SameFate { records: 1, offsets: Vec::new() },
@@ -157,12 +162,7 @@ impl Facts<'_> {
             }
             _ => None,
         });
-        let error = refused.and_then(|at| match &trace[at].what {
-            TraceKind::Observed(Observation::Response(_, ResponseEvent::Refused { error_code, .. })) => {
-                Some(kafka_error(*error_code))
-            }
-            _ => None,
-        });
+        let lacks_replicas = refused.is_some_and(|at| self.lacks_replicas(at, at + 1));
         let laggard = self.laggard(partition, to);
         let producer = self.case.settings.producers.get(&*trace[to].machine);
         // The metadata that would name the new leader waits for as long as a connection is being made
@@ -170,7 +170,7 @@ impl Facts<'_> {
         let starves = producer.is_some_and(|settings| settings.reconnect_backoff_max_ms < settings.retry_backoff_ms);
         let elected = ended_by.is_some_and(|at| self.is_election(at));
         let failed_dirs = self.failed_log_dirs(from, to);
-        let why = match (leaderless, error.as_deref()) {
+        let why = match (leaderless, lacks_replicas) {
             _ if !failed_dirs.is_empty() => format!(
                 "A log directory of {} failed with an I/O error (a full disk is one), and a broker stops when it has no other.",
                 machines(&failed_dirs)
@@ -187,7 +187,7 @@ impl Facts<'_> {
                  elected another broker, and lost the records that it lacks.",
                 if candidates.contains(" and ") { "were" } else { "was" }
             ),
-            (None, Some("NOT_ENOUGH_REPLICAS")) => format!(
+            (None, true) => format!(
                 "Acks=all is refused while fewer than min.insync.replicas={} replicas are in sync.",
                 self.topic(partition).min_insync_replicas
             ),
@@ -243,7 +243,12 @@ impl Facts<'_> {
         let told = moments.iter().find(|moment| Some(moment.at) == ended_by);
         let decision = told.map_or_else(
             || "the next attempt, although nothing in the cluster had changed".to_owned(),
-            |moment| format!("{}, which {}", who(&trace[moment.at].machine), moment.text),
+            |moment| match &trace[moment.at].what {
+                TraceKind::FaultEnded { index, targets } => {
+                    format!("the test, which stopped fault {}{}", index + 1, self.fault_details(*index, targets))
+                }
+                _ => format!("{}, which {}", who(&trace[moment.at].machine), moment.text),
+            },
         );
         Explanation {
             kind: "unavailable".to_owned(),
