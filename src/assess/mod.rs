@@ -253,6 +253,10 @@ pub struct Assessment {
     pub notes: Vec<String>,
 }
 
+// Indexes of `Assessment::settings`.
+const YOURS: usize = 0;
+const SAFER: usize = 1;
+
 impl Assessment {
     /// `runs`: of each cell of the plan, in the order of the seeds. `per_year`: how often an incident happens.
     /// `directory`: where the scenario files are. `is_interrupted`: runs are missing.
@@ -292,17 +296,20 @@ impl Assessment {
         assessment
     }
 
+    /// Whether the advice is to change the settings, because fewer incidents lose records then.
+    fn recommends_safer(&self) -> bool {
+        !self.is_interrupted && self.losing(SAFER).len() < self.losing(YOURS).len()
+    }
+
     /// What loses acknowledged records, and what to set.
     fn advice(&self) -> String {
-        const YOURS: usize = 0;
-        const SAFER: usize = 1;
         let (now, then) = (self.losing(YOURS), self.losing(SAFER));
         if now.is_empty() {
             return "None of these incidents lost an acknowledged record. Keep your settings.".to_owned();
         }
         let loses = format!("Acknowledged records are lost {}.", self.listed(&now));
         let change = self.settings[SAFER].text();
-        if then.len() >= now.len() {
+        if !self.recommends_safer() {
             return format!("{loses} Setting {change} does not prevent that.");
         }
         match then.is_empty() {

@@ -10,8 +10,7 @@ impl Assessment {
         let mut text = String::new();
         wrap(&mut text, &look.bold(&self.sentence), "", look);
         let safer = self.settings[1].text();
-        let is_named = self.sentence.contains(&format!("Set {safer}"));
-        let safer = if is_named { String::new() } else { format!(" Safer: {safer}.") };
+        let safer = if self.recommends_safer() { String::new() } else { format!(" Safer: {safer}.") };
         wrap(&mut text, &format!("Kafka {}. Yours: {}.{safer}", self.kafka, self.current), "", look);
         text.push('\n');
         self.losses(&mut text, look);

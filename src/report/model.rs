@@ -235,13 +235,15 @@ impl RunReport {
 
     /// What happened to the data, and whether that is expected: `33 lost, expected`.
     pub fn headline(&self) -> String {
-        let bug = self.unnamed_bugs().next().map(|finding| finding.rule);
-        match (self.verdict, bug) {
-            (Verdict::Unfinished | Verdict::Panicked, _) => return self.verdict.text().to_owned(),
-            (Verdict::Unexpected, Some(rule)) => return format!("bug: {rule}"),
-            (Verdict::Unexpected, None) => return self.verdict.text().to_owned(),
-            (Verdict::AsExpected, _) => {}
+        match (self.verdict, self.unnamed_bugs().next()) {
+            (Verdict::Unexpected, Some(bug)) => format!("bug: {}", bug.rule),
+            (Verdict::Unexpected | Verdict::Unfinished | Verdict::Panicked, _) => self.verdict.text().to_owned(),
+            (Verdict::AsExpected, _) => self.harm().unwrap_or_else(|| "nothing lost".to_owned()),
         }
+    }
+
+    /// The worst thing that happened to the data, if anything did.
+    fn harm(&self) -> Option<String> {
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         let groups = self.groups.unwrap_or_default();
         let is_bug = |rule| self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
@@ -254,7 +256,7 @@ impl RunReport {
             (false, false) => "lost, expected",
         };
         if let Some(finding) = self.broken_rule() {
-            return format!("{}, {}", finding.rule, if finding.ruling.is_bug() { "a bug" } else { "expected" });
+            return Some(format!("{}, {}", finding.rule, if finding.ruling.is_bug() { "a bug" } else { "expected" }));
         }
         let harm = [
             (self.destroyed(), lost),
@@ -265,15 +267,14 @@ impl RunReport {
             (self.out_of_order, "out of order"),
         ];
         match harm.iter().find(|(count, _)| *count > 0) {
-            Some((count, what)) => format!("{count} {what}"),
-            None if self.has_rewound() => "records read again".to_owned(),
-            None => "nothing lost".to_owned(),
+            Some((count, what)) => Some(format!("{count} {what}")),
+            None => self.has_rewound().then(|| "records read again".to_owned()),
         }
     }
 
     /// Whether nothing happened to the data that a user would mind.
     pub fn is_harmless(&self) -> bool {
-        self.verdict == Verdict::AsExpected && self.headline() == "nothing lost"
+        self.verdict == Verdict::AsExpected && self.harm().is_none()
     }
 
     /// Why the judge expects something that was found.
