@@ -73,11 +73,27 @@ struct Done {
 }
 
 impl Done {
-    /// Every variant that was played has the simulated verdict.
-    fn is_same(&self) -> bool {
-        self.variants.iter().all(|variant| variant.is_same || variant.real.is_none())
+    /// The worst result of its variants.
+    fn claim(&self) -> Claim {
+        self.variants.iter().map(|variant| variant.claim).max().unwrap_or(Claim::NotPlayed)
     }
 }
+
+/// What the simulated and the real run together say about a scenario's claim. Later values are worse.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Claim {
+    NotPlayed,
+    /// Both runs meet the expectations, and both or neither lose acknowledged records.
+    Holds,
+    /// Nothing contradicts the claim, but real processes cannot show what it is about.
+    NotObservable,
+    Fails,
+}
+
+/// Says what [`Claim::Holds`] means, below the results.
+const COMPARED: &str = "A claim holds if both runs meet the expectations, and both or neither lose\n\
+    acknowledged records. The numbers of records may differ.";
 
 #[derive(Clone, Serialize, Deserialize)]
 struct DoneVariant {
@@ -85,10 +101,26 @@ struct DoneVariant {
     simulated: String,
     /// `None`: it was not played.
     real: Option<String>,
-    is_same: bool,
+    claim: Claim,
     /// Why it was not played, or what differs.
     remarks: Vec<String>,
+    /// Expectations that were not checked on real processes.
     not_observed: Vec<String>,
+}
+
+impl DoneVariant {
+    /// Whether the claim holds on both, in words.
+    fn result(&self) -> String {
+        let (hidden, remarks) = (self.not_observed.join(", "), self.remarks.join("; "));
+        match self.claim {
+            Claim::NotPlayed => "not played".to_owned(),
+            Claim::Holds if self.not_observed.is_empty() => "yes".to_owned(),
+            Claim::Holds => format!("yes (not checked: {hidden})"),
+            Claim::NotObservable => format!("not observable: {hidden}"),
+            Claim::Fails if self.not_observed.is_empty() => format!("no: {remarks}"),
+            Claim::Fails => format!("no: {remarks} (not checked: {hidden})"),
+        }
+    }
 }
 
 /// A variant of one scenario, on both.
@@ -100,23 +132,39 @@ struct Pair {
 impl Pair {
     fn done(&self) -> DoneVariant {
         let Pair { simulated, real } = self;
-        let (mut remarks, not_observed) = match real {
-            Ok(real) => (real.problems.clone(), real.not_observed.clone()),
-            Err(missing) => (vec![format!("needs {missing}")], Vec::new()),
+        let (claim, remarks) = match real {
+            Err(missing) => (Claim::NotPlayed, vec![format!("needs {missing}")]),
+            Ok(real) => match objections(simulated, real) {
+                remarks if !remarks.is_empty() => (Claim::Fails, remarks),
+                none if is_observable(simulated, real) => (Claim::Holds, none),
+                none => (Claim::NotObservable, none),
+            },
         };
-        let loses_alike = |real: &RunReport| (real.destroyed() > 0) == (simulated.destroyed() > 0);
-        if remarks.is_empty() && !real.as_ref().is_ok_and(loses_alike) {
-            remarks.push("only one of the two runs lost acknowledged records".to_owned());
-        }
         DoneVariant {
             label: simulated.label.clone(),
             simulated: simulated.headline(),
             real: real.as_ref().ok().map(RunReport::headline),
-            is_same: real.as_ref().is_ok_and(|real| real.verdict == simulated.verdict && loses_alike(real)),
+            claim,
             remarks,
-            not_observed,
+            not_observed: real.as_ref().map(|real| real.not_observed.clone()).unwrap_or_default(),
         }
     }
+}
+
+/// Why the claim does not hold on both.
+fn objections(simulated: &RunReport, real: &RunReport) -> Vec<String> {
+    let mut objections = real.problems.clone();
+    objections.extend(simulated.problems.iter().map(|problem| format!("in the simulation, {problem}")));
+    if objections.is_empty() && (real.destroyed() > 0) != (simulated.destroyed() > 0) {
+        objections.push("only one of the two runs lost acknowledged records".to_owned());
+    }
+    objections
+}
+
+/// False if real processes cannot show something that the simulation found as expected, or any expectation at all.
+fn is_observable(simulated: &RunReport, real: &RunReport) -> bool {
+    let was_found = |name: &str| simulated.expectations.iter().any(|it| it.metric == name && it.actual > 0);
+    !real.not_observed.iter().any(|name| was_found(name) || real.expectations.is_empty())
 }
 
 pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exit> {
@@ -160,11 +208,19 @@ pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exi
         RunFormat::Json => print(&(serde_json::to_string_pretty(&done)? + "\n"))?,
         RunFormat::Human | RunFormat::Junit => print(&summary(&done, &name, &table))?,
     }
-    Ok(match (done.len() == all, done.iter().all(|done| done.is_same())) {
+    Ok(match (done.len() == all, done.iter().all(|done| done.claim() != Claim::Fails)) {
         (false, _) => Exit::Broken,
         (true, false) => Exit::Unexpected,
         (true, true) => Exit::AsExpected,
     })
+}
+
+/// The JSON for one scenario: all runs, and the comparison of each variant.
+#[derive(Serialize)]
+struct Compared<'a> {
+    #[serde(flatten)]
+    report: Report<'a>,
+    variants: &'a [DoneVariant],
 }
 
 /// Prints both reports on one scenario.
@@ -191,13 +247,16 @@ fn one(
             }
         }
     }
-    let played = pairs.iter().filter(|pair| pair.real.is_ok()).count();
-    if played == 0 {
+    if pairs.iter().all(|pair| pair.real.is_err()) {
         complain(&format!("no variant of {} can be played on {name}", scenario.name));
         return Ok(Exit::Usage);
     }
+    let variants: Vec<DoneVariant> = pairs.iter().map(Pair::done).collect();
     match args.format {
-        RunFormat::Json => print(&Report::of(&reports).to_json())?,
+        RunFormat::Json => {
+            let compared = Compared { report: Report::of(&reports), variants: &variants };
+            print(&(serde_json::to_string_pretty(&compared)? + "\n"))?;
+        }
         RunFormat::Junit => print(&junit(&reports)?)?,
         RunFormat::Human => {
             for report in &mut reports {
@@ -205,20 +264,22 @@ fn one(
                 report.label = if report.label == "-" { place.to_owned() } else { format!("{} {place}", report.label) };
             }
             let detail = if args.verbose { Detail::Everything } else { Detail::Brief };
-            let same = pairs.iter().filter(|pair| pair.done().is_same).count();
-            let mut text = human(&reports, stdout_look(), detail);
-            let _ = writeln!(text, "The same verdict on {name}: {same} of {played} variants");
-            let mut hidden: Vec<&String> = reports.iter().flat_map(|report| &report.not_observed).collect();
-            hidden.sort_unstable();
-            hidden.dedup();
-            if !hidden.is_empty() {
-                let hidden: Vec<&str> = hidden.into_iter().map(String::as_str).collect();
-                let _ = writeln!(text, "Not checked there, because only a simulation sees it: {}", hidden.join(", "));
-            }
-            print(&text)?;
+            print(&(human(&reports, stdout_look(), detail) + &closing_lines(&variants, &name)))?;
         }
     }
     Ok(Exit::of_runs(&reports))
+}
+
+/// Counts the variants whose claim holds, and names everything that failed or was not checked.
+fn closing_lines(variants: &[DoneVariant], name: &str) -> String {
+    let played = || variants.iter().filter(|variant| variant.claim != Claim::NotPlayed);
+    let (holds, all) = (played().filter(|variant| variant.claim == Claim::Holds).count(), played().count());
+    let mut text = format!("The claim holds in the simulation and on {name}: {holds} of {all} variants\n");
+    for variant in played().filter(|variant| variant.claim != Claim::Holds || !variant.not_observed.is_empty()) {
+        let label = if variant.label == "-" { String::new() } else { format!("{}: ", variant.label) };
+        let _ = writeln!(text, "  {label}{}", variant.result());
+    }
+    text + COMPARED + "\n"
 }
 
 /// Every variant, until somebody wants to stop. `longest_ms`: those that take longer are not played.
@@ -303,43 +364,39 @@ fn read(file: &Path) -> BTreeMap<String, Done> {
     lines.map(|done| (done.scenario.clone(), done)).collect()
 }
 
-/// Scenarios with the same verdict, with another one, and those that were not played.
-fn sorted<'a>(done: &[&'a Done]) -> [Vec<&'a Done>; 3] {
-    let (played, left_out): (Vec<&Done>, Vec<&Done>) =
-        done.iter().copied().partition(|done| done.variants.iter().any(|variant| variant.real.is_some()));
-    let (same, different) = played.into_iter().partition(|done| done.is_same());
-    [same, different, left_out]
+/// Scenarios whose claim holds, is not observable or fails, and those that were not played.
+fn sorted<'a>(done: &[&'a Done]) -> [Vec<&'a Done>; 4] {
+    let with = |claim| done.iter().copied().filter(|done| done.claim() == claim).collect();
+    [Claim::Holds, Claim::NotObservable, Claim::Fails, Claim::NotPlayed].map(with)
 }
 
 fn summary(done: &[&Done], name: &str, table: &Path) -> String {
-    let [same, different, left_out] = sorted(done);
-    let played = same.len() + different.len();
-    let mut text = format!("{} of {played} scenarios have the same verdict on {name}\n", same.len());
-    for done in different {
-        for variant in done.variants.iter().filter(|variant| variant.real.is_some() && !variant.is_same) {
-            let remark = variant.remarks.first().map(String::as_str).unwrap_or_default();
-            let _ = writeln!(text, "  {} {}: {remark}", done.scenario, variant.label);
+    let [holds, hidden, fails, left_out] = sorted(done);
+    let played = done.len() - left_out.len();
+    let mut text = format!("The claim holds in the simulation and on {name}: {} of {played} scenarios\n", holds.len());
+    for done in hidden.iter().chain(&fails) {
+        for variant in done.variants.iter().filter(|variant| variant.claim > Claim::Holds) {
+            let _ = writeln!(text, "  {} {}: {}", done.scenario, variant.label, variant.result());
         }
     }
+    let _ = writeln!(text, "{COMPARED}");
     let _ = writeln!(text, "{} need what only a simulation has\ntable: {}", left_out.len(), table.display());
     text
 }
 
 /// The table of `docs/fidelity.md`.
 fn markdown(done: &[&Done], name: &str) -> String {
-    let [same, different, left_out] = sorted(done);
-    let mut text = format!("| Scenario | Variant | Simulated | {name} | Same verdict |\n|---|---|---|---|---|\n");
-    for done in same.iter().chain(&different) {
+    let [holds, hidden, fails, left_out] = sorted(done);
+    let mut text =
+        format!("| Scenario | Variant | Simulated | {name} | Claim holds on both |\n|---|---|---|---|---|\n");
+    for done in holds.iter().chain(&hidden).chain(&fails) {
         for variant in &done.variants {
-            let Some(real) = &variant.real else { continue };
-            let verdict = match variant.is_same {
-                true => "yes".to_owned(),
-                false => format!("no: {}", variant.remarks.join("; ").replace('|', "\\|")),
-            };
-            let DoneVariant { label, simulated, .. } = variant;
-            let _ = writeln!(text, "| `{}` | {label} | {simulated} | {real} | {verdict} |", done.scenario);
+            let DoneVariant { label, simulated, real: Some(real), .. } = variant else { continue };
+            let result = variant.result().replace('|', "\\|");
+            let _ = writeln!(text, "| `{}` | {label} | {simulated} | {real} | {result} |", done.scenario);
         }
     }
+    let _ = writeln!(text, "\n{COMPARED}");
     let _ = writeln!(text, "\nNot played, because they need what only a simulation has:\n");
     let mut needs: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for done in left_out {
@@ -350,4 +407,52 @@ fn markdown(done: &[&Done], name: &str) -> String {
         let _ = writeln!(text, "- {need}: {}", scenarios.join(", "));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::outcome::Violation;
+
+    /// A run without faults stands in for both runs. `broken`: the invariant that its observer reports.
+    fn done(expect: &str, broken: Option<&'static str>) -> DoneVariant {
+        let text = format!(
+            "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
+             [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\nacks = 'all'\n\
+             [expect]\n'*' = {{ {expect} }}\n"
+        );
+        let scenario = crate::scenario::parse("mine", "", &text).unwrap_or_else(|e| panic!("{}", e.render(false, 100)));
+        let mut outcome = run_one(&scenario, 0, 1);
+        outcome.violations.extend(broken.map(|name| Violation {
+            name,
+            at: outcome.ended_at,
+            partition: "orders-0".to_owned(),
+            detail: String::new(),
+            group: None,
+            machine: None,
+            offset: None,
+        }));
+        let simulated = RunReport::of(&scenario, 0, &outcome);
+        let real = RunReport::on_real_processes((&scenario, 0), &outcome, &simulated, "Kafka".to_owned());
+        Pair { simulated, real: Ok(real) }.done()
+    }
+
+    #[test]
+    fn a_finding_that_real_processes_cannot_show_is_named_and_not_counted() {
+        let variants = vec![done("lost = 0, quorum-superset = '> 0'", Some("quorum-superset")), done("lost = 0", None)];
+        let lines = closing_lines(&variants, "Kafka");
+        assert!(lines.contains("1 of 2 variants\n  not observable: quorum-superset\n"), "{lines}");
+        let done = Done { scenario: "mine".to_owned(), hash: String::new(), on: "Kafka".to_owned(), variants };
+        assert!(summary(&[&done], "Kafka", Path::new("table")).contains("0 of 1 scenarios"));
+        assert!(markdown(&[&done], "Kafka").contains("| nothing lost | not observable: quorum-superset |"));
+        assert!(serde_json::to_string(&done).expect("plain data").contains(r#""claim":"not-observable""#));
+    }
+
+    #[test]
+    fn a_claim_holds_only_as_far_as_it_was_checked() {
+        let result = |expect| done(expect, None).result();
+        assert_eq!(result("lost = 0, quorum-superset = 0"), "yes (not checked: quorum-superset)");
+        assert_eq!(result("quorum-superset = 0"), "not observable: quorum-superset");
+        assert!(result("lost = '> 0'").starts_with("no: expected lost > 0"), "it fails on both");
+    }
 }

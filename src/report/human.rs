@@ -115,6 +115,7 @@ fn summary(runs: &[RunReport], look: Look) -> String {
         lost => look.paint("33", &format!("{lost} acknowledged records lost")),
     };
     let claims = match unexpected {
+        0 if runs.iter().any(|run| !run.not_observed.is_empty()) => "some claims were not checked".to_owned(),
         0 => "every claim holds".to_owned(),
         count => look.paint("1;31", &format!("{count} not as expected")),
     };

@@ -255,6 +255,13 @@ fn an_expectation_that_is_not_met_is_unexpected() {
 }
 
 #[test]
+fn a_claim_that_was_not_checked_is_not_said_to_hold() {
+    let report = RunReport { not_observed: vec!["quorum-superset".to_owned()], ..judged("1", true) };
+    let text = human(&[report], LOOK, Detail::Brief);
+    assert!(text.ends_with("some claims were not checked\n"), "{text}");
+}
+
+#[test]
 fn acks_0_counts_what_was_sent_and_is_missing() {
     let report = judged("0", true);
     assert_eq!(report.verdict, Verdict::AsExpected);
