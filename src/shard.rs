@@ -25,6 +25,8 @@ pub trait Plan: Clone + PartialEq + Serialize + DeserializeOwned {
     fn blocks(&self) -> u64;
     /// The command line that does all of it on one machine.
     fn command(&self) -> String;
+    /// The input that makes `other` differ although it has the same command: `the scenario min-isr-1`.
+    fn changed_input(&self, other: &Self) -> String;
 }
 
 /// One of the parts into which work is cut: every so many blocks of it.
@@ -168,6 +170,8 @@ pub enum JoinError {
     Builds([String; 2]),
     #[error("{} and {} do not belong together:\n  {}\n  {}", .0[0], .0[1], .1[0], .1[1])]
     Plans([String; 2], [String; 2]),
+    #[error("{} and {} ran the same command, but {} changed between them", .0[0], .0[1], .1)]
+    Inputs([String; 2], String),
     #[error("{} and {} belong to different numbers of shards", .0[0], .0[1])]
     Cuts([String; 2]),
     /// A line each.
@@ -190,11 +194,14 @@ pub fn join<'a, P: Plan>(
     for (name, kept) in files {
         let Head { schema: _, build, plan, shard } = &kept.head;
         let names = [first_name.clone(), name.clone()];
-        if *plan != first.plan {
+        if plan.command() != first.plan.command() {
             return Err(JoinError::Plans(names, [first.plan.command(), plan.command()]));
         }
         if *build != first.build {
             return Err(JoinError::Builds(names));
+        }
+        if *plan != first.plan {
+            return Err(JoinError::Inputs(names, first.plan.changed_input(plan)));
         }
         if shard.of != first.shard.of {
             return Err(JoinError::Cuts(names));
@@ -244,6 +251,10 @@ mod tests {
 
         fn command(&self) -> String {
             format!("count to {}", self.to)
+        }
+
+        fn changed_input(&self, _: &Count) -> String {
+            unreachable!("the command says everything")
         }
     }
 

@@ -400,6 +400,34 @@ fn only_merge_adds_a_campaign_to_its_coverage_file() {
     assert!(first.is_some() && second != first);
     assert_eq!((code(&run("merge first")), store()), (0, second), "merging again changes nothing");
     assert_eq!(fuzz("groups"), 2, "the seeds of another profile mean other scenarios");
+    let again = text(&run("fuzz --seeds 2 --coverage known.json --profile storage --shard 1/1 --out first").stderr);
+    assert!(again.contains("the coverage file known.json (every merge adds to it) has changed"), "{again}");
+}
+
+#[test]
+fn a_coverage_file_that_cannot_be_written_does_not_cost_the_campaign() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
+    let shard = "fuzz --seeds 2 --coverage kept/known.json --shard 1/1 --out campaign";
+    assert_eq!((code(&run(shard)), dir.path().join("campaign").exists()), (2, false));
+    fs::create_dir(dir.path().join("kept")).expect("a temporary directory can be written");
+    assert_eq!(code(&run(shard)), 0);
+    fs::remove_dir(dir.path().join("kept")).expect("it is empty");
+    assert_eq!((code(&run("merge campaign")), dir.path().join("campaign/report.html").exists()), (2, true));
+}
+
+#[test]
+fn a_scenario_that_was_edited_between_two_shards_is_named() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let said = |command: &str| text(&faultline(&command.split(' ').collect::<Vec<_>>(), dir.path()).stderr);
+    write(dir.path(), "mine.toml", &scenario("lost-write = 0"));
+    said("run mine.toml --shard 1/2 --out shared");
+    write(dir.path(), "mine.toml", &scenario("lost-write = \"> 0\""));
+    said("run mine.toml --shard 2/2 --out shared");
+    let merged = said("merge shared");
+    assert!(merged.contains("ran the same command, but the scenario mine changed between them"), "{merged}");
+    let again = said("run mine.toml --shard 1/2 --out shared");
+    assert!(again.contains("the scenario mine has changed since this shard began"), "{again}");
 }
 
 #[test]

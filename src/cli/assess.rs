@@ -99,6 +99,12 @@ impl shard::Plan for Cells {
     fn command(&self) -> String {
         command(&self.options)
     }
+
+    fn changed_input(&self, _: &Cells) -> String {
+        let Options { properties, producer, scenario, .. } = &self.options;
+        let files = [properties, producer, scenario].into_iter().flatten().map(|file| file.display().to_string());
+        format!("the file {}", files.collect::<Vec<_>>().join(" or "))
+    }
 }
 
 impl Cells {

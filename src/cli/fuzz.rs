@@ -177,7 +177,12 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
 fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Result<Steering> {
     let file = path.display().to_string();
     let store = match path.exists() {
-        false if will_be_merged => Store::new(profile),
+        false if will_be_merged => {
+            if let Some(directory) = path.parent().filter(|parent| *parent != Path::new("") && !parent.is_dir()) {
+                bail!("`faultline merge` could not create {file}, because {} is not a directory", directory.display());
+            }
+            Store::new(profile)
+        }
         false => bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it"),
         true => {
             let text = std::fs::read_to_string(path).with_context(|| file.clone())?;

@@ -181,9 +181,6 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     }
     let mut report = Report::of(campaign, &tally, failures);
     report.coverage = Some(discovery);
-    if let Some(steering) = &campaign.steering {
-        learn(steering, &tally).with_context(|| steering.file.clone())?;
-    }
     let page = out.join("report.html");
     fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
     fs::write(&page, report.page(&command(args))?)?;
@@ -195,6 +192,10 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
             HumanOrJson::Json => report.json(),
         },
     )?;
+    // Last, so that a coverage file that cannot be written does not cost the report.
+    if let Some(steering) = &campaign.steering {
+        learn(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
+    }
     let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
     tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
     Ok(exit(&tally))

@@ -29,8 +29,8 @@ pub struct Scenarios {
     paths: Vec<String>,
     seed: Option<u64>,
     seeds: u64,
-    /// Hashes of what they say.
-    scenarios: Vec<String>,
+    /// The name of each, and a hash of what it says.
+    scenarios: Vec<(String, String)>,
 }
 
 impl Plan for Scenarios {
@@ -44,6 +44,13 @@ impl Plan for Scenarios {
     fn command(&self) -> String {
         let seed = self.seed.map_or_else(String::new, |seed| format!(" --seed {seed}"));
         format!("faultline run {}{seed} --seeds {}", self.paths.join(" "), self.seeds)
+    }
+
+    fn changed_input(&self, other: &Scenarios) -> String {
+        match self.scenarios.iter().zip(&other.scenarios).find(|(ours, theirs)| ours != theirs) {
+            Some(((name, _), (other, _))) if name == other => format!("the scenario {name}"),
+            Some(_) | None => "the list of scenarios".to_owned(),
+        }
     }
 }
 
@@ -61,7 +68,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             paths: args.paths.iter().map(|path| path.display().to_string()).collect(),
             seed: args.seed,
             seeds: args.seeds,
-            scenarios: scenarios.iter().map(hash).collect(),
+            scenarios: scenarios.iter().map(|scenario| (scenario.name.clone(), hash(scenario))).collect(),
         };
         let begun = Log::open(plan, shard, out, stop)?;
         let next = shard.block(begun.done());

@@ -105,11 +105,14 @@ fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> 
         file.write_all(text.as_bytes())?;
         return Ok((file, Kept { head, blocks: Vec::new(), length: text.len() }));
     };
-    if kept.head.plan != head.plan {
+    if kept.head.plan.command() != head.plan.command() {
         bail!("it belongs to another command, `{}`: use another --out", kept.head.plan.command());
     }
     if kept.head.build != head.build {
         bail!("another build of Faultline began it: continue with that one, or use another --out");
+    }
+    if kept.head.plan != head.plan {
+        bail!("{} has changed since this shard began: use another --out", kept.head.plan.changed_input(&head.plan));
     }
     file.set_len(kept.length as u64)?;
     Ok((file, kept))

@@ -77,6 +77,14 @@ impl Plan for Campaign {
             profile.name()
         )
     }
+
+    fn changed_input(&self, other: &Campaign) -> String {
+        match (&self.own, &self.steering) {
+            (Some(own), _) if self.own != other.own => format!("the scenario {}", own.file),
+            (_, Some(steering)) => format!("the coverage file {} (every merge adds to it)", steering.file),
+            (_, None) => "the campaign".to_owned(),
+        }
+    }
 }
 
 impl Campaign {

@@ -178,7 +178,14 @@ impl Report {
             1 => "1 failure".to_owned(),
             n => format!("{n} distinct failures"),
         };
-        if new > 0 { format!("{verdict}, {new} of them new") } else { verdict }
+        let is_compared = self.failures.iter().any(|failure| failure.is_new.is_some());
+        match (self.failures.len(), new) {
+            _ if !is_compared => verdict,
+            (1, 0) => format!("{verdict} (not new)"),
+            (1, _) => format!("{verdict} (new)"),
+            (_, 0) => format!("{verdict} (none new)"),
+            _ => format!("{verdict} ({new} new)"),
+        }
     }
 
     /// What was run, and how much of it failed.
@@ -211,7 +218,9 @@ impl Report {
 
     /// What the runs reached, and whether more of them would reach more, by the same estimate.
     fn reach(&self) -> String {
-        let Some(Discovery { points, new_points, reached_once, never_reached, .. }) = &self.coverage else {
+        let Some(Discovery { points, new_points, reached_once, never_reached, phases_never_reached, .. }) =
+            &self.coverage
+        else {
             return String::new();
         };
         let never: usize = never_reached.values().map(Vec::len).sum();
@@ -220,7 +229,11 @@ impl Report {
             Some(runs) => format!("About one in {runs} further runs would reach a new point."),
             None => "More seeds will hardly reach another point.".to_owned(),
         };
-        format!("Coverage: {points} points were reached, {new_points} of them new, and {never} never.\n{outlook}\n")
+        let (phases, never) = (count(phases_never_reached.len() as u64, "phase"), count(never as u64, "other point"));
+        format!(
+            "Coverage: {points} points were reached, {new_points} of them new.\nNever reached: {phases} and {never}.\n\
+             {outlook}\n"
+        )
     }
 
     pub fn text(&self) -> String {
@@ -255,6 +268,7 @@ mod tests {
 
     use super::*;
     use crate::fuzz::Profile;
+    use crate::fuzz::coverage::Coverage;
     use crate::judge::{Failure, Signature};
 
     /// A merged campaign of 3,000 runs with failures that so many of them show.
@@ -284,9 +298,24 @@ mod tests {
     }
 
     #[test]
+    fn a_report_says_that_no_failure_is_new() {
+        assert!(merged(&[2]).text().starts_with("1 failure (not new) in 3000 runs"));
+    }
+
+    #[test]
+    fn the_page_says_which_run_it_describes_and_what_no_run_reached() {
+        let mut report = merged(&[2]);
+        report.failures[0].explanation = vec!["the story".to_owned()];
+        report.coverage = Some(Discovery::of(&Coverage::default(), [].into_iter()));
+        let page = report.page("faultline merge campaign").expect("the template is valid");
+        let parts = ["seed 1, before shrinking", "record 7", "run of the shrunk", "the story", "follower: truncating"];
+        assert!(parts.map(|part| page.find(part).unwrap_or_else(|| panic!("no {part} in {page}"))).is_sorted());
+    }
+
+    #[test]
     fn what_is_new_comes_first() {
         let report = merged(&[2, 2, 2]);
-        assert!(report.text().starts_with("3 distinct failures, 1 of them new in 3000 runs of profile all"));
+        assert!(report.text().starts_with("3 distinct failures (1 new) in 3000 runs of profile all"));
         let page = report.page("faultline merge campaign").expect("the template is valid");
         let place = |text: &str| page.find(text).unwrap_or_else(|| panic!("no {text} in {page}"));
         assert!(place("</span> rule-1") < place("<h2>rule-0") && place("<h2>rule-0") < place("<h2>rule-2"));

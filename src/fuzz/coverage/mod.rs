@@ -79,7 +79,13 @@ impl Coverage {
         self.0.iter().flat_map(|(of, all)| all.iter().map(move |(name, reached)| (&**of, &**name, reached)))
     }
 
-    /// By situation, the faults that have hit the same role only in other phases; and the decisions that no run reached.
+    /// The situations that no fault has hit.
+    fn phases_never_reached(&self) -> Vec<&'static str> {
+        situations::ALL.into_iter().filter(|situation| !self.0.contains_key(*situation)).collect()
+    }
+
+    /// For each other situation, the faults that have hit its role only in other phases. Also the decisions that no run
+    /// reached.
     fn never_reached(&self) -> BTreeMap<String, Vec<String>> {
         let missing = |(situation, reached): (&String, &BTreeMap<String, Reached>)| {
             let of_role = self.iter().filter(|(other, ..)| other.split(':').next() == situation.split(':').next());
@@ -102,6 +108,7 @@ pub struct Discovery {
     pub new_points: usize,
     /// New points that only one run reached.
     pub reached_once: u64,
+    pub phases_never_reached: Vec<&'static str>,
     pub never_reached: BTreeMap<String, Vec<String>>,
     /// Runs and the points that they reached, after 1, 2, 4, … blocks and at the end.
     pub curve: Vec<(u64, usize)>,
@@ -124,7 +131,8 @@ impl Discovery {
         let reached_once =
             all.iter().filter(|(of, name, reached)| reached.runs == 1 && is_new(of, name)).count() as u64;
         let points = all.iter().count();
-        Discovery { points, new_points: points - known, reached_once, never_reached: all.never_reached(), curve }
+        let (phases_never_reached, never_reached) = (all.phases_never_reached(), all.never_reached());
+        Discovery { points, new_points: points - known, reached_once, phases_never_reached, never_reached, curve }
     }
 }
 
@@ -243,5 +251,7 @@ mod tests {
         assert_eq!((discovery.points, discovery.reached_once, discovery.curve), (4, 2, vec![(100, 4)]));
         assert_eq!(discovery.never_reached["leader: alone in the ISR"], ["crash"]);
         assert_eq!(discovery.never_reached[DECISION].len(), Defect::ALL.len() - 2);
+        assert!(discovery.phases_never_reached.contains(&"follower: truncating"));
+        assert_eq!(discovery.phases_never_reached.len(), situations::ALL.len() - 2);
     }
 }

@@ -16,6 +16,39 @@ const PHASE: Duration = Duration::from_secs(1);
 /// `role: phase`
 pub type Situation = &'static str;
 
+/// Every situation that [`of`] can return, so that a report can name those that no run reached.
+pub const ALL: [Situation; 29] = [
+    "broker: compacting",
+    "broker: deleting records",
+    "broker: recovering",
+    "broker: starting",
+    "broker: stopped",
+    "consumer: joining",
+    "consumer: processing",
+    "consumer: resetting its position",
+    "controller: changing metadata",
+    "controller: just elected",
+    "controller: stopped",
+    "follower: in sync",
+    "follower: out of sync",
+    "follower: truncating",
+    "follower: with a new leader",
+    "follower: without a leader",
+    "group coordinator: rebalancing",
+    "group coordinator: stable",
+    "leader: alone in the ISR",
+    "leader: changing the ISR",
+    "leader: just elected",
+    "leader: under-replicated",
+    "leader: with a full ISR",
+    "producer: aborting",
+    "producer: committing",
+    "producer: retrying",
+    "producer: sending",
+    "transaction coordinator: adding partitions",
+    "transaction coordinator: writing markers",
+];
+
 /// For each fault that started, its index in the schedule with each situation of its targets. A fault without a target
 /// concerns every machine.
 pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
@@ -33,6 +66,7 @@ pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
             hit.extend(cluster.situations(*machine, event.at).map(|situation| (*index, situation)));
         }
     }
+    debug_assert!(hit.iter().all(|(_, situation)| ALL.contains(situation)), "ALL lacks one of {hit:?}");
     hit
 }
 
