@@ -311,6 +311,8 @@ impl Shard {
 
     pub fn on_deadline(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
         if let TimerKey::Heartbeat { group, member } | TimerKey::Session { group, member } = key
+            // A group that has changed its protocol ignores the timers of the other one.
+            && matches!(self.groups.get(group), Some(Group::Classic(_))) == matches!(key, TimerKey::Heartbeat { .. })
             && self.forget_heard(group, member).is_some_and(|until| moment.now < until)
         {
             self.news.push(GroupNews::ExpiredEarly(group.clone()));
