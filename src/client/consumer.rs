@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::vec;
 
 use bytes::Bytes;
+use indexmap::IndexMap;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -18,6 +19,7 @@ use kafka_protocol::messages::{
     OffsetForLeaderEpochResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use rustc_hash::FxBuildHasher;
 use uuid::Uuid;
 
 use super::backoff::ExponentialBackoff;
@@ -133,6 +135,8 @@ pub struct Consumer {
     /// With `group.id`.
     group: Option<Box<Group>>,
     partitions: Vec<AssignedPartition>,
+    /// Where each partition is in `partitions`. A search would be too slow for thousands of them.
+    indexes: IndexMap<TopicPartition, usize, FxBuildHasher>,
     /// Raised by every `assign`: responses to requests of an earlier assignment are ignored.
     assignment: u64,
     /// The last place in the order of fetches that was given.
@@ -185,6 +189,7 @@ impl Consumer {
             metadata_version: 0,
             group,
             partitions: Vec::new(),
+            indexes: IndexMap::default(),
             assignment: 0,
             last_turn: 0,
             completed_fetches: VecDeque::new(),
@@ -205,12 +210,14 @@ impl Consumer {
         self.assignment += 1;
         self.completed_fetches.clear();
         let mut old = std::mem::take(&mut self.partitions);
+        self.indexes.clear();
         for partition in partitions {
             self.metadata.add_topic(&partition.topic);
             let kept = old.iter().position(|p| p.partition == partition).map(|i| old.swap_remove(i));
             let mut assigned = kept.unwrap_or_else(|| AssignedPartition::new(partition));
             assigned.is_buffered = false;
             assigned.retry_at = Time::ZERO;
+            self.indexes.entry(partition).or_insert(self.partitions.len());
             self.partitions.push(assigned);
         }
         self.run_once(self.world.now(), net);
@@ -331,8 +338,7 @@ impl Consumer {
     /// Sets the position of an assigned partition; false if it is not assigned. Acted on by the next poll or event.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
         let leader = self.metadata.leader(&partition.topic, partition.partition);
-        let assigned = self.partitions.iter_mut().find(|p| p.partition == *partition);
-        assigned.map(|p| p.seek(offset, leader)).is_some()
+        self.indexes.get(partition).map(|index| self.partitions[*index].seek(offset, leader)).is_some()
     }
 
     /// Has the positions looked up again at the log start, of all assigned partitions if none is named.
@@ -355,7 +361,7 @@ impl Consumer {
 
     /// Offset of the next record to be handed out; none if it is not known yet or the partition is not assigned.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.partitions.iter().find(|p| p.partition == *partition)?.position()
+        self.partitions[*self.indexes.get(partition)?].position()
     }
 
     /// Up to `max.poll.records` of what has arrived.

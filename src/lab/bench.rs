@@ -58,7 +58,10 @@ pub fn measure(ledger: &mut Ledger<'_>) {
         vec![speed(HEAVY, &heavy), per_frame(FRAME_HEAVY, &heavy)]
     });
     ledger.measure(&[GROUP], || vec![speed(GROUP, &timed(&group_scenario()))]);
-    ledger.measure(&[LARGE], || vec![speed(LARGE, &timed(&large_scenario()))]);
+    ledger.measure(&[LARGE], || vec![speed(LARGE, &timed(&large_scenario(&["orders", "payments"])))]);
+    ledger.measure(&[TWICE_AS_LARGE], || {
+        vec![speed(TWICE_AS_LARGE, &timed(&large_scenario(&["orders", "payments", "invoices", "refunds"])))]
+    });
     ledger.measure(&[SMALLEST], || vec![smallest_scenario()]);
     ledger.measure(&super::bench_log::NAMES, || super::bench_log::rows(super::bench_log::BATCHES));
 }
@@ -70,6 +73,7 @@ const HEAVY: &str = "1,000 unbatched records/s at acks=all";
 const FRAME_HEAVY: &str = "wire frame, 1,000 records/s";
 const GROUP: &str = "a group of 100 members over 300 partitions";
 const LARGE: &str = "50 brokers with 2,000 partitions";
+const TWICE_AS_LARGE: &str = "100 brokers with 4,000 partitions";
 const SMALLEST: &str = "smallest scenario";
 
 /// The ledger as a table of text.
@@ -149,13 +153,14 @@ fn group_scenario() -> Scenario {
     parse("bench", "", &text).expect("the benchmark's scenario is valid")
 }
 
-/// A cluster as large as those of many companies, with three controllers and a little traffic.
-fn large_scenario() -> Scenario {
-    let mut text =
-        "# Benchmark: 50 brokers, 2,000 partitions, 3 controllers.\nduration = \"60s\"\n[cluster]\nbrokers = 50\n\
+/// A cluster as large as those of many companies. It has 25 brokers, 1,000 partitions and a little traffic for each topic.
+fn large_scenario(topics: &[&str]) -> Scenario {
+    let brokers = 25 * topics.len();
+    let mut text = format!(
+        "# Benchmark: {brokers} brokers, 3 controllers.\nduration = \"60s\"\n[cluster]\nbrokers = {brokers}\n\
         controllers = 3\n"
-            .to_owned();
-    for topic in ["orders", "payments"] {
+    );
+    for topic in topics {
         text += &format!("[[topic]]\nname = \"{topic}\"\npartitions = 1000\nreplication-factor = 3\n");
         text += &format!(
             "[[workload]]\nkind = \"produce\"\ntopic = \"{topic}\"\nrecords = 6000\nrate = 100\nacks = \"all\"\n"
