@@ -1,5 +1,6 @@
 //! Three voters in every order of events: any message may arrive next, be late or be lost, any time may run out, and
-//! voters crash and restart. Epochs and logs are kept small.
+//! a voter may crash and restart. There are two epochs, one record of a client, one crash and two messages in flight at most.
+//! The debug profile explores less.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -16,6 +17,9 @@ use crate::world::Time;
 /// After this, every timer has run out.
 const LONG: Duration = Duration::from_secs(10);
 
+/// The id of a request whose sender has crashed. Other ids begin at 1.
+const ORPHAN: u64 = 0;
+
 #[derive(Clone, Copy)]
 struct Bounds {
     epoch: LeaderEpoch,
@@ -24,9 +28,15 @@ struct Bounds {
     snapshots: u32,
     /// A leader may remove one of three voters (`kraft.version` 1).
     removes: bool,
+    /// Voter 1 already leads epoch 1, and all have its first record. This leaves out the many orders of the first election.
+    is_led: bool,
     /// Messages on their way at the same time. Beyond that the oldest is lost.
     messages: usize,
 }
+
+/// One election, and nothing else.
+const ELECTION: Bounds =
+    Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 0, removes: false, is_led: false, messages: 2 };
 
 #[derive(Clone)]
 struct Node {
@@ -63,6 +73,14 @@ impl Node {
         self.bench.network.retain(counts);
         let excess = self.bench.network.len().saturating_sub(bounds.messages);
         self.bench.network.drain(..excess);
+    }
+
+    /// Its requests may still arrive. The next process uses their ids again, but has new connections and gets no responses.
+    fn crash(&mut self, id: BrokerId) {
+        self.crashes += 1;
+        self.bench.stop(id);
+        let is_its_request = |m: &&mut Message| m.from == id && matches!(m.payload, Payload::Request(_));
+        self.bench.network.iter_mut().filter(is_its_request).for_each(|request| request.id = ORPHAN);
     }
 
     fn successors(&self, bounds: Bounds) -> Vec<Node> {
@@ -109,10 +127,7 @@ impl Node {
                         });
                     }
                     if self.crashes < bounds.crashes {
-                        step(&|next| {
-                            next.crashes += 1;
-                            next.bench.stop(id);
-                        });
+                        step(&|next| next.crash(id));
                     }
                 }
                 None => step(&|next| next.bench.start(next.now, id)),
@@ -124,7 +139,7 @@ impl Node {
 
 fn key_of(message: &Message) -> u64 {
     let mut hasher = FxHasher::default();
-    (message.from, message.to).hash(&mut hasher);
+    (message.from, message.to, message.id == ORPHAN).hash(&mut hasher);
     match &message.payload {
         Payload::Request(request) => request.hash(&mut hasher),
         Payload::Response(Response { error, epoch, leader, vote_granted }, content) => {
@@ -135,19 +150,38 @@ fn key_of(message: &Message) -> u64 {
     hasher.finish()
 }
 
-/// Returns how many states there are, or what is wrong with one.
-fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
+fn first_node(bounds: Bounds, neglect: Neglect) -> Node {
     let mut bench = Bench::new(3, 0, neglect);
     if bounds.removes {
         bench.format(3);
     }
-    for id in 1..=3 {
-        bench.start(Time::ZERO, BrokerId(id));
+    // The election timer of voter 1 runs out first if the others start later.
+    let mut now = if bounds.is_led { Time::ZERO + LONG } else { Time::ZERO };
+    for (id, at) in [(1, Time::ZERO), (2, now), (3, now)] {
+        bench.start(at, BrokerId(id));
     }
-    let first = Node { bench, now: Time::ZERO, records: 0, crashes: 0, snapshots: 0 };
+    while bounds.is_led && (bench.committed.is_empty() || bench.voters.values().any(|voter| voter.log.is_empty())) {
+        now += Duration::from_millis(10);
+        (1..=3).for_each(|id| bench.settle(now, BrokerId(id)));
+        for message in std::mem::take(&mut bench.network) {
+            bench.deliver(now, message);
+        }
+    }
+    Node { bench, now, records: 0, crashes: 0, snapshots: 0 }
+}
+
+/// Returns how many states there are, or what is wrong with one.
+fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
+    visit_all(bounds, neglect, |_| {})
+}
+
+/// As [`explore`], and shows each state to `visit`.
+fn visit_all(bounds: Bounds, neglect: Neglect, mut visit: impl FnMut(&Node)) -> Result<usize, String> {
+    let first = first_node(bounds, neglect);
     let mut seen = FxHashSet::from_iter([first.key()]);
     let mut open = VecDeque::from([first]);
     while let Some(node) = open.pop_front() {
+        visit(&node);
         let successors = catch_unwind(AssertUnwindSafe(|| node.successors(bounds)));
         let successors = successors.map_err(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default())?;
         open.extend(successors.into_iter().filter(|next| seen.insert(next.key())));
@@ -159,14 +193,33 @@ fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
 fn no_order_of_events_breaks_a_promise() {
     // The larger one has some 400,000 states.
     let (epoch, records) = if cfg!(debug_assertions) { (LeaderEpoch(1), 1) } else { (LeaderEpoch(2), 0) };
-    let bounds = Bounds { epoch, records, crashes: 0, snapshots: 0, removes: false, messages: 2 };
+    let bounds = Bounds { epoch, records, ..ELECTION };
     let states = explore(bounds, Neglect::Nothing).expect("every promise is kept");
     assert!(states > 10_000, "only {states} states were reached");
 }
 
 #[test]
+fn a_crash_of_any_voter_breaks_no_promise() {
+    // With the election, there are some 270,000 states.
+    let bounds = Bounds { records: 1, crashes: 1, is_led: cfg!(debug_assertions), ..ELECTION };
+    explore(bounds, Neglect::Nothing).expect("every promise is kept");
+    explore(bounds, Neglect::Flush).expect_err("a crash loses a record");
+}
+
+#[test]
+fn a_record_across_a_leader_change_breaks_no_promise() {
+    // The larger one has some 1,200,000 states.
+    let (crashes, messages) = if cfg!(debug_assertions) { (0, 1) } else { (1, 2) };
+    let bounds = Bounds { epoch: LeaderEpoch(2), records: 1, crashes, is_led: true, messages, ..ELECTION };
+    let mut is_inherited = false;
+    let visit = |node: &Node| is_inherited |= node.bench.committed.iter().map(|record| record.epoch).eq([1, 1, 2]);
+    visit_all(bounds, Neglect::Nothing, visit).expect("every promise is kept");
+    assert!(is_inherited, "no second leader committed a log with the record of the first");
+}
+
+#[test]
 fn a_snapshot_in_place_of_the_log_breaks_no_promise() {
-    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 1, removes: false, messages: 2 };
+    let bounds = Bounds { snapshots: 1, ..ELECTION };
     let without = Bounds { snapshots: 0, ..bounds };
     let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
     assert!(with > without, "nobody took a snapshot in {with} states");
@@ -174,14 +227,14 @@ fn a_snapshot_in_place_of_the_log_breaks_no_promise() {
 
 #[test]
 fn a_voter_that_forgets_its_vote_is_noticed() {
-    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 1, snapshots: 0, removes: false, messages: 2 };
+    let bounds = Bounds { crashes: 1, ..ELECTION };
     let broken = explore(bounds, Neglect::Vote).expect_err("it votes twice");
     assert!(broken.contains("epoch 1 has two leaders"), "{broken}");
 }
 
 #[test]
 fn the_removal_of_any_voter_breaks_no_promise() {
-    let bounds = Bounds { epoch: LeaderEpoch(1), records: 0, crashes: 0, snapshots: 0, removes: true, messages: 2 };
+    let bounds = Bounds { removes: true, ..ELECTION };
     let without = Bounds { removes: false, ..bounds };
     let [with, without] = [bounds, without].map(|bounds| explore(bounds, Neglect::Nothing).expect("all are kept"));
     assert!(with > without, "nobody was removed in {with} states");
