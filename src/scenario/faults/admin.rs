@@ -523,6 +523,10 @@ fn topic_or_partition(
             .help("for example `target = \"orders\"` or `target = \"orders-0\"`");
         return None;
     }
+    // The first member of a group creates this topic. It has to move too before its brokers can go.
+    if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
+        return Some(of.value);
+    }
     if let Err(dangling) = names.topic_or_partition(&of.value) {
         note(dangling, &of.span, mistakes);
         return None;

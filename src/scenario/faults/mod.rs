@@ -233,12 +233,15 @@ impl<'a> Names<'a> {
         Err((format!("there is no client `{name}`"), help))
     }
 
-    fn group(&self, name: &str) -> Result<(), Dangling> {
-        let groups = self.draft.workloads.iter().filter_map(|workload| match &workload.kind {
+    fn groups(&self) -> impl Iterator<Item = &str> {
+        self.draft.workloads.iter().filter_map(|workload| match &workload.kind {
             Kind::Consume { membership, .. } => membership.as_ref().map(|membership| membership.group.as_str()),
             Kind::Produce { .. } => None,
-        });
-        let mut groups: BTreeSet<&str> = groups.collect();
+        })
+    }
+
+    fn group(&self, name: &str) -> Result<(), Dangling> {
+        let mut groups: BTreeSet<&str> = self.groups().collect();
         let settings = self.draft.workloads.iter().flat_map(|workload| &workload.config);
         let ids = settings.filter(|setting| setting.key.value == "transactional.id");
         groups.extend(ids.map(|setting| setting.value.value.as_str()));
