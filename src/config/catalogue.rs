@@ -468,7 +468,7 @@ const fn millis(min: i64) -> Kind {
 const STORED_COMPRESSIONS: Kind = Kind::Choice(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
 const CLEANUP_POLICIES: Kind = Kind::Choice(&["delete", "compact", "compact,delete", "delete,compact"]);
 
-/// Kafka's smallest segment: the overhead of one record of format 0 (`LegacyRecord.RECORD_OVERHEAD_V0`).
+/// Kafka's smallest segment before 4.0: the overhead of one record of format 0 (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const SEGMENT_BYTES_MIN: i64 = 14;
 
 const RECOVERIES: Kind = Kind::Choice(&["none", "rebootstrap"]);

@@ -9,8 +9,7 @@ pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 pub const GROUP_VERSION: &str = "group.version";
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
-/// The features that we know, with the lowest and the highest level (`Feature`). Kafka also has features for share groups and
-/// streams groups.
+/// The features that we know, with the lowest and the highest level (`Feature`).
 pub const FEATURES: [(&str, i16, i16); 5] = [
     (METADATA_VERSION, MetadataVersion::OLDEST.0, MetadataVersion::NEWEST.0),
     (ELR_VERSION, 0, 1),
@@ -18,6 +17,9 @@ pub const FEATURES: [(&str, i16, i16); 5] = [
     (KRAFT_VERSION, 0, 1),
     (TRANSACTION_VERSION, 0, 2),
 ];
+
+/// Kafka's features for share groups and streams groups. Their levels are stored for Kafka, and have no effect.
+pub const STORED_FEATURES: [(&str, i16, i16); 2] = [("share.version", 0, 2), ("streams.version", 0, 1)];
 
 /// A level of `metadata.version` (`MetadataVersion`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -33,6 +33,11 @@ pub struct BrokerConfig {
     pub metadata_version: MetadataVersion,
     /// `kraft.version` (0), which a new cluster is formatted with. With 1, voters can be added and removed (KIP-853).
     pub kraft_version: i16,
+    /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the classic protocol (KIP-848).
+    pub group_version: i16,
+    /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs that to fill segments quickly,
+    /// but Kafka does not start with such a log.
+    pub allows_small_segments: bool,
     /// `replica.lag.time.max.ms` (30000)
     pub replica_lag_time_max: Duration,
     /// `replica.fetch.wait.max.ms` (500)
@@ -127,6 +132,8 @@ impl Default for BrokerConfig {
             eligible_leader_replicas_version: 1,
             metadata_version: MetadataVersion::ELR,
             kraft_version: 0,
+            group_version: 1,
+            allows_small_segments: true,
             replica_lag_time_max: ms(30_000),
             replica_fetch_wait_max: ms(500),
             replica_fetch_min_bytes: 1,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use super::{BrokerConfig, Scope, modelled};
 
@@ -45,6 +46,12 @@ pub struct ConfigKey {
     broker_key: Option<&'static str>,
 }
 
+/// Kafka's smallest `segment.bytes` (KIP-1030).
+pub const SEGMENT_BYTES_MIN: i64 = 1 << 20;
+
+/// The default of `group.consumer.max.assignment.interval.ms`.
+pub const ASSIGNMENT_INTERVAL_MAX: Duration = Duration::from_secs(15);
+
 /// `ConfigDef.Type.PASSWORD`: values are never told.
 const PASSWORD: i8 = 9;
 
@@ -53,11 +60,40 @@ impl ConfigKey {
         self.kind == PASSWORD
     }
 
-    /// Kafka's words for a value that is no number although it must be one (`ConfigDef.parseType`).
-    pub fn not_a_number(&self, value: &str) -> Option<String> {
-        let kind = KINDS[self.kind as usize - 1];
-        let is_number = !matches!(kind, "INT" | "SHORT" | "LONG" | "DOUBLE") || value.trim().parse::<f64>().is_ok();
+    /// Kafka's words for a value that has not the type of this key (`ConfigDef.parseType`).
+    pub fn wrong_type(&self, value: &str) -> Option<String> {
+        let (kind, value) = (KINDS[self.kind as usize - 1], value.trim());
+        let is_number = match kind {
+            "BOOLEAN" if value.to_lowercase().parse::<bool>().is_err() => {
+                return Some("Expected value to be either true or false".to_owned());
+            }
+            "SHORT" => value.parse::<i16>().is_ok(),
+            "INT" => value.parse::<i32>().is_ok(),
+            "LONG" => value.parse::<i64>().is_ok(),
+            "DOUBLE" => value.parse::<f64>().is_ok(),
+            _ => true,
+        };
         (!is_number).then(|| format!("Not a number of type {kind}"))
+    }
+
+    /// Kafka's words for a value that it rejects at run time although the catalogue does not (`ConfigDef.Range`).
+    pub fn rejects(&self, value: &str, allows_small_segments: bool) -> Option<String> {
+        let Ok(number) = value.trim().parse::<i64>() else { return self.wrong_type(value) };
+        let (min, max) = match self.broker_key.unwrap_or(self.name) {
+            "log.segment.bytes" if !allows_small_segments => (SEGMENT_BYTES_MIN, i64::MAX),
+            "log.roll.jitter.ms" => (0, i64::MAX),
+            "log.local.retention.ms" | "log.local.retention.bytes" => (-2, i64::MAX),
+            "log.remote.copy.lag.ms" | "log.remote.copy.lag.bytes" => (-1, i64::MAX),
+            "max.decompressed.message.bytes" => (1, 2_147_483_639),
+            "compression.gzip.level" if number != -1 => (1, 9),
+            "compression.lz4.level" => (1, 17),
+            "compression.zstd.level" => (-131_072, 22),
+            "group.consumer.assignment.interval.ms" => (0, ASSIGNMENT_INTERVAL_MAX.as_millis() as i64),
+            _ => (i64::MIN, i64::MAX),
+        };
+        self.wrong_type(value)
+            .or_else(|| (number < min).then(|| format!("Value must be at least {min}")))
+            .or_else(|| (number > max).then(|| format!("Value must be no more than {max}")))
     }
 
     /// Where to read about it. Kafka sends its explanation.
@@ -101,6 +137,11 @@ fn keys(subject: Subject) -> impl Iterator<Item = &'static ConfigKey> {
 /// The key of that name, if Kafka has it.
 pub fn find(subject: Subject, name: &str) -> Option<&'static ConfigKey> {
     keys(subject).find(|key| key.name == name)
+}
+
+/// The broker's key that `listener.name.NAME.KEY` sets for one listener (`ListenerName.configPrefix`).
+pub fn of_listener(name: &str) -> Option<&'static ConfigKey> {
+    find(Subject::Broker, name.strip_prefix("listener.name.")?.split_once('.')?.1)
 }
 
 /// Keys that mean the same in other units; the first one that is set counts (`DynamicBrokerConfig.brokerConfigSynonyms`).

@@ -11,9 +11,9 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::state::{ControllerState, Decision};
-use super::topics::{ApiError, MAX_RECORDS_PER_USER_OP, check_config, error, repeated};
+use super::topics::{ApiError, MAX_RECORDS_PER_USER_OP, check_config, check_together, check_value, error, repeated};
 use crate::config::reference::{self, Subject};
-use crate::config::{self, ConfigError, GroupCoordinatorConfig, Scope};
+use crate::config::{self, ConfigError, Scope};
 use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, MetadataRecord, TOPIC_RESOURCE};
 use crate::protocol::wire::error_message;
 use crate::protocol::{BrokerId, ErrorCode};
@@ -188,10 +188,13 @@ fn alter_resource(
         return error(ErrorCode::InvalidRequest, message);
     }
     let mut records = Vec::new();
+    let mut after = current(state, resource).cloned().unwrap_or_default();
     for (change, operation) in changes.iter().zip(operations) {
         let before = current(state, resource).and_then(|configs| configs.get(change.key));
         let value = new_value(resource, change, operation, before)?;
         check_change(state, resource, change.key, value.as_deref())?;
+        after.remove(change.key);
+        after.extend(value.clone().map(|value| (change.key.to_owned(), value)));
         if before != value.as_ref() || resource.kind == BROKER_RESOURCE {
             records.push(MetadataRecord::Config {
                 resource_type: resource.kind,
@@ -200,6 +203,9 @@ fn alter_resource(
                 value,
             });
         }
+    }
+    if resource.kind == TOPIC_RESOURCE {
+        check_together(state, &after)?;
     }
     Ok(records)
 }
@@ -276,10 +282,10 @@ fn check_change(
     value: Option<&str>,
 ) -> Result<(), ApiError> {
     if resource.kind == TOPIC_RESOURCE {
-        return value.map_or(Ok(()), |value| check_config(key, value));
+        return value.map_or(Ok(()), |value| check_config(state, key, value));
     }
     if resource.kind == GROUP_RESOURCE {
-        return value.map_or(Ok(()), |value| check_of_group(&state.config.groups, key, value));
+        return value.map_or(Ok(()), |value| check_of_group(state, key, value));
     }
     if key == MIN_INSYNC_REPLICAS && state.image.has_elr() {
         if !resource.name.is_empty() {
@@ -292,18 +298,16 @@ fn check_change(
         }
     }
     let canonical = config::canonical_name(Scope::Broker, key);
-    let known = config::modelled(Scope::Broker).into_iter().find(|modelled| modelled.name == canonical);
-    // It is stored and reported, and has no effect.
-    if known.is_none()
-        && let Some(stored) = reference::find(Subject::Broker, key).filter(|key| key.is_dynamic)
-    {
-        return value.map_or(Ok(()), |value| check_type(stored, value, ErrorCode::InvalidRequest));
-    }
-    if !known.is_some_and(|known| is_dynamic(&known)) {
+    if !is_dynamic(canonical) {
         return error(ErrorCode::InvalidRequest, format!("Cannot update these configs dynamically: [{key}]"));
     }
-    match value.map_or(Ok(()), |value| config::check(Scope::Broker, key, value)) {
-        Ok(()) => Ok(()),
+    let Some(value) = value else { return Ok(()) };
+    if let Some(known) = reference::find(Subject::Broker, canonical).or_else(|| reference::of_listener(key)) {
+        check_value(state, known, value, ErrorCode::InvalidRequest)?;
+    }
+    match config::check(Scope::Broker, key, value) {
+        // A key that is not modelled is stored and reported, and has no effect.
+        Ok(()) | Err(ConfigError::NotModelled { .. } | ConfigError::Unknown { .. }) => Ok(()),
         Err(ConfigError::Invalid { key, value, expected }) => error(
             ErrorCode::InvalidRequest,
             format!("Invalid value {value} for configuration {key}: it must be {expected}"),
@@ -312,24 +316,21 @@ fn check_change(
     }
 }
 
-fn check_type(key: &reference::ConfigKey, value: &str, code: ErrorCode) -> Result<(), ApiError> {
-    let Some(reason) = key.not_a_number(value) else { return Ok(()) };
-    error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
-}
-
 /// `GroupConfig.validate`
-fn check_of_group(config: &GroupCoordinatorConfig, key: &str, value: &str) -> Result<(), ApiError> {
+fn check_of_group(state: &ControllerState, key: &str, value: &str) -> Result<(), ApiError> {
     let Some(known) = reference::find(Subject::Group, key) else {
         return error(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}"));
     };
-    check_type(known, value, ErrorCode::InvalidConfig)?;
+    if let Some(reason) = known.wrong_type(value) {
+        return error(ErrorCode::InvalidConfig, format!("Invalid value {value} for configuration {key}: {reason}"));
+    }
+    let config = &state.config.groups;
     let bounds = match key {
         "consumer.session.timeout.ms" => [config.consumer_min_session_timeout, config.consumer_max_session_timeout],
         "consumer.heartbeat.interval.ms" => {
             [config.consumer_min_heartbeat_interval, config.consumer_max_heartbeat_interval]
         }
-        // The default of `group.consumer.max.assignment.interval.ms`.
-        "consumer.assignment.interval.ms" => [Duration::ZERO, Duration::from_secs(15)],
+        "consumer.assignment.interval.ms" => [Duration::ZERO, reference::ASSIGNMENT_INTERVAL_MAX],
         _ => return Ok(()),
     };
     let [min, max] = bounds.map(|bound| bound.as_millis());
@@ -339,19 +340,18 @@ fn check_of_group(config: &GroupCoordinatorConfig, key: &str, value: &str) -> Re
     error(ErrorCode::InvalidConfig, format!("{key} must be in the range {min} to {max} inclusive."))
 }
 
-/// Whether a running broker takes a new value: the defaults of topics (`DynamicLogConfig.ReconfigurableConfigs`), and a few
-/// others (`DynamicBrokerConfig`).
-fn is_dynamic(key: &config::ModelledKey) -> bool {
-    const OTHERS: [&str; 5] = [
-        "log.cleaner.backoff.ms",
-        "producer.id.expiration.ms",
+/// Whether a broker's key can change at run time (`DynamicBrokerConfig.validateConfigs`). Kafka accepts every key that it
+/// does not know, because a plugin may read it.
+fn is_dynamic(key: &str) -> bool {
+    /// Kafka has these at run time only (`QuotaConfig`).
+    const THROTTLES: [&str; 3] = [
         "leader.replication.throttled.rate",
         "follower.replication.throttled.rate",
         "replica.alter.log.dirs.io.max.bytes.per.second",
     ];
-    if OTHERS.contains(&key.name) {
-        return true;
+    match reference::find(Subject::Broker, key) {
+        Some(known) => known.is_dynamic,
+        // Our other keys are mostly features, and UpdateFeatures changes those.
+        None => THROTTLES.contains(&key) || config::modelled(Scope::Broker).iter().all(|ours| ours.name != key),
     }
-    let topic_keys = config::modelled(Scope::Topic);
-    topic_keys.iter().any(|topic| Some(topic.name) == key.alias || topic.name == key.name)
 }

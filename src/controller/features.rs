@@ -10,7 +10,9 @@ use kafka_protocol::protocol::StrBytes;
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, error};
 use crate::config::BrokerConfig;
-use crate::config::features::{ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, level_name};
+use crate::config::features::{
+    ELR_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, STORED_FEATURES, level_name,
+};
 use crate::metadata::{BROKER_RESOURCE, MetadataRecord};
 use crate::protocol::ErrorCode;
 use crate::protocol::wire::error_message;
@@ -117,15 +119,16 @@ fn update_feature(
     if wanted < 0 {
         return invalid("A feature version cannot be less than 0.");
     }
-    // `kafka-features upgrade --release-version` names them too. Their level is kept for Kafka, and has no effect.
-    if ["share.version", "streams.version"].contains(&name) {
-        return Ok(Some(feature_level(name, wanted)));
-    }
-    let Some((_, min, max)) = FEATURES.iter().find(|(known, ..)| *known == name) else {
+    let Some(feature @ (_, min, max)) = FEATURES.iter().chain(&STORED_FEATURES).find(|(known, ..)| *known == name)
+    else {
         return invalid("Local controller does not support this feature.");
     };
     if !(*min..=*max).contains(&wanted) {
         return invalid(&format!("Local controller only supports versions {min}-{max}"));
+    }
+    // `kafka-features --release-version` names them too, although ApiVersions does not report them.
+    if STORED_FEATURES.contains(feature) {
+        return Ok(Some(feature_level(name, wanted)));
     }
     let current = state.image.level_of(name, &state.config);
     if wanted < current && !may_go_down {

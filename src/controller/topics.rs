@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::METADATA_TOPIC;
 use super::placement::{Placer, UsableBroker};
 use super::state::{ControllerState, Decision};
-use crate::config::reference::{self, Described, Settings, Subject};
+use crate::config::reference::{self, ConfigKey, Described, Settings, Subject};
 use crate::config::{self, ConfigError, Scope};
 use crate::metadata::{MetadataRecord, PartitionState, TOPIC_RESOURCE, directory};
 use crate::protocol::wire::error_message;
@@ -124,19 +124,50 @@ fn validate_new_topic_name(state: &ControllerState, name: &str) -> Result<(), Ap
     Ok(())
 }
 
-/// `LogConfig.validate`: every key of a topic that Kafka has is taken, also those that nothing here acts on.
-pub(super) fn check_config(key: &str, value: &str) -> Result<(), ApiError> {
+/// `LogConfig.validate` for one key. Every key that Kafka has is accepted, even if nothing here acts on it.
+pub(super) fn check_config(state: &ControllerState, key: &str, value: &str) -> Result<(), ApiError> {
+    if let Some(known) = reference::find(Subject::Topic, key) {
+        check_value(state, known, value, ErrorCode::InvalidConfig)?;
+    }
     let message = match config::check(Scope::Topic, key, value) {
         Ok(()) | Err(ConfigError::NotModelled { .. }) => return Ok(()),
         Err(ConfigError::Unknown { .. }) => format!("Unknown topic config name: {key}"),
         Err(ConfigError::Invalid { key, value, expected }) => {
-            let not_a_number = reference::find(Subject::Topic, key).and_then(|known| known.not_a_number(&value));
-            let reason = not_a_number.unwrap_or_else(|| format!("it must be {expected}"));
-            format!("Invalid value {value} for configuration {key}: {reason}")
+            format!("Invalid value {value} for configuration {key}: it must be {expected}")
         }
         Err(ConfigError::Conflict { message, .. }) => message,
     };
     error(ErrorCode::InvalidConfig, message)
+}
+
+/// Checks Kafka's type and bounds of a key, because Kafka may read this metadata log later.
+pub(super) fn check_value(
+    state: &ControllerState,
+    key: &ConfigKey,
+    value: &str,
+    code: ErrorCode,
+) -> Result<(), ApiError> {
+    let Some(reason) = key.rejects(value, state.config.allows_small_segments) else { return Ok(()) };
+    error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
+}
+
+/// What must hold between a topic's `own` keys and the settings of the server (`LogConfig.validateTopicLogConfigValues`).
+pub(super) fn check_together(state: &ControllerState, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
+    let defaults = &state.config.log.compaction;
+    let number = |key: &str| own.get(key)?.trim().parse::<u128>().ok();
+    let min = number("min.compaction.lag.ms").unwrap_or(defaults.min_compaction_lag.as_millis());
+    let max = number("max.compaction.lag.ms").unwrap_or(defaults.max_compaction_lag_ms.into());
+    if min > max {
+        let message =
+            format!("conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})");
+        return error(ErrorCode::InvalidConfig, message);
+    }
+    if own.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+        let message = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote \
+                       log storage.";
+        return error(ErrorCode::InvalidConfig, message);
+    }
+    Ok(())
 }
 
 fn create_topic(
@@ -149,8 +180,10 @@ fn create_topic(
         return error(ErrorCode::InvalidConfig, message);
     }
     for config in &topic.configs {
-        check_config(&config.name, config.value.as_deref().unwrap_or_default())?;
+        check_config(state, &config.name, config.value.as_deref().unwrap_or_default())?;
     }
+    let own = topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string()))).collect();
+    check_together(state, &own)?;
     let assignments = if topic.assignments.is_empty() {
         place_replicas(state, 0, topic.num_partitions, topic.replication_factor)?
     } else {
@@ -168,7 +201,6 @@ fn create_topic(
     for (partition, replicas) in (0..).zip(&assignments) {
         records.push(new_partition(state, topic_id, partition, replicas)?);
     }
-    let own = topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string()))).collect();
     let result = CreatableTopicResult::default()
         .with_name(topic.name.clone())
         .with_topic_id(topic_id)

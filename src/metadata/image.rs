@@ -448,7 +448,7 @@ impl MetadataImage {
     pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
         let finalized = self.features.get(feature).copied();
         match feature {
-            GROUP_VERSION => finalized.unwrap_or(1),
+            GROUP_VERSION => finalized.unwrap_or(config.group_version),
             TRANSACTION_VERSION => finalized.unwrap_or(config.transactions.transaction_version),
             KRAFT_VERSION => self.voters.is_some().into(),
             _ => finalized.unwrap_or(0),

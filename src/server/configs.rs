@@ -9,7 +9,8 @@ use kafka_protocol::messages::{DescribeConfigsRequest, ListConfigResourcesReques
 use kafka_protocol::protocol::StrBytes;
 
 use super::Node;
-use crate::config::reference::{self, Described, Settings, Source};
+use crate::config::reference::{self, ConfigKey, Described, Settings, Source, Subject};
+use crate::config::{self, Scope};
 use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE};
 use crate::protocol::wire::{error_message, message_of};
 use crate::protocol::{BrokerId, ErrorCode};
@@ -94,7 +95,11 @@ impl Node<'_> {
         };
         let is_broker = resource.resource_type == BROKER_RESOURCE;
         let wanted = described.into_iter().filter(|config| is_wanted(resource, config.key.name));
-        Ok(wanted.map(|config| result(config, is_broker, request)).collect())
+        let mut results: Vec<_> = wanted.map(|config| result(config, is_broker, request)).collect();
+        if is_broker {
+            results.extend(unlisted(settings, resource, request));
+        }
+        Ok(results)
     }
 
     /// Only a broker itself knows its configuration. `or`: what else the name could have been.
@@ -165,6 +170,40 @@ fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) 
         .with_synonyms(synonyms)
         .with_config_type(key.kind)
         .with_documentation(documentation)
+}
+
+/// Keys that are set at run time and are not in Kafka's table: throttles, and keys of listeners or plugins. A value of unknown
+/// type may be a password, so it is hidden (`KafkaConfig.maybeSensitive`).
+fn unlisted(
+    settings: &Settings<'_>,
+    resource: &DescribeConfigsResource,
+    request: &DescribeConfigsRequest,
+) -> Vec<DescribeConfigsResourceResult> {
+    let own = settings.broker.filter(|_| !resource.resource_name.is_empty());
+    let mut results: Vec<DescribeConfigsResourceResult> = Vec::new();
+    for (source, set) in [(Source::Broker, own), (Source::AllBrokers, settings.all_brokers)] {
+        for (name, value) in set.into_iter().flatten() {
+            let is_listed = reference::find(Subject::Broker, name).is_some();
+            if is_listed || !is_wanted(resource, name) || results.iter().any(|known| known.name.as_str() == name) {
+                continue;
+            }
+            let is_modelled = || config::scopes_of(name).contains(&Scope::Broker);
+            let is_sensitive = reference::of_listener(name).map_or_else(|| !is_modelled(), ConfigKey::is_sensitive);
+            let name = StrBytes::from_string(name.clone());
+            let value = (!is_sensitive).then(|| StrBytes::from_string(value.clone()));
+            let synonym = DescribeConfigsSynonym::default().with_name(name.clone()).with_value(value.clone());
+            let synonyms = request.include_synonyms.then(|| synonym.with_source(source as i8));
+            let result = DescribeConfigsResourceResult::default()
+                .with_name(name)
+                .with_value(value)
+                .with_config_source(source as i8)
+                .with_is_sensitive(is_sensitive)
+                .with_synonyms(synonyms.into_iter().collect())
+                .with_documentation(None);
+            results.push(result);
+        }
+    }
+    results
 }
 
 /// There is one logger, whose level nobody changes (`LoggingController`).
