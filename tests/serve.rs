@@ -12,13 +12,15 @@ use bytes::Bytes;
 use faultline::protocol::wire;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, CreateTopicsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
-    MetadataRequest, MetadataResponse, OffsetCommitRequest, ProduceRequest, ProduceResponse, TopicName,
+    AddPartitionsToTxnRequest, CreateTopicsRequest, DescribeConfigsRequest, FetchRequest, FindCoordinatorRequest,
+    InitProducerIdRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest, ProduceRequest, ProduceResponse,
+    TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
@@ -335,6 +337,68 @@ fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
 
 /// Nobody can take over the partitions of a broker while there is no controller. Its stop waits for one, and others are
 /// served meanwhile.
+#[test]
+fn a_replica_moves_to_another_log_directory_and_stays_there() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = serve(dir.path(), 1);
+    command.args(["--log-dirs", "2"]);
+    let server = Server::run(command, 1);
+    assert_eq!(server.create_topic("orders", 1), 0);
+    settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
+    let logs = cluster(&server, "log-dirs").unwrap();
+    let empty = logs.as_array().unwrap().iter().find(|log| log["partition"].is_null()).unwrap();
+    let empty = empty["log_dir"].as_str().unwrap();
+    cluster(&server, &format!("move-replica orders-0 --broker 1 --log-dir {empty}")).unwrap();
+    // The old log goes last. As in Kafka, a broker that dies before that finds two logs and does not start.
+    let holders =
+        || ["broker-1", "broker-1-disk-2"].into_iter().filter(|name| dir.path().join(name).join("orders-0").exists());
+    settled(|| holders().map(|name| empty.ends_with(name)).eq([true]), |has_moved| i16::from(!has_moved));
+    server.kill();
+
+    let server = Server::start(dir.path(), 1);
+    let response = settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
+    assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
+    assert!(Path::new(empty).join("orders-0").exists());
+}
+
+/// Kafka does not start if its metadata log has such a size.
+#[test]
+fn small_segments_stay_out_of_the_metadata_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = serve(dir.path(), 1);
+    command.args(["--config", "log.segment.bytes=1000"]);
+    let server = Server::run(command, 1);
+    assert_eq!(server.create_topic("orders", 1), 0);
+    for key in ["--topic orders segment.bytes", "log.segment.bytes"] {
+        let rejected = cluster(&server, &format!("alter-config {key}=1048575")).unwrap_err();
+        assert!(rejected.contains("INVALID_"), "{rejected}");
+        cluster(&server, &format!("alter-config {key}=1048576")).unwrap();
+    }
+    let internal = serve(dir.path(), 1).args(["--config", "offsets.topic.segment.bytes=1000"]).output().unwrap();
+    assert!(String::from_utf8(internal.stderr).unwrap().contains("at least 1048576"));
+}
+
+#[test]
+fn a_running_broker_stops_verifying_transactions_and_reports_unknown_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), 1);
+    assert_eq!(server.create_topic("orders", 1), 0);
+    settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
+    // No coordinator knows this producer.
+    let late = produce(0, batch(Some(4242))).with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
+    assert_ne!(produce_error(&server.ask(0, &late, 11)), 0);
+    let keys = "transaction.partition.verification.enable=false listener.name.plaintext.max.connections=5 my.plugin=1";
+    cluster(&server, &format!("alter-config {keys}")).unwrap();
+    settled(|| server.ask(0, &late, 11), produce_error);
+
+    let all_brokers = DescribeConfigsResource::default().with_resource_type(4).with_configuration_keys(None);
+    let described = server.ask(0, &DescribeConfigsRequest::default().with_resources(vec![all_brokers]), 4);
+    let value = |name: &str| {
+        described.results[0].configs.iter().find(|key| key.name.as_str() == name).unwrap().value.as_deref()
+    };
+    assert_eq!((value("listener.name.plaintext.max.connections"), value("my.plugin")), (Some("5"), None));
+}
+
 #[test]
 fn a_broker_that_stops_waits_for_a_controller() {
     let dir = tempfile::tempdir().unwrap();

@@ -17,8 +17,10 @@ use super::network::{CLIENTS, Network, NetworkFaults};
 use super::node::Node;
 use super::verdict::{self, Ledger};
 use crate::broker::{Broker, BrokerOptions};
+use crate::config::MetadataVersion;
 use crate::controller::{self, Controller, ControllerConfig};
 use crate::log;
+use crate::metadata::MetadataImage;
 use crate::observe::{Observation, Observer, QuorumEvent};
 use crate::protocol::BrokerId;
 use crate::world::real::{Intake, Medium, RealEndpoint, RealWorld};
@@ -86,6 +88,10 @@ impl Cluster {
     pub async fn start(args: &ServeArgs, network: Arc<Network>, files_max: i32) -> anyhow::Result<Cluster> {
         let layout = Layout::of(args)?;
         let (config, root) = (super::broker_config(args, &layout), &args.data_dir);
+        let version = layout.image.as_ref().map_or(config.metadata_version, MetadataImage::metadata_version);
+        if args.log_dirs > Some(1) && version < MetadataVersion::DIRECTORIES {
+            bail!("several --log-dirs need metadata.version 3.7-IV2 or later");
+        }
         let lock = |(_, name): (_, &String)| {
             let path = path_of(root, name);
             RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())

@@ -55,6 +55,7 @@ impl Layout {
             layout.brokers.insert(id, vec![format!("broker-{id}")]);
         }
         layout.brokers = layout.brokers.into_iter().take(wanted).collect();
+        layout.add_log_dirs(args.log_dirs.map_or(1, usize::from));
         if layout.directories().any(|(_, name)| name == ".") && layout.directories().any(|(_, name)| name != ".") {
             bail!(
                 "{} belongs to a single node: put it into a directory of its own, and serve that",
@@ -152,6 +153,16 @@ impl Layout {
             self.controllers.insert(free, name);
         }
         Ok(())
+    }
+
+    /// A new name begins with that of the broker's first directory, so the order is the same after a restart.
+    fn add_log_dirs(&mut self, wanted: usize) {
+        let taken: Vec<String> = self.directories().map(|(_, name)| name.clone()).collect();
+        for names in self.brokers.values_mut() {
+            let Some(first) = names.first().cloned() else { continue };
+            let new = (2..).map(|number| format!("{first}-disk-{number}")).filter(|name| !taken.contains(name));
+            names.extend(new.take(wanted.saturating_sub(names.len())));
+        }
     }
 
     fn free_id(&self, from: i32) -> BrokerId {

@@ -32,7 +32,8 @@ use self::page::Page;
 use self::schedule::Schedule;
 pub use self::server::Server;
 use super::{Exit, complain, print, tell_mistakes};
-use crate::config::features::TRANSACTION_VERSION;
+use crate::config::features::{GROUP_VERSION, TRANSACTION_VERSION};
+use crate::config::reference::SEGMENT_BYTES_MIN;
 use crate::config::{BrokerConfig, MetadataVersion};
 use crate::coordinator;
 use crate::world::HostPort;
@@ -68,6 +69,10 @@ pub struct ServeArgs {
     /// It may also be the log directory of a stopped Apache Kafka, or contain those of all its nodes.
     #[arg(long, value_name = "DIR", default_value = "faultline-data")]
     pub data_dir: PathBuf,
+    /// How many log directories each broker has (log.dirs), for `faultline cluster move-replica`. A broker keeps those that it
+    /// has already [default: those of the directory, or 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub log_dirs: Option<u16>,
     /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are spread
     /// over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
     /// read in the rack of their client.rack.
@@ -105,17 +110,23 @@ fn rack(text: &str) -> Result<String, String> {
 fn property(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
     let (key, value) = (key.trim().to_owned(), value.trim().to_owned());
-    match BrokerConfig::default().set(&key, &value) {
-        Ok(()) => Ok((key, value)),
-        Err(error) => Err(error.to_string()),
+    BrokerConfig::default().set(&key, &value).map_err(|error| error.to_string())?;
+    // They become the `segment.bytes` of an internal topic, which the controller would refuse to create.
+    let is_of_topic = ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"].contains(&key.as_str());
+    if is_of_topic && value.parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
+        return Err(format!("`{key}` must be at least {SEGMENT_BYTES_MIN}"));
     }
+    Ok((key, value))
 }
 
 /// The brokers' configuration: Kafka's defaults but for what one machine cannot have or does not want.
 fn broker_config(args: &ServeArgs, layout: &Layout) -> BrokerConfig {
-    let mut config = BrokerConfig { metadata_version: MetadataVersion::NEWEST, ..BrokerConfig::default() };
-    if let Some(image) = layout.image.as_ref().filter(|image| !image.features.is_empty()) {
-        config.transactions.transaction_version = image.features.get(TRANSACTION_VERSION).copied().unwrap_or(0);
+    let mut config = BrokerConfig {
+        metadata_version: MetadataVersion::NEWEST,
+        allows_small_segments: false,
+        ..BrokerConfig::default()
+    };
+    if let Some(image) = &layout.image {
         // With other numbers, coordinators would look for groups and transactions in the wrong partitions.
         let (offsets, transactions) =
             (&mut config.groups.offsets_topic_num_partitions, &mut config.transactions.topic_num_partitions);
@@ -130,7 +141,11 @@ fn broker_config(args: &ServeArgs, layout: &Layout) -> BrokerConfig {
     for (key, value) in &args.config {
         config.set(key, value).expect("checked when it was parsed");
     }
-    if layout.image.is_some() {
+    if let Some(image) = &layout.image {
+        // A formatted cluster has its features in the metadata. Those that are not there have level 0.
+        let level = |feature| image.features.get(feature).copied().unwrap_or(0);
+        config.group_version = level(GROUP_VERSION);
+        config.transactions.transaction_version = level(TRANSACTION_VERSION);
         config.kraft_version = layout.is_dynamic().into();
     }
     config
@@ -272,4 +287,26 @@ pub(super) async fn stop_signal() -> std::io::Result<()> {
     let terminate = pin!(terminate.recv());
     select(interrupt, terminate).await;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::*;
+    use crate::metadata::MetadataImage;
+
+    /// `kafka-storage format --release-version 3.9` writes no record for them.
+    #[test]
+    fn features_that_a_directory_lacks_have_level_0() {
+        let matches = ServeArgs::augment_args(clap::Command::new("serve")).get_matches_from(["serve", "--temporary"]);
+        let args = ServeArgs::from_arg_matches(&matches).unwrap();
+        let image = MetadataImage::default();
+        let levels = |layout: &Layout| {
+            [GROUP_VERSION, TRANSACTION_VERSION].map(|feature| image.level_of(feature, &broker_config(&args, layout)))
+        };
+        let new = Layout::of(&args).unwrap();
+        assert_eq!(levels(&new), [1, 2]);
+        assert_eq!(levels(&Layout { image: Some(MetadataImage::default()), ..new }), [0, 0]);
+    }
 }
