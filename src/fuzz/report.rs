@@ -11,8 +11,7 @@ use super::campaign::{Campaign, Found, Tally};
 use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::defect::Defect;
-use crate::explain::count;
-use crate::report::{Look, SCHEMA, Verdict, wrap};
+use crate::report::{Look, SCHEMA, Verdict, count, wrap};
 use crate::shard::Plan as _;
 
 /// Seeds that a report names of each failure.

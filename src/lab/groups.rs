@@ -489,6 +489,11 @@ impl Groups {
         behind
     }
 
+    /// The sum of all committed offsets. It grows while members work on what was handed out before.
+    pub fn committed_sum(&self) -> i64 {
+        self.groups.values().flat_map(|group| group.committed.values()).sum()
+    }
+
     fn resting(&self) -> impl Iterator<Item = (&String, &Group)> {
         self.groups.iter().filter(|(_, group)| group.promise.is_some_and(|promise| promise.keeps_up))
     }

@@ -16,6 +16,7 @@ mod service;
 mod share;
 mod steps;
 
+pub use crate::explain::count;
 pub use columns::Column;
 pub use html::{Row, tab};
 pub use human::{Detail, LINES_MAX, Look, human, wrap};

@@ -7,7 +7,9 @@ use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 
 use super::Pace;
-use crate::scenario::{Action, AdminAction, Condition, Fault, Messages, NetworkAction, Target, Variant, When};
+use crate::scenario::{
+    Action, AdminAction, Condition, Fault, Messages, NetworkAction, Target, Variant, When, Workload,
+};
 use crate::world::sim::Direction;
 
 #[derive(Clone, Debug)]
@@ -18,8 +20,8 @@ pub(super) struct Corners {
     id_block: Option<i32>,
     /// From when on, and for how long, in milliseconds of a brisk cluster.
     unheard_change: Option<(u64, u64)>,
-    /// Bytes per second for replicas that a reassignment adds.
-    throttle: Option<u32>,
+    /// In how many seconds a throttled replica can copy all records of the run.
+    throttle: Option<u64>,
 }
 
 pub(super) fn corners() -> BoxedStrategy<Corners> {
@@ -27,7 +29,7 @@ pub(super) fn corners() -> BoxedStrategy<Corners> {
         prop::option::weighted(0.1, 1..8_u8),
         prop::option::weighted(0.1, 1..=2),
         prop::option::weighted(0.05, (0..10_000_u64, 500..8_000_u64)),
-        prop::option::weighted(0.3, 500..20_000_u32),
+        prop::option::weighted(0.3, 5..40_u64),
     );
     let corners = |(contradictions, id_block, unheard_change, throttle)| Corners {
         contradictions,
@@ -49,8 +51,8 @@ impl Corners {
         if let Some((at, lasts)) = self.unheard_change {
             hide_isr_change(variant, pace.time(at), pace.time(lasts));
         }
-        if let Some(rate) = self.throttle {
-            throttle_reassignments(variant, rate);
+        if let Some(seconds) = self.throttle {
+            throttle_reassignments(variant, seconds);
         }
     }
 }
@@ -86,10 +88,17 @@ fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
 }
 
 /// As `kafka-reassign-partitions --throttle` does (KIP-73).
-fn throttle_reassignments(Variant { cluster, topics, faults, .. }: &mut Variant, rate: u32) {
+fn throttle_reassignments(Variant { cluster, topics, workloads, faults, .. }: &mut Variant, seconds: u64) {
     if !faults.iter().any(|fault| matches!(fault.action, Action::Admin(AdminAction::Reassign { .. }))) {
         return;
     }
+    // Each record may have a batch and a marker of its own.
+    const OVERHEAD: u64 = 200;
+    let bytes = workloads.iter().map(|workload| match workload {
+        Workload::Produce { load, .. } => load.records * (load.value_bytes as u64 + OVERHEAD),
+        Workload::Consume { .. } => 0,
+    });
+    let rate = bytes.sum::<u64>() / seconds + 1_000;
     for side in ["leader", "follower"] {
         cluster.config.set(&format!("{side}.replication.throttled.rate"), &rate.to_string()).expect("a legal value");
         topics[0].config.insert(format!("{side}.replication.throttled.replicas"), "*".to_owned());
