@@ -243,6 +243,8 @@ pub struct Controller {
     /// The request that waits for a change of the voters.
     changing: Option<voters::Changing>,
     state: ControllerState,
+    /// It has begun an epoch of the quorum, and has not been deposed.
+    is_elected: bool,
     /// It leads the quorum, and has replayed all that was committed before.
     is_active: bool,
     topic_ids: Rng,
@@ -302,6 +304,7 @@ impl Controller {
             machine: config.listen.host.as_str().into(),
             observer,
             state,
+            is_elected: false,
             is_active: false,
             // Several controllers may each know of a change first. A single one has observed all of it.
             observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },

@@ -266,6 +266,7 @@ impl Controller {
 
     /// The first record of a new epoch commits all that earlier ones left (Kafka's is a LeaderChangeMessage).
     pub(super) fn begin_epoch(&mut self, now: Time) -> io::Result<()> {
+        self.is_elected = true;
         let LogEnd { epoch: last_epoch, offset: log_end } = self.log.end();
         self.observe_quorum(now, QuorumEvent::Elected { leader_epoch: self.quorum.epoch(), log_end, last_epoch });
         let is_level = |(.., record): &LoggedRecord| matches!(record, MetadataRecord::FeatureLevel { .. });
@@ -285,8 +286,9 @@ impl Controller {
     }
 
     fn step_down(&mut self, now: Time, net: &mut Endpoint) {
-        if std::mem::take(&mut self.is_active) {
+        if std::mem::take(&mut self.is_elected) {
             self.observe_quorum(now, QuorumEvent::Deposed { leader_epoch: self.quorum.epoch() });
+            self.is_active = false;
             (self.balance_at, self.elect_unclean_at) = (None, None);
             // Nobody knows whether these will be committed.
             for deferred in std::mem::take(&mut self.deferred) {
