@@ -104,6 +104,14 @@ pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
     all.into_iter().filter(|explanation| known.insert(explanation.kind.clone())).collect()
 }
 
+/// Why the invariant or the anomaly named `rule` was found. A case that is a bug comes before one that is expected.
+pub fn broken(facts: &Facts<'_>, rule: &str) -> Option<Explanation> {
+    let anomalies = facts.anomalies.iter().filter(|(kind, _)| *kind == rule);
+    let mut all = by_fate(anomalies.flat_map(|(kind, cases)| facts.explain_anomalies(kind, cases)).collect());
+    all.extend(facts.explain_violations().into_iter().filter(|explanation| explanation.kind == rule));
+    all.into_iter().min_by_key(|explanation| !explanation.is_bug())
+}
+
 fn first_of_each(explanations: Vec<Explanation>) -> Vec<Explanation> {
     let mut known: BTreeSet<(String, String)> = BTreeSet::new();
     explanations.into_iter().filter(|e| known.insert((e.kind.clone(), e.partition.clone()))).collect()

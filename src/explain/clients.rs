@@ -177,7 +177,10 @@ impl Facts<'_> {
             _ => None,
         });
         let settings = self.case.settings.producers.get(&producer);
-        let (timeout, retries) = settings.map_or((0, 0), |settings| (settings.delivery_timeout_ms, settings.retries));
+        // A scenario has no settings for the producer of a group's member.
+        let timeout = settings.map_or_else(String::new, |settings| format!("={}", settings.delivery_timeout_ms));
+        let never_retries = settings.is_some_and(|settings| settings.retries == 0);
+        let is_transactional = self.case.transactional_ids.contains_key(&producer);
         let recovered = trace[failed..]
             .iter()
             .position(|event| matches!(&event.what, TraceKind::Acked { partition: p, .. } if **p == *partition));
@@ -192,16 +195,16 @@ impl Facts<'_> {
         });
         let expired = match error {
             "TimeoutException" => {
-                format!(" A producer reports a record as failed after delivery.timeout.ms={timeout}.")
+                format!(" A producer reports a record as failed after delivery.timeout.ms{timeout}.")
             }
-            _ if retries == 0 => " The producer did not try again, because retries=0.".to_owned(),
+            _ if never_retries => " The producer did not try again, because retries=0.".to_owned(),
             _ => String::new(),
         };
         let retried = || Remedy {
             settings: setting("retries", "2147483647".to_owned()),
             why: "the producer would have sent the records again, until delivery.timeout.ms is over".to_owned(),
         };
-        let longer = if error == "TimeoutException" { longer } else { (retries == 0).then(retried) };
+        let longer = if error == "TimeoutException" { longer } else { never_retries.then(retried) };
         let reaches_others = trace[sent..failed]
             .iter()
             .any(|event| *event.machine == *producer && matches!(event.what, TraceKind::Acked { .. }));
@@ -221,7 +224,33 @@ impl Facts<'_> {
                 ),
                 None,
             ),
-            ("PRODUCER_FENCED", ..) => (
+            ("UNKNOWN_MEMBER_ID" | "ILLEGAL_GENERATION" | "STALE_MEMBER_EPOCH" | "FENCED_INSTANCE_ID", ..) => (
+                format!(
+                    "The group had rebalanced without {producer}, so the group coordinator rejected the offsets of its \
+                     transaction (KIP-447). The transaction was aborted, which prevents duplicates. The next owner of the \
+                     input writes these records again."
+                ),
+                None,
+            ),
+            ("PRODUCER_FENCED" | "TimeoutException", ..) if self.awaits_previous_transaction(&producer, sent..failed) => (
+                "The previous transaction was not completed, so the coordinator could not begin this one \
+                 (CONCURRENT_TRANSACTIONS)."
+                    .to_owned(),
+                None,
+            ),
+            ("INVALID_TXN_STATE" | "TRANSACTION_ABORTABLE", ..) => (
+                "The producer's request did not match the state of the transaction at its coordinator. So the transaction \
+                 failed, and the producer reported all of its records as failed."
+                    .to_owned(),
+                None,
+            ),
+            ("INVALID_PRODUCER_ID_MAPPING", ..) => (
+                "The coordinator no longer had this producer id for the transactional.id, so the transaction failed. A \
+                 coordinator forgets an idle producer after transactional.id.expiration.ms."
+                    .to_owned(),
+                None,
+            ),
+            ("PRODUCER_FENCED" | "INVALID_PRODUCER_EPOCH", ..) if is_transactional => (
                 "A later producer with the same transactional.id had started, or the transaction was open for longer than \
                  transaction.timeout.ms. Its coordinator aborted it."
                     .to_owned(),
@@ -247,6 +276,9 @@ impl Facts<'_> {
                 (format!("{}{expired}", super::trouble::STALE_ADDRESSES), None)
             }
             (_, _, Some(refusal)) => (format!("The leader refused the records with {refusal}.{expired}"), longer),
+            _ if is_transactional && error != "TimeoutException" => {
+                (format!("The transaction failed with {error}, so all of its records failed."), None)
+            }
             (_, Some(leader), None) if !leaderless && !was_sent && reaches_others => (
                 format!(
                     "{producer} reached other brokers, but never {}, which led the partition and was alive all the time. \
@@ -477,10 +509,29 @@ impl Facts<'_> {
                 };
                 moments.push(Ranked::new(at, 0, text));
             }
-            let why = format!(
-                "{before} had processed it and not committed it yet: the group had committed {committed}. The next owner \
-                 of the partition starts there, so records since the last commit are processed again (at least once)."
-            );
+            // Until the first member joins again, its commits are for what it processed the first time.
+            let is_own = |at: &usize| *trace[*at].machine == *before;
+            let joined =
+                (first..trace.len()).filter(is_own).find(|at| matches!(trace[*at].what, TraceKind::Joined { .. }));
+            let covers = |(at, to): &&(usize, i64)| *to > offset && (first..joined.unwrap_or(usize::MAX)).contains(at);
+            let accepted = work.commits.iter().filter(covers).find(|(at, _)| is_own(at));
+            let why = match (self.case.transactional_ids.contains_key(&before), accepted) {
+                (true, Some((commit, to))) => {
+                    moments.push(Ranked::new(*commit, 0, format!("committed {to} in its transaction")));
+                    format!(
+                        "The transaction of {before} was committed, although {after} processed the record again. So \
+                         read_committed consumers can receive both outputs."
+                    )
+                }
+                (true, None) => format!(
+                    "{before} had processed it, but did not commit a transaction with it. The next owner of the partition \
+                     starts at the group's offset, {committed}. Consumers with read_committed receive only the second output."
+                ),
+                (false, _) => format!(
+                    "{before} had processed it and not committed it yet: the group had committed {committed}. The next owner \
+                     of the partition starts there, so records since the last commit are processed again (at least once)."
+                ),
+            };
             (at, why, Vec::new())
         };
         let mut explanation = self.explanation("reprocessed", partition, moments, decisive);

@@ -5,10 +5,11 @@
 //! here runs, judges or writes anything.
 //!
 //! - [`explain`]: `(&Case, &Wanted) -> Result<Vec<Explanation>, Unknown>`
-//! - [`first_lost`], [`deleted`], [`noticed`]: what reports tell, all from one [`Facts`] of a case.
+//! - [`first_lost`], [`deleted`], [`noticed`], [`broken`]: what reports tell, all from one [`Facts`] of a case.
 
 mod cases;
 mod clients;
+mod endings;
 mod life;
 mod loss;
 mod prose;
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value as Json;
 
-pub use cases::{Unknown, Wanted, deleted, explain, first_lost, noticed};
+pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
 pub use clients::out_of_order;
 pub use prose::{count, human};
 pub use replay::Replay;

@@ -21,6 +21,9 @@ fn set(key: &'static str, value: &str, why: &str) -> Remedy {
 impl Facts<'_> {
     /// One value at several offsets: the retry that a lost response caused.
     pub fn explain_duplicate(&self, record: &NamedRecord, offsets: &[i64], ruling: Ruling) -> Option<Explanation> {
+        if let Some(explanation) = self.explain_stale_commit(record, &ruling) {
+            return Some(explanation);
+        }
         let NamedRecord { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
         let appends = self.records.appends(partition, sending);
@@ -189,20 +192,34 @@ impl Facts<'_> {
             }
             _ => format!("{producer} reported the send as failed ({told}), although {leader} had appended the record"),
         };
-        Some(Explanation {
+        let rule = match self.case.transactional_ids.contains_key(&**producer) {
+            true => "read_committed consumers receive only records of committed transactions (KIP-98)",
+            false => "a send has failed only if no attempt of it is in any log; otherwise its outcome is unknown",
+        };
+        let is_late = ruling == Ruling::Expected(Cause::EndedByLateRequest);
+        let ending = is_late.then(|| self.committed_by_late_request(producer, append.at)).flatten();
+        let explanation = Explanation {
             kind: "aborted-read".to_owned(),
             partition: partition.clone(),
             offset: Some(offset.0),
             value: Some(value.clone()),
             summary: format!("{producer} learned that {value} definitely failed ({told}), and it was read."),
-            timeline: self.slice(moments, sending.outcome),
             decision,
-            why: ruled(
-                &ruling,
-                "a send has failed only if no attempt of it is in any log; otherwise its outcome is unknown",
-            ),
+            why: ruled(&ruling, rule),
             ruling: Some(ruling),
             ..Explanation::default()
+        };
+        let Some(ending) = ending else {
+            return Some(Explanation { timeline: self.slice(moments, sending.outcome), ..explanation });
+        };
+        moments.extend(ending.moments);
+        Some(Explanation {
+            summary: format!("A consumer read {value}, although {producer} did not commit its transaction ({told})."),
+            timeline: self.slice(moments, Some(ending.decisive)),
+            decision: ending.decision,
+            why: format!("{} {}", ending.effect, explanation.why),
+            remedies: vec![set("transaction.version", "2", "each transaction has an epoch of its own (KIP-890)")],
+            ..explanation
         })
     }
 

@@ -13,21 +13,25 @@ use crate::trace::{TraceKind, TransactionCall};
 const KIND: &str = "transaction";
 
 /// One transaction, by the events of its coordinators. Numbers are indexes in the trace.
-struct Transaction {
-    producer_id: i64,
+pub(super) struct Transaction {
+    pub id: String,
+    pub producer_id: i64,
     producer_epoch: i16,
-    began: usize,
-    partitions: BTreeMap<TopicPartition, Written>,
-    decided: Option<(usize, bool, EndedBy)>,
-    completed: Option<usize>,
+    pub began: usize,
+    pub partitions: BTreeMap<TopicPartition, Written>,
+    pub decided: Option<(usize, bool, EndedBy)>,
+    pub completed: Option<usize>,
 }
 
 /// What it did to one partition.
 #[derive(Default)]
-struct Written {
+pub(super) struct Written {
     /// Its first batch, and the offset of that.
-    first: Option<(usize, Offset)>,
-    marked: Option<usize>,
+    pub first: Option<(usize, Offset)>,
+    /// Where a leader first appended its marker, and the offset of that.
+    pub marker: Option<(usize, Offset)>,
+    /// Where its coordinator heard of the marker.
+    pub marked: Option<usize>,
     /// Records of others behind the first batch, until the marker.
     others: u64,
 }
@@ -42,7 +46,7 @@ impl Transaction {
     }
 
     /// The last event that is part of it.
-    fn end(&self, trace_end: usize) -> usize {
+    pub fn end(&self, trace_end: usize) -> usize {
         self.completed.unwrap_or(trace_end)
     }
 }
@@ -73,14 +77,14 @@ impl Facts<'_> {
     }
 
     /// Every transaction of `id`, in order.
-    fn transactions(&self, id: &str) -> Result<Vec<Transaction>, Unknown> {
+    pub(super) fn transactions(&self, id: &str) -> Result<Vec<Transaction>, Unknown> {
         let (mut all, mut known): (Vec<Transaction>, BTreeSet<&str>) = (Vec::new(), BTreeSet::new());
         for (at, event) in self.case.trace.iter().enumerate() {
             match &event.what {
                 TraceKind::Observed(Observation::Transaction(of, event)) => {
                     known.insert(of);
                     if of == id {
-                        note(&mut all, at, event);
+                        note(&mut all, id, at, event);
                     }
                 }
                 TraceKind::Observed(Observation::Log(
@@ -90,6 +94,10 @@ impl Facts<'_> {
                     let Some(last) = all.last_mut() else { continue };
                     let is_own = sequences.is_some_and(|sequences| sequences.producer_id == last.producer_id);
                     let Some(written) = last.partitions.get_mut(partition) else { continue };
+                    if written.marker.is_some() {
+                        // A batch behind the marker is not part of the transaction.
+                        continue;
+                    }
                     if is_own {
                         let first = batches.first().map(|batch| (at, batch.base_offset));
                         written.first = written.first.or(first);
@@ -98,6 +106,15 @@ impl Facts<'_> {
                             sequences.is_some() || self.records.was_sent(partition.name.as_str(), batch.crc)
                         };
                         written.others += batches.iter().filter(is_of_client).map(records).sum::<u64>();
+                    }
+                }
+                TraceKind::Observed(Observation::Log(
+                    partition,
+                    LogEvent::TransactionEnded { offset, producer_id, .. },
+                )) => {
+                    let own = all.last_mut().filter(|last| last.producer_id == *producer_id && last.decided.is_some());
+                    if let Some(written) = own.and_then(|last| last.partitions.get_mut(partition)) {
+                        written.marker.get_or_insert((at, *offset));
                     }
                 }
                 _ => {}
@@ -113,19 +130,33 @@ impl Facts<'_> {
         }))
     }
 
-    fn tell_transaction(&self, id: &str, one: &Transaction) -> Explanation {
+    /// The event with which the application began the transaction.
+    pub(super) fn begin_call(&self, one: &Transaction) -> usize {
+        self.case.trace[..one.began].iter().rposition(|event| is_begin(&event.what, &one.id)).unwrap_or(one.began)
+    }
+
+    /// What its application, its coordinator and its leaders did until event `end`, and the faults meanwhile.
+    pub(super) fn life_of_transaction(&self, one: &Transaction, end: usize) -> Vec<Ranked> {
         let trace = self.case.trace;
-        let end = one.end(trace.len().saturating_sub(1));
-        let is_begin = |what: &TraceKind| matches!(what, TraceKind::Transaction { id: of, call: TransactionCall::Begin } if of.as_str() == id);
-        let called = trace[..one.began].iter().rposition(|event| is_begin(&event.what)).unwrap_or(one.began);
-        let mut moments: Vec<Ranked> = (called..=end).filter_map(|at| self.moment_of_transaction(id, at)).collect();
+        // The application may begin its next transaction before this one is completed.
+        let next = (one.began..=end).find(|at| is_begin(&trace[*at].what, &one.id)).unwrap_or(usize::MAX);
+        let is_own = |at: &usize| *at < next || !matches!(trace[*at].what, TraceKind::Transaction { .. });
+        let events = (self.begin_call(one)..=end).filter(is_own);
+        let mut moments: Vec<Ranked> = events.filter_map(|at| self.moment_of_transaction(&one.id, at)).collect();
         for (partition, written) in &one.partitions {
             if let Some((at, offset)) = written.first {
                 moments.push(Ranked::new(at, 1, format!("appended its first batch to {partition} at offset {offset}")));
             }
         }
+        moments
+    }
+
+    fn tell_transaction(&self, id: &str, one: &Transaction) -> Explanation {
+        let trace = self.case.trace;
+        let end = one.end(trace.len().saturating_sub(1));
+        let moments = self.life_of_transaction(one, end);
         let decided = one.decided.map(|(at, ..)| at);
-        let producer = &trace[called].machine;
+        let producer = &trace[self.begin_call(one)].machine;
         let lasted = self.time_between(one.began, end);
         let names: Vec<String> = one.partitions.keys().map(TopicPartition::to_string).collect();
         let names = list(&names);
@@ -181,7 +212,7 @@ impl Facts<'_> {
         Some(Ranked::new(at, rank, text))
     }
 
-    fn time_between(&self, from: usize, to: usize) -> String {
+    pub(super) fn time_between(&self, from: usize, to: usize) -> String {
         let trace = self.case.trace;
         seconds(u64::try_from(trace[to].at.since(trace[from].at).as_nanos()).unwrap_or(u64::MAX))
     }
@@ -198,7 +229,7 @@ impl Facts<'_> {
                 0 => String::new(),
                 others => format!(", with {} of other producers behind it", count(others, "record")),
             };
-            let waited = self.time_between(from, written.marked.unwrap_or(end));
+            let waited = self.time_between(from, written.marked.or(written.marker.map(|(at, _)| at)).unwrap_or(end));
             sentences.push(format!("The last stable offset of {partition} stayed at {offset} for {waited}{behind}."));
         }
         let readers = self.case.committed_readers.iter().filter(|(_, topic)| topics.contains(topic.as_str()));
@@ -225,9 +256,14 @@ impl Facts<'_> {
     }
 }
 
-fn note(all: &mut Vec<Transaction>, at: usize, event: &TransactionEvent) {
+fn is_begin(what: &TraceKind, id: &str) -> bool {
+    matches!(what, TraceKind::Transaction { id: of, call: TransactionCall::Begin } if of.as_str() == id)
+}
+
+fn note(all: &mut Vec<Transaction>, id: &str, at: usize, event: &TransactionEvent) {
     if let TransactionEvent::Added { producer_id, producer_epoch, begins: true, .. } = event {
         all.push(Transaction {
+            id: id.to_owned(),
             producer_id: *producer_id,
             producer_epoch: *producer_epoch,
             began: at,

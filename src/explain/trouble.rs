@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
+use super::endings::Ending;
 use super::loss::{Ranked, kafka_error};
 use super::prose::{brokers, machines, seconds};
 use super::{Explanation, Facts, Remedy, SameFate, Setting, ruled};
@@ -50,6 +51,19 @@ impl Facts<'_> {
     fn explain_violation(&self, at: usize, violation: &Violation, ruling: Ruling) -> Explanation {
         let trace = self.case.trace;
         let Violation { name, partition, detail, group, .. } = violation;
+        let told = Explanation {
+            kind: (*name).to_owned(),
+            partition: partition.to_owned(),
+            summary: format!("At {}: {detail}.", seconds(self.moment(at, String::new()).ns)),
+            why: ruled(&ruling, rule(name)),
+            ruling: Some(ruling),
+            same_fate: SameFate { records: 1, offsets: Vec::new() },
+            ..Explanation::default()
+        };
+        if let Some(Ending { moments, decisive, decision, effect }) = self.ending_behind(violation, at) {
+            let why = format!("{effect} {}", told.why);
+            return Explanation { timeline: self.slice(moments, Some(decisive)), decision, why, ..told };
+        }
         let of_partition = |p: &TopicPartition| p.to_string() == *partition;
         let is_of_group = OF_GROUPS.contains(name);
         let unclaimed = trace[..at].iter().rposition(|event| {
@@ -80,19 +94,7 @@ impl Facts<'_> {
         for moment in &mut moments {
             moment.rank = 0;
         }
-        let when = |at: usize| seconds(self.moment(at, String::new()).ns);
-        Explanation {
-            kind: (*name).to_owned(),
-            partition: partition.to_owned(),
-            summary: format!("At {}: {detail}.", when(at)),
-            timeline: self.slice(moments, Some(marked)),
-            decision,
-            detected_after,
-            why: ruled(&ruling, rule(name)),
-            ruling: Some(ruling),
-            same_fate: SameFate { records: 1, offsets: Vec::new() },
-            ..Explanation::default()
-        }
+        Explanation { timeline: self.slice(moments, Some(marked)), decision, detected_after, ..told }
     }
 
     /// The longest pause of each partition: when sends waited and none was acknowledged.
@@ -165,9 +167,12 @@ impl Facts<'_> {
         let lacks_replicas = refused.is_some_and(|at| self.lacks_replicas(at, at + 1));
         let laggard = self.laggard(partition, to);
         let producer = self.case.settings.producers.get(&*trace[to].machine);
+        let backoff_ms = producer.map_or(0, |settings| settings.retry_backoff_ms);
+        // A backoff this long is a pause in itself, whatever the brokers do.
+        let backs_off = Duration::from_millis(backoff_ms) > check::PAUSE_BEYOND;
         // The metadata that would name the new leader waits for as long as a connection is being made
         // (`NetworkClient.DefaultMetadataUpdater.maybeUpdate`).
-        let starves = producer.is_some_and(|settings| settings.reconnect_backoff_max_ms < settings.retry_backoff_ms);
+        let starves = !backs_off && producer.is_some_and(|settings| settings.reconnect_backoff_max_ms < backoff_ms);
         let elected = ended_by.is_some_and(|at| self.is_election(at));
         let failed_dirs = self.failed_log_dirs(from, to);
         let why = match (leaderless, lacks_replicas) {
@@ -199,8 +204,7 @@ impl Facts<'_> {
             ),
             (None, _) if by_producer && starves => format!(
                 "The partition had a leader, and the producer had not heard of it. It asks for metadata only while it is not \
-                 connecting to anybody, and it tried to connect to a dead broker again before retry.backoff.ms={} had passed.",
-                producer.map_or(0, |settings| settings.retry_backoff_ms)
+                 connecting to anybody, and it tried to connect to a dead broker again before retry.backoff.ms={backoff_ms} had passed."
             ),
             (None, _) if let Some((broker, retried)) = self.silent_broker(partition, to) => {
                 let timeout = producer.map_or(0, |settings| settings.request_timeout_ms);
@@ -223,6 +227,11 @@ impl Facts<'_> {
                 format!(
                     "The producer waited request.timeout.ms={timeout} for a response from {}.{idle}{then}",
                     machine_of(broker)
+                )
+            }
+            (None, _) if by_producer && backs_off => {
+                format!(
+                    "The partition had a leader. The producer waited retry.backoff.ms={backoff_ms} before each retry."
                 )
             }
             (None, _) if by_producer => {
@@ -480,7 +489,7 @@ impl Facts<'_> {
 
 impl Facts<'_> {
     /// The controller made someone the leader.
-    fn is_election(&self, at: usize) -> bool {
+    pub(super) fn is_election(&self, at: usize) -> bool {
         match &self.case.trace[at].what {
             TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
                 partition,
