@@ -350,3 +350,53 @@ fn a_cause_names_what_happened() {
         assert!(all.any(|told| told.kind == kind && told.decision.contains(cause)), "{name}: {cause}");
     }
 }
+
+/// The report on one variant of a shipped scenario, and the first explanation of each kind.
+fn told_of(name: &str, variant: usize) -> (RunReport, Vec<Explanation>) {
+    let scenario = shipped().into_iter().find(|scenario| scenario.name == name).expect("it is shipped");
+    let outcome = run_one(&scenario, variant, scenario.seed);
+    let report = RunReport::of(&scenario, variant, &outcome);
+    let explanations = explained(&scenario, variant, &outcome, &Wanted::First);
+    assert_one_ruling(&report, (&scenario, variant), &outcome, &explanations, name);
+    (report, explanations)
+}
+
+#[test]
+fn the_stories_of_transactions_that_end_badly() {
+    for (name, variant, headline) in [
+        ("removed-member-commits", 1, "50 duplicated by a bug"),
+        ("late-commit-request", 0, "aborted-read, expected"),
+        ("unverified-batch", 1, "unreadable, expected"),
+        ("late-verification", 1, "stuck-consumer, a bug"),
+        ("repeated-marker", 1, "stuck-transaction, a bug"),
+        ("marker-for-old-leader", 1, "stuck-transaction, a bug"),
+        ("forgotten-after-commit", 1, "producer-forgotten, a bug"),
+        ("offsets-of-next-transaction", 1, "1 skipped by a bug"),
+    ] {
+        let (report, mut explanations) = told_of(name, variant);
+        assert_eq!(report.headline(), headline, "{name}");
+        let mut kinds = BTreeSet::new();
+        explanations.retain(|told| told.kind != "poll-skip" && kinds.insert(told.kind.clone()));
+        let account = &report.accounts[0];
+        let explained = explain::human(&explanations, false, 110);
+        insta::assert_snapshot!(name, format!("run tells of {}: {}\n\n{explained}", account.title, account.lines[0]));
+    }
+}
+
+#[test]
+fn the_story_of_a_removed_member_blames_no_setting() {
+    let (_, explanations) = told_of("removed-member-commits", 0);
+    let of_kind = |kind: &str| explanations.iter().find(|told| told.kind == kind).expect("it is explained");
+    let (failed, again) = (of_kind("failed"), of_kind("reprocessed"));
+    assert!(failed.why.contains("rejected the offsets of its transaction"), "{}", failed.why);
+    assert_eq!(failed.remedies, []);
+    assert!(again.why.contains("only the second output"), "{}", again.why);
+}
+
+#[test]
+fn the_story_of_a_long_backoff_blames_no_broker() {
+    let (_, explanations) = told_of("retry-after-retention", 0);
+    let pause = explanations.iter().find(|told| told.kind == "unavailable").expect("the producer paused");
+    assert!(pause.why.contains("waited retry.backoff.ms=8000"), "{}", pause.why);
+    assert_eq!(pause.remedies, []);
+}

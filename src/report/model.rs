@@ -235,11 +235,16 @@ impl RunReport {
 
     /// What happened to the data, and whether that is expected: `33 lost, expected`.
     pub fn headline(&self) -> String {
-        match (self.verdict, self.unnamed_bugs().next()) {
-            (Verdict::Unexpected, Some(bug)) => format!("bug: {}", bug.rule),
+        match (self.verdict, self.unexpected_bug()) {
+            (_, Some(bug)) => format!("bug: {}", bug.rule),
             (Verdict::Unexpected | Verdict::Unfinished | Verdict::Panicked, _) => self.verdict.text().to_owned(),
             (Verdict::AsExpected, _) => self.harm().unwrap_or_else(|| "nothing lost".to_owned()),
         }
+    }
+
+    /// The first bug that made the run unexpected.
+    pub fn unexpected_bug(&self) -> Option<&Finding> {
+        self.unnamed_bugs().next().filter(|_| self.verdict == Verdict::Unexpected)
     }
 
     /// The worst thing that happened to the data, if anything did.
@@ -261,9 +266,10 @@ impl RunReport {
         let harm = [
             (self.destroyed(), lost),
             (self.counts.sent_and_missing, "missing, expected"),
-            (self.counts.failed, "failed"),
             (groups.skipped, if is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
             (duplicated, if is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
+            // An application knows of a send that failed, so that is the smaller harm.
+            (self.counts.failed, "failed"),
             (self.out_of_order, "out of order"),
         ];
         match harm.iter().find(|(count, _)| *count > 0) {

@@ -30,6 +30,9 @@ const ACCOUNT_EVENTS_MAX: usize = 8;
 /// Trace lines shown before a violation or the point where a run got stuck.
 const LEADING_EVENTS_MAX: usize = 12;
 
+/// The title of the account of records that a group skipped.
+const SKIPPED: &str = "records that nobody processed";
+
 /// Metrics that say that acknowledged records are gone.
 const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
 
@@ -67,12 +70,12 @@ impl RunReport {
         let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
         report.tell_harm(point, outcome);
         report.conclude(outcome, &point.expect);
-        if let Some(rule) = report.broken_rule().map(|finding| finding.rule) {
-            let all = Facts::of(&Case::of_run(point, outcome)).explain_violations();
-            let first = all
-                .into_iter()
-                .filter(|explanation| explanation.kind == rule)
-                .min_by_key(|explanation| !explanation.is_bug());
+        // A member did process the input of an aborted transaction, so only the violation tells that it was skipped.
+        let is_untold = point.has_transactions() && report.destroyed() == 0;
+        let is_untold = is_untold && report.accounts.iter().all(|account| account.title != SKIPPED);
+        let skipped = report.findings.iter().find(|finding| is_untold && finding.rule == "skipped-record");
+        if let Some(rule) = report.broken_rule().or(skipped).map(|finding| finding.rule) {
+            let first = explain::broken(&Facts::of(&Case::of_run(point, outcome)), rule);
             report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
         }
         report
@@ -245,7 +248,8 @@ impl RunReport {
     }
 
     /// The invariant that this run is about: a bug broke it, or the scenario claims that it breaks. `None` if records were lost,
-    /// skipped or duplicated, because that matters more.
+    /// skipped or duplicated, because that matters more. An aborted read always counts, unless its consumer asked for uncommitted
+    /// records.
     pub fn broken_rule(&self) -> Option<&judge::Finding> {
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         if self.destroyed() + self.groups.unwrap_or_default().skipped + duplicated > 0 {
@@ -253,8 +257,11 @@ impl RunReport {
         }
         let is_claimed = |rule| self.expectations.iter().any(|claim| claim.metric == rule && claim.is_positive);
         let invariants = self.findings.iter().filter(|finding| !check::ANOMALIES.contains(&finding.rule));
+        let is_unwanted = |finding: &&judge::Finding| finding.ruling != Ruling::Expected(judge::Cause::ReadUncommitted);
+        let aborted_reads = self.findings.iter().filter(|finding| finding.rule == "aborted-read").filter(is_unwanted);
         invariants
             .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule))
+            .chain(aborted_reads)
             .min_by_key(|finding| !finding.ruling.is_bug())
     }
 
@@ -282,7 +289,7 @@ impl Account {
         let title = match explanation.kind.as_str() {
             "duplicate" => "records written twice",
             "failed" => "sends that failed",
-            "skipped" => "records that nobody processed",
+            "skipped" => SKIPPED,
             "out-of-order" => "records out of order",
             "nonmonotonic-poll" => "records read again",
             "reprocessed" => "records processed again",
