@@ -81,6 +81,8 @@ pub struct Played {
 pub struct Run {
     pub headline: String,
     pub is_harmless: bool,
+    /// The headline names a bug that the scenario does not claim.
+    pub is_bug: bool,
     /// The worst that happened, and what would have prevented it: a title and sentences.
     pub account: Option<(&'static str, Vec<String>)>,
     pub settings: Settings,
@@ -156,6 +158,7 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>) -> Played {
         runs.push(Run {
             headline: report.headline(),
             is_harmless: report.is_harmless(),
+            is_bug: report.unexpected_bug().is_some(),
             account,
             settings: report.settings,
         });

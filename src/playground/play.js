@@ -239,10 +239,10 @@
   const capital = text => text[0].toUpperCase() + text.slice(1);
 
   function result() {
-    const { headline, is_harmless, account } = played.runs[player.moment.tab],
+    const { headline, is_harmless, is_bug, account } = played.runs[player.moment.tab],
       place = $('.headline');
     place.textContent = capital(headline);
-    place.className = `headline ${is_harmless ? '' : headline.startsWith('bug') ? 'bad' : 'loss'}`;
+    place.className = `headline ${is_harmless ? '' : is_bug ? 'bad' : 'loss'}`;
     $('.result details').hidden = !account;
     $('.result summary').textContent = account ? capital(account[0]) : '';
     $('.result ol').replaceChildren(...(account ? account[1] : []).map(line => make('li', '', line)));
