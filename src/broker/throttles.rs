@@ -51,6 +51,7 @@ impl Broker {
     }
 
     /// Counts what a response has for throttled replicas, those in the ISR too (`KafkaApis.sizeOfThrottledPartitions`).
+    /// Kafka's fetch sessions leave out partitions without records. If those counted, waiting followers could use up the rate.
     pub(super) fn count_replicated(&mut self, now: Time, api_version: i16, response: &FetchResponse) {
         let mut partitions = response.partitions.iter();
         let mut throttled = FetchResponse::default();
@@ -58,7 +59,7 @@ impl Broker {
             let before = throttled.partitions.len();
             for partition in partitions.by_ref().take(topic.partitions) {
                 let hosted = self.partitions.get(&(topic.id, partition.index));
-                if hosted.is_some_and(|hosted| hosted.throttled.as_leader) {
+                if !partition.records.is_empty() && hosted.is_some_and(|hosted| hosted.throttled.as_leader) {
                     throttled.partitions.push(partition.clone());
                 }
             }

@@ -293,15 +293,20 @@ impl Shard {
 
     /// A heartbeat of this member was accepted.
     pub fn note_heard(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
-        let session = match self.groups.get(group) {
-            Some(Group::Classic(of)) => of.members.get(member).map(|member| duration_of(member.session_timeout_ms)),
-            Some(Group::Consumer(of)) => of.members.get(member).map(|member| match &member.metadata.classic {
+        if let Some(session) = self.session_timeout(moment, group, member) {
+            self.heard_until.insert((group.clone(), member.clone()), moment.now + session);
+        }
+    }
+
+    /// `None` if it is no member.
+    fn session_timeout(&self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) -> Option<Duration> {
+        match self.groups.get(group)? {
+            Group::Classic(of) => Some(duration_of(of.members.get(member)?.session_timeout_ms)),
+            Group::Consumer(of) => Some(match &of.members.get(member)?.metadata.classic {
                 Some(classic) => duration_of(classic.session_timeout_ms),
                 None => moment.configs.get(group).unwrap_or(&self.config).consumer_session_timeout,
             }),
-            None => None,
-        };
-        self.heard_until.extend(session.map(|session| ((group.clone(), member.clone()), moment.now + session)));
+        }
     }
 
     /// The member's earlier heartbeats promise nothing any more. Returns until when they did.
@@ -313,6 +318,7 @@ impl Shard {
         if let TimerKey::Heartbeat { group, member } | TimerKey::Session { group, member } = key
             // A group that has changed its protocol ignores the timers of the other one.
             && matches!(self.groups.get(group), Some(Group::Classic(_))) == matches!(key, TimerKey::Heartbeat { .. })
+            && self.session_timeout(moment, group, member).is_some()
             && self.forget_heard(group, member).is_some_and(|until| moment.now < until)
         {
             self.news.push(GroupNews::ExpiredEarly(group.clone()));

@@ -616,6 +616,13 @@ impl Ghost {
             .is_some_and(|p| p.is_led() && p.isr.len() == p.replicas.len() && p.uncommitted() == 0)
     }
 
+    /// How many offsets the followers of a partition are behind its leader, all together.
+    pub fn lag(&self, partition: &TopicPartition) -> i64 {
+        let Some(ghost) = self.partitions.get(partition) else { return 0 };
+        let log_end = |broker: BrokerId| ghost.logs.get(Machine(broker)).map_or(0, |log| log.log_end);
+        ghost.replicas.iter().map(|replica| (log_end(ghost.leader) - log_end(*replica)).max(0)).sum()
+    }
+
     /// A sentence for the verdict on a partition that is not whole.
     pub fn why_not_whole(&self, partition: &TopicPartition) -> String {
         let Some(ghost) = self.partitions.get(partition) else { return "it was never created".to_owned() };
