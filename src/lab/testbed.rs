@@ -72,6 +72,9 @@ pub trait Testbed {
         Vec::new()
     }
 
+    /// Brings the ghost up to date. It sees real processes only at intervals, and a simulation at every event.
+    fn look(&self) {}
+
     /// Whether the brokers have had the time to load the first topics.
     fn has_loaded_topics(&self) -> bool {
         true

@@ -212,13 +212,13 @@ impl Processes {
     /// Looks again and again, for as long as the run lasts.
     async fn watch_over(&self) -> Infallible {
         loop {
-            self.look();
+            self.note_news();
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
     }
 
     /// Tells the recorder what has happened since the last look.
-    fn look(&self) {
+    fn note_news(&self) {
         for client in self.clients.borrow_mut().values_mut() {
             let ended = client.task.as_mut().and_then(|task| task.now_or_never());
             if let Some(ended) = ended {
@@ -413,6 +413,10 @@ impl Testbed for Processes {
             })
         };
         INTERNAL_TOPICS.into_iter().filter_map(new_topic).collect()
+    }
+
+    fn look(&self) {
+        self.note_news();
     }
 
     fn has_loaded_topics(&self) -> bool {
