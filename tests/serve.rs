@@ -180,6 +180,28 @@ fn a_killed_server_serves_again_before_the_sessions_of_its_brokers_have_ended() 
     assert!(begin.elapsed() < Duration::from_secs(6));
 }
 
+#[test]
+fn the_first_client_sees_a_complete_cluster_also_after_a_kill() {
+    let dir = tempfile::tempdir().unwrap();
+    for is_new in [true, false, false] {
+        let mut process = serve(dir.path(), 3).spawn().unwrap();
+        let mut said = BufReader::new(process.stderr.take().unwrap()).lines().map(Result::unwrap);
+        // The other brokers do not even listen yet.
+        let first = said.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned())).unwrap();
+        let server = Server { process, brokers: vec![first], page: String::new(), said: None };
+        let metadata = server.metadata(0);
+        assert_eq!(metadata.brokers.len(), 3);
+        if is_new {
+            let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into());
+            let topic = topic.with_num_partitions(3).with_replication_factor(3);
+            let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+            assert_eq!(server.ask(0, &request, 4).topics[0].error_code, 0);
+        } else {
+            assert!(metadata.topics[0].partitions.iter().all(|partition| partition.leader_id.0 > 0), "{metadata:?}");
+        }
+    }
+}
+
 /// Old versions of CreateTopics have room for 32,767 bytes in an error message, which names the topic.
 #[test]
 fn a_refusal_that_names_a_long_topic_is_cut_and_ends_nothing() {
@@ -379,7 +401,6 @@ fn with_faults(dir: &Path, brokers: usize, config: &[&str], faults: &[&str]) -> 
     let mut command = serve(dir, brokers);
     command.arg("--faults").arg(dir.join("faults.toml")).args(config.iter().map(|line| format!("--config={line}")));
     let server = Server::run(command, brokers);
-    settled(|| server.metadata(0), |metadata| i16::from(metadata.brokers.len() < brokers));
     let replicas =
         CreatableReplicaAssignment::default().with_broker_ids((1..=brokers as i32).map(Into::into).collect());
     let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into()).with_assignments(vec![replicas]);

@@ -369,6 +369,9 @@ impl Broker {
         }
         self.background.metadata.is_published = true;
         self.background.metadata.published_offset = self.env.image.next_offset - 1;
+        if let Some(observe) = &self.image_observer {
+            observe(&self.env.image);
+        }
         self.background.lifecycle.applied_offset = None;
         self.background.lifecycle.set_ready_to_unfence(now);
         self.on_lifecycle_timer(now, net);

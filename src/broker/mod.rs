@@ -96,6 +96,9 @@ pub struct BrokerOptions {
     pub rack: Option<String>,
 }
 
+/// Receives each metadata image after the broker has acted on it. Only `faultline serve` needs it.
+pub type ImageObserver = Box<dyn Fn(&MetadataImage)>;
+
 /// A partition, by topic id and index.
 type Key = (Uuid, i32);
 
@@ -162,6 +165,7 @@ pub struct Broker {
     sessions: FetchSessions,
     quotas: ClientQuotas,
     pub client_observer: Option<ClientObserver>,
+    pub image_observer: Option<ImageObserver>,
     replication_rates: ReplicationRates,
     /// Some topic has throttled replicas.
     has_throttled: bool,
@@ -223,6 +227,7 @@ impl Broker {
             sessions: FetchSessions::new(world.rng("fetch-session")),
             quotas: ClientQuotas::default(),
             client_observer: None,
+            image_observer: None,
             replication_rates: ReplicationRates::default(),
             has_throttled: false,
             world,

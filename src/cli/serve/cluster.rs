@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 
@@ -15,6 +16,7 @@ use super::control::{NodeName, Order, Reply, Verb};
 use super::layout::{Layout, path_of};
 use super::network::{CLIENTS, Network, NetworkFaults};
 use super::node::Node;
+use super::readiness::Readiness;
 use super::verdict::{self, Ledger};
 use crate::broker::{Broker, BrokerOptions};
 use crate::controller::{self, Controller, ControllerConfig};
@@ -28,12 +30,16 @@ use crate::world::{HostPort, World};
 /// work through them while others wait.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 
+/// How long clients wait for a broker that does not start.
+const START_MAX: Duration = Duration::from_secs(10);
+
 pub struct Cluster {
     /// The controllers come first, because brokers need them.
     members: Vec<Member>,
     pub ledger: Ledger,
     pub network: Arc<Network>,
     elected: Elected,
+    readiness: Readiness,
     /// Each holds the lock of a directory.
     _locks: Vec<RealWorld>,
 }
@@ -71,7 +77,7 @@ struct Member {
 #[derive(Clone)]
 enum Role {
     Controller { config: ControllerConfig, elected: Elected },
-    Broker { options: BrokerOptions, files_max: i32, is_quiet: bool },
+    Broker { options: BrokerOptions, files_max: i32, readiness: Readiness, is_quiet: bool },
 }
 
 /// A stop that is under way. It takes a while, and other orders are served meanwhile.
@@ -82,7 +88,7 @@ struct OrderlyStop {
 }
 
 impl Cluster {
-    /// Starts everything. The error names what cannot be had: a port, a directory.
+    /// Starts everything. Clients wait for [`Cluster::admit_clients`]. The error names what cannot be had: a port, a directory.
     pub async fn start(args: &ServeArgs, network: Arc<Network>, files_max: i32) -> anyhow::Result<Cluster> {
         let layout = Layout::of(args)?;
         let (config, root) = (super::broker_config(args, &layout), &args.data_dir);
@@ -91,11 +97,13 @@ impl Cluster {
             RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
         };
         let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
+        network.faults(|faults| faults.holds_clients = true);
         let mut cluster = Cluster {
             members: Vec::new(),
             ledger: Ledger::default(),
             network,
             elected: Elected::default(),
+            readiness: Readiness::of(layout.brokers.keys().copied()),
             _locks: locks,
         };
         let first = args.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
@@ -128,16 +136,19 @@ impl Cluster {
                 log_dirs,
                 rack: args.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
             };
-            cluster
-                .add(
-                    NodeName::Broker(id.0),
-                    id,
-                    (root, &layout),
-                    Role::Broker { options, files_max, is_quiet: args.temporary },
-                )
-                .await?;
+            let role =
+                Role::Broker { options, files_max, readiness: cluster.readiness.clone(), is_quiet: args.temporary };
+            cluster.add(NodeName::Broker(id.0), id, (root, &layout), role).await?;
         }
         Ok(cluster)
+    }
+
+    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a leader.
+    pub async fn admit_clients(&self) {
+        if tokio::time::timeout(START_MAX, self.readiness.complete()).await.is_err() {
+            eprintln!("note: not all brokers are ready after {} s; the others serve clients now", START_MAX.as_secs());
+        }
+        self.network.faults(|faults| faults.holds_clients = false);
     }
 
     /// The member with this node id. Of a combined node it is the broker, and its controller comes with it.
@@ -374,9 +385,9 @@ impl Member {
                 };
                 Node::start(&name.to_string(), open).await?
             }
-            Role::Broker { options, files_max, .. } => {
+            Role::Broker { options, files_max, readiness, .. } => {
                 let open = async move || {
-                    let (process, net) = open_broker(&medium, options, files_max, ledger).await?;
+                    let (process, net) = open_broker(&medium, options, files_max, readiness, ledger).await?;
                     Ok((process, network.attach(machine, net)))
                 };
                 Node::start(&name.to_string(), open).await?
@@ -505,6 +516,7 @@ async fn open_broker(
     medium: &Arc<Medium>,
     options: BrokerOptions,
     files_max: i32,
+    readiness: Readiness,
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
     let dir = path_of(medium.root(), &options.log_dirs[0]);
@@ -524,6 +536,7 @@ async fn open_broker(
     let mut broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
         .with_context(|| format!("{}: the broker does not start", dir.display()))?;
     broker.client_observer = Some(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
+    broker.image_observer = Some(Box::new(move |image| readiness.note(id, image)));
     Ok((broker, net))
 }
 

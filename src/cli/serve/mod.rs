@@ -8,6 +8,7 @@ mod network;
 mod node;
 mod page;
 mod process;
+mod readiness;
 mod schedule;
 mod server;
 mod verdict;
@@ -205,11 +206,17 @@ async fn run(
     })?;
     let mut control = Control::listen(&args.data_dir);
     let page = Page::new(&cluster, control.sender.clone());
-    if args.page.is_some() || !args.temporary {
-        eprintln!("note: watch and break the cluster at {}", page.clone().serve(args.page.unwrap_or(0))?);
-    }
-    started(&cluster);
-    match select(pin!(stop), pin!(supervise(&mut cluster, &mut control, &page, schedule))).await {
+    let has_page = args.page.is_some() || !args.temporary;
+    let address = has_page.then(|| page.clone().serve(args.page.unwrap_or(0))).transpose()?;
+    let serve = async {
+        cluster.admit_clients().await;
+        if let Some(address) = address {
+            eprintln!("note: watch and break the cluster at {address}");
+        }
+        started(&cluster);
+        supervise(&mut cluster, &mut control, &page, schedule).await
+    };
+    match select(pin!(stop), pin!(serve)).await {
         Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
         Either::Right((name, _)) => {
             complain(&format!("{name} cannot continue, so the server stops"));

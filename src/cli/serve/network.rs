@@ -36,6 +36,8 @@ pub struct Network {
 
 #[derive(Default)]
 pub struct NetworkFaults {
+    /// The server is starting, so the requests of clients wait.
+    pub holds_clients: bool,
     /// Nodes whose links are all cut.
     pub isolated: BTreeSet<String>,
     /// Nodes whose links are all [`SLOW`].
@@ -93,7 +95,8 @@ impl Network {
 
 impl NetworkFaults {
     pub fn is_cut(&self, link: &Link) -> bool {
-        self.isolated.contains(&link.0) || self.isolated.contains(&link.1) || self.cuts.contains(link)
+        let is_held = self.holds_clients && (link.0 == CLIENTS || link.0.starts_with("client("));
+        is_held || self.isolated.contains(&link.0) || self.isolated.contains(&link.1) || self.cuts.contains(link)
     }
 
     /// A fault adds these conditions to a link, or no longer adds any.
