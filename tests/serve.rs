@@ -202,6 +202,28 @@ fn the_first_client_sees_a_complete_cluster_also_after_a_kill() {
     }
 }
 
+#[test]
+fn all_brokers_share_the_configured_memory_for_requests() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = serve(dir.path(), 2);
+    command.arg("--config=queued.max.request.bytes=100000");
+    let said = String::from_utf8(command.output().unwrap().stderr).unwrap();
+    assert!(said.contains("must be at least socket.request.max.bytes"), "{said}");
+    command.arg("--config=socket.request.max.bytes=100000");
+    let server = Server::run(command, 2);
+    let send = |broker: usize, bytes| ask(&server.brokers[broker], &produce(0, vec![0; bytes].into()), 7);
+    assert!(send(0, 100_000).is_err());
+    // Half a request to one broker takes all the memory. It loses its connection when the other broker needs some.
+    let mut half = TcpStream::connect(&server.brokers[0]).unwrap();
+    half.write_all(&[&100_000u32.to_be_bytes()[..], &[0; 100]].concat()).unwrap();
+    half.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+    let is_open = || {
+        send(1, 90_000).unwrap();
+        (&half).read(&mut [0]).is_err()
+    };
+    settled(is_open, |is_open| i16::from(*is_open));
+}
+
 /// Old versions of CreateTopics have room for 32,767 bytes in an error message, which names the topic.
 #[test]
 fn a_refusal_that_names_a_long_topic_is_cut_and_ends_nothing() {

@@ -542,6 +542,9 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("num.partitions", "1", int(1), num_partitions),
     key!("default.replication.factor", "1", Kind::Int { min: 1, max: i16::MAX as i64 }, default_replication_factor),
     key!("fetch.max.bytes", "57671680", int(1024), fetch_max_bytes),
+    // No response may be longer either, so a consumer could not fetch a longer batch.
+    key!("socket.request.max.bytes", "104857600", Kind::Int { min: 1, max: 100 << 20 }, socket_request_max_bytes),
+    key!("queued.max.request.bytes", "138412032", long(-1), queued_max_request_bytes),
     key!("socket.connection.setup.timeout.ms", "10000", millis(1), socket_connection_setup_timeout),
     key!("socket.connection.setup.timeout.max.ms", "30000", millis(1), socket_connection_setup_timeout_max),
     key!("group.min.session.timeout.ms", "6000", millis(0), groups.min_session_timeout),

@@ -100,6 +100,10 @@ pub struct BrokerConfig {
     pub default_replication_factor: i16,
     /// `fetch.max.bytes` of the broker (57671680)
     pub fetch_max_bytes: i32,
+    /// `socket.request.max.bytes` (104857600). Only real sockets have this limit, and the next one.
+    pub socket_request_max_bytes: usize,
+    /// `queued.max.request.bytes` (138412032); no limit unless it is positive. Kafka's default is -1.
+    pub queued_max_request_bytes: i64,
     /// `socket.connection.setup.timeout.ms` (10000)
     pub socket_connection_setup_timeout: Duration,
     /// `socket.connection.setup.timeout.max.ms` (30000)
@@ -162,6 +166,8 @@ impl Default for BrokerConfig {
             num_partitions: 1,
             default_replication_factor: 1,
             fetch_max_bytes: 57_671_680,
+            socket_request_max_bytes: 104_857_600,
+            queued_max_request_bytes: 138_412_032,
             socket_connection_setup_timeout: ms(10_000),
             socket_connection_setup_timeout_max: ms(30_000),
             log_cleaner_enable: true,

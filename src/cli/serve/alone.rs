@@ -16,14 +16,14 @@ use tokio::net::TcpStream;
 
 use super::super::{Exit, complain, print};
 use super::node::Node;
-use super::{host_port, process, runtime, stop_signal};
+use super::{host_port, intake, process, runtime, stop_signal};
 use crate::broker::{Broker, BrokerOptions, CLUSTER_ID};
 use crate::config::BrokerConfig;
 use crate::controller::{Controller, ControllerConfig};
 use crate::lab::real::NODE_STARTED;
 use crate::observe::Observer;
 use crate::protocol::BrokerId;
-use crate::world::real::{Dial, Intake, RealEndpoint, RealWorld};
+use crate::world::real::{Dial, RealEndpoint, RealWorld};
 use crate::world::{HostPort, World};
 
 /// Run one broker or controller in this process, for `faultline run --on serve`.
@@ -107,8 +107,7 @@ impl Setup {
     }
 
     async fn endpoint(&self) -> anyhow::Result<RealEndpoint> {
-        let intake = Intake::new(|_| Intake::REQUEST_BYTES_MAX, i32::MAX);
-        let endpoint = RealEndpoint::bind(&self.listen, intake).await;
+        let endpoint = RealEndpoint::bind(&self.listen, intake::configured(&self.config)?).await;
         Ok(endpoint.with_context(|| format!("cannot listen on {}", self.listen))?.dialing(self.dial.clone()))
     }
 

@@ -11,13 +11,13 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 
 use super::super::complain;
-use super::ServeArgs;
 use super::control::{NodeName, Order, Reply, Verb};
 use super::layout::{Layout, path_of};
 use super::network::{CLIENTS, Network, NetworkFaults};
 use super::node::Node;
 use super::readiness::Readiness;
 use super::verdict::{self, Ledger};
+use super::{ServeArgs, intake};
 use crate::broker::{Broker, BrokerOptions};
 use crate::controller::{self, Controller, ControllerConfig};
 use crate::log;
@@ -25,10 +25,6 @@ use crate::observe::{Observation, Observer, QuorumEvent};
 use crate::protocol::BrokerId;
 use crate::world::real::{Intake, Medium, RealEndpoint, RealWorld};
 use crate::world::{HostPort, World};
-
-/// Requests without records are no longer than this. In memory they take up to thirty times as much, and somebody has to
-/// work through them while others wait.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 /// How long clients wait for a broker that does not start.
 const START_MAX: Duration = Duration::from_secs(10);
@@ -76,8 +72,8 @@ struct Member {
 
 #[derive(Clone)]
 enum Role {
-    Controller { config: ControllerConfig, elected: Elected },
-    Broker { options: BrokerOptions, files_max: i32, readiness: Readiness, is_quiet: bool },
+    Controller { config: ControllerConfig, intake: Intake, elected: Elected },
+    Broker { options: BrokerOptions, intake: Intake, readiness: Readiness, is_quiet: bool },
 }
 
 /// A stop that is under way. It takes a while, and other orders are served meanwhile.
@@ -97,6 +93,7 @@ impl Cluster {
             RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
         };
         let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
+        let (of_brokers, of_controllers) = (intake::of_brokers(&config, files_max)?, intake::of_controllers());
         network.faults(|faults| faults.holds_clients = true);
         let mut cluster = Cluster {
             members: Vec::new(),
@@ -121,7 +118,8 @@ impl Cluster {
             format_cluster(root, &configs)?;
         }
         for (number, config) in (1..).zip(configs) {
-            let (id, role) = (config.node_id, Role::Controller { config, elected: cluster.elected.clone() });
+            let (intake, elected) = (of_controllers.clone(), cluster.elected.clone());
+            let (id, role) = (config.node_id, Role::Controller { config, intake, elected });
             cluster.add(NodeName::Controller(number), id, (root, &layout), role).await?;
         }
         let listens = addresses(&args.listen, layout.brokers.len())?;
@@ -136,8 +134,8 @@ impl Cluster {
                 log_dirs,
                 rack: args.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
             };
-            let role =
-                Role::Broker { options, files_max, readiness: cluster.readiness.clone(), is_quiet: args.temporary };
+            let (intake, readiness) = (of_brokers.clone(), cluster.readiness.clone());
+            let role = Role::Broker { options, intake, readiness, is_quiet: args.temporary };
             cluster.add(NodeName::Broker(id.0), id, (root, &layout), role).await?;
         }
         Ok(cluster)
@@ -377,17 +375,17 @@ impl Member {
             (self.name, self.medium.clone(), self.ledger.clone(), self.network.clone());
         let machine = self.machine.to_string();
         self.node = Some(match self.role.clone() {
-            Role::Controller { config, elected } => {
+            Role::Controller { config, intake, elected } => {
                 let open = async move || {
                     let (process, net) =
-                        open_controller(&medium, config, election_observer(name, elected, ledger)).await?;
+                        open_controller(&medium, config, intake, election_observer(name, elected, ledger)).await?;
                     Ok((process, network.attach(machine, net)))
                 };
                 Node::start(&name.to_string(), open).await?
             }
-            Role::Broker { options, files_max, readiness, .. } => {
+            Role::Broker { options, intake, readiness, .. } => {
                 let open = async move || {
-                    let (process, net) = open_broker(&medium, options, files_max, readiness, ledger).await?;
+                    let (process, net) = open_broker(&medium, options, intake, readiness, ledger).await?;
                     Ok((process, network.attach(machine, net)))
                 };
                 Node::start(&name.to_string(), open).await?
@@ -501,11 +499,12 @@ fn tell(reply: Reply, outcome: anyhow::Result<String>) {
 async fn open_controller(
     medium: &Arc<Medium>,
     config: ControllerConfig,
+    intake: Intake,
     observer: Observer,
 ) -> anyhow::Result<(Controller, RealEndpoint)> {
     let world = open_world(medium, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
     let dir = path_of(medium.root(), &config.log_dir);
-    let net = RealEndpoint::bind(&config.listen, Intake::new(|_| REQUEST_BYTES_MAX, i32::MAX)).await;
+    let net = RealEndpoint::bind(&config.listen, intake).await;
     let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
     let controller = Controller::open(world, config, observer)
         .with_context(|| format!("{}: the controller does not start", dir.display()))?;
@@ -515,7 +514,7 @@ async fn open_controller(
 async fn open_broker(
     medium: &Arc<Medium>,
     options: BrokerOptions,
-    files_max: i32,
+    intake: Intake,
     readiness: Readiness,
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
@@ -527,7 +526,7 @@ async fn open_broker(
         .any(|entry| entry.path().is_dir() && entry.file_name() != log::METADATA_LOG);
     let world = open_world(medium, &options.cluster_id, options.id, &options.log_dirs)?;
     let listen = &options.listen;
-    let net = RealEndpoint::bind(listen, Intake::new(request_bytes_max, files_max)).await;
+    let net = RealEndpoint::bind(listen, intake).await;
     let net = net.with_context(|| format!("cannot listen on {listen}"))?;
     if has_run && !dir.join(".kafka_cleanshutdown").exists() {
         eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
@@ -582,12 +581,6 @@ fn open_world(medium: &Arc<Medium>, cluster_id: &str, id: BrokerId, log_dirs: &[
         formatted.with_context(|| path.display().to_string())?;
     }
     Ok(world)
-}
-
-/// Kafka has one limit for all requests (`socket.request.max.bytes`).
-fn request_bytes_max(first: [u8; 2]) -> usize {
-    const PRODUCE: [u8; 2] = [0, 0];
-    if first == PRODUCE { Intake::REQUEST_BYTES_MAX } else { REQUEST_BYTES_MAX }
 }
 
 /// Notes what this controller decides, and when it is elected.

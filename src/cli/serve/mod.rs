@@ -3,6 +3,7 @@
 mod alone;
 mod cluster;
 mod control;
+mod intake;
 mod layout;
 mod network;
 mod node;

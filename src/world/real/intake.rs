@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// `socket.request.max.bytes`: a longer frame closes its connection.
+/// The most that `socket.request.max.bytes` can be here. A longer frame closes its connection.
 pub(super) const FRAME_BYTES_MAX: usize = 100 << 20;
 
 /// Every connection may have a frame of this size at any time. So heartbeats, fetches and small batches never wait for
@@ -23,10 +23,11 @@ const MEDIUM_BYTES: usize = 2 << 20;
 /// A peer that sends nothing for so long in the middle of a frame loses its connection, if others wait for the memory.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
-/// What an endpoint accepts.
-#[derive(Debug)]
+/// What an endpoint accepts. Clones share their memory.
+#[derive(Clone, Debug)]
 pub struct Intake {
-    pub(super) frame_bytes_max: fn([u8; 2]) -> usize,
+    frame_bytes_max: fn([u8; 2]) -> usize,
+    request_bytes_max: usize,
     pub(super) files_max: i32,
     medium: Pool,
     large: Pool,
@@ -34,39 +35,47 @@ pub struct Intake {
 
 impl Default for Intake {
     fn default() -> Intake {
-        Intake::new(|_| FRAME_BYTES_MAX, i32::MAX)
+        Intake::new(FRAME_BYTES_MAX, FRAME_BYTES_MAX + (32 << 20))
     }
 }
 
 impl Intake {
-    /// `frame_bytes_max`: how long a frame may be that begins with these two bytes, at most
-    /// [`Intake::REQUEST_BYTES_MAX`]. `files_max`: connections are refused while so many files are open.
-    pub fn new(frame_bytes_max: fn([u8; 2]) -> usize, files_max: i32) -> Intake {
-        Intake { frame_bytes_max, files_max, medium: Pool::new(32 << 20), large: Pool::new(FRAME_BYTES_MAX) }
+    /// A frame may have `request_bytes_max`, and all frames together `queued_bytes_max`. A quarter of that is for frames
+    /// of medium size, as far as the longest frame still fits into the rest.
+    pub fn new(request_bytes_max: usize, queued_bytes_max: usize) -> Intake {
+        let request_bytes_max = request_bytes_max.min(FRAME_BYTES_MAX);
+        let large = (queued_bytes_max - queued_bytes_max / 4).max(request_bytes_max);
+        let (medium, large) = (Pool::new(queued_bytes_max.saturating_sub(large)), Pool::new(large));
+        Intake { frame_bytes_max: |_| usize::MAX, request_bytes_max, files_max: i32::MAX, medium, large }
     }
 
-    /// The default of `socket.request.max.bytes`, and the most that it can be here.
-    pub const REQUEST_BYTES_MAX: usize = FRAME_BYTES_MAX;
+    /// The same, but stricter. `frame_bytes_max`: how long a frame may be that begins with these two bytes. `files_max`:
+    /// connections are refused while so many files are open.
+    #[must_use]
+    pub fn limited(self, frame_bytes_max: fn([u8; 2]) -> usize, files_max: i32) -> Intake {
+        Intake { frame_bytes_max, files_max, ..self }
+    }
 
     fn pool(&self, frame_bytes: usize) -> Option<&Pool> {
         match frame_bytes {
             0..=FREE_BYTES => None,
-            _ if frame_bytes <= MEDIUM_BYTES => Some(&self.medium),
+            _ if frame_bytes <= MEDIUM_BYTES.min(self.medium.bytes) => Some(&self.medium),
             _ => Some(&self.large),
         }
     }
 }
 
 /// Memory for frames, in KiB. First come, first served.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pool {
+    bytes: usize,
     free: Arc<Semaphore>,
-    waiting: AtomicUsize,
+    waiting: Arc<AtomicUsize>,
 }
 
 impl Pool {
     fn new(bytes: usize) -> Pool {
-        Pool { free: Arc::new(Semaphore::new(bytes.div_ceil(1 << 10))), waiting: AtomicUsize::new(0) }
+        Pool { bytes, free: Arc::new(Semaphore::new(bytes.div_ceil(1 << 10))), waiting: Arc::default() }
     }
 
     async fn take(&self, bytes: usize) -> OwnedSemaphorePermit {
@@ -118,7 +127,7 @@ pub async fn read_frame(
     if length <= FRAME_BYTES_MAX {
         reader.read_exact(&mut first[..first_bytes]).await?;
     }
-    if length > intake.map_or(FRAME_BYTES_MAX, |intake| (intake.frame_bytes_max)(first)) {
+    if length > intake.map_or(FRAME_BYTES_MAX, |intake| (intake.frame_bytes_max)(first).min(intake.request_bytes_max)) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")));
     }
     let pool = intake.and_then(|intake| intake.pool(length));
@@ -202,7 +211,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_bytes_decide_how_long_a_frame_may_be() {
-        let intake = Arc::new(Intake::new(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX));
+        let intake = Arc::new(Intake::default().limited(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX));
         for (frame, is_read) in [(&b"\0\x0734567891"[..], true), (b"\0\x01345", false), (b"\0\x013", true), (b"", true)]
         {
             let (mut peer, read) = peer(&intake);
