@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::name::Name;
 use crate::protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
-use crate::world::Time;
+use crate::world::{ConnId, Time};
 
 /// Where observations go: `(when, which machine, what)`.
 pub type Observer = Rc<dyn Fn(Time, Name, Observation)>;
@@ -27,6 +27,8 @@ pub enum ClientActivity<'a> {
     InGroup(&'a str),
     /// The records in [from, to) were sent to it.
     Fetched { partition: TopicPartition, from: Offset, to: Offset },
+    /// The next response on this connection acknowledges these records.
+    Acknowledged { broker: BrokerId, conn: ConnId, batches: Vec<(TopicPartition, std::ops::Range<Offset>)> },
 }
 
 /// One stored batch, as much as tells it from every other. Saved as `[base, last, epoch, crc]`.

@@ -96,6 +96,14 @@ impl Server {
         }
     }
 
+    /// Ends it as Ctrl-C does, and returns its verdict.
+    fn interrupt(mut self) -> String {
+        Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap();
+        let verdict = std::io::read_to_string(self.process.stdout.take().unwrap()).unwrap();
+        assert!(self.process.wait().unwrap().success());
+        verdict
+    }
+
     /// Ends it as `kill -9` does; what it said.
     fn kill(mut self) -> String {
         self.process.kill().unwrap();
@@ -113,7 +121,7 @@ impl Drop for Server {
 fn serve(data_dir: &Path, brokers: usize) -> Command {
     let mut command = Command::new(FAULTLINE);
     command.args(["serve", "--listen", "127.0.0.1:0", "--brokers", &brokers.to_string(), "--data-dir"]).arg(data_dir);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
@@ -477,6 +485,8 @@ fn a_dropped_response_closes_the_connection_after_the_record_was_written() {
     ask(&server.brokers[0], &MetadataRequest::default(), 9).unwrap();
     assert_eq!(send().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
     assert_eq!(send().unwrap().responses[0].partition_responses[0].base_offset, 2);
+    let verdict = server.interrupt();
+    assert!(verdict.starts_with("orders: 2 records acknowledged, 1 more written"), "{verdict}");
 }
 
 #[test]
@@ -596,9 +606,7 @@ fn a_new_topic_takes_records_as_soon_as_the_metadata_names_it() {
 #[test]
 fn the_server_says_in_the_end_what_its_brokers_saw() {
     let dir = tempfile::tempdir().unwrap();
-    let mut command = serve(dir.path(), 1);
-    command.stdout(Stdio::piped());
-    let mut server = Server::run(command, 1);
+    let server = Server::start(dir.path(), 1);
     assert_eq!(server.create_topic("orders", 1), 0);
     // A producer without idempotence sends a batch again.
     for _ in 0..2 {
@@ -618,14 +626,10 @@ fn the_server_says_in_the_end_what_its_brokers_saw() {
     let topic = OffsetCommitRequestTopic::default().with_name(orders).with_partitions(vec![both]);
     let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
     settled(|| server.ask(0, &commit, 7), |response| response.topics[0].partitions[0].error_code);
-    let mut stdout = server.process.stdout.take().unwrap();
-    Command::new("kill").args(["-INT", &server.process.id().to_string()]).status().unwrap();
-    let mut said = String::new();
-    stdout.read_to_string(&mut said).unwrap();
+    let said = server.interrupt();
     let counts = "orders: 2 records acknowledged, 0 more written, 2 sent to consumers again\n\
                   group billing, orders: 1 skipped, 2 fetched again, 0 not yet committed\n";
     assert!(said.starts_with(counts), "{said}");
-    assert!(server.process.wait().unwrap().success());
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::defect::Defect;
 use crate::log::batch::Header;
 use crate::log::record::{Record, Records};
 use crate::log::{Appender, Log, LogConfig};
-use crate::observe::{Observation, ResponseEvent};
+use crate::observe::{ClientActivity, Observation, ResponseEvent};
 use crate::protocol::produce::{
     PartitionResponse, ProduceRequest, ProduceResponse, Rejection, TopicData, TopicResponse,
 };
@@ -152,7 +152,7 @@ impl Broker {
         let responds_at_once = self.options.config.defects.has(Defect::AckAfterLeader);
         if request.acks != -1 || appended.is_empty() || responds_at_once {
             appended.iter().for_each(|one| self.env.observe(now, one.observation(request.acks, Ok(()))));
-            return self.respond_to_produce(to, request.acks, &mut response, net);
+            return self.respond_to_produce(to, request.acks, (&mut response, &appended), net);
         }
         for appended in &appended {
             // What remains if the request expires.
@@ -307,10 +307,16 @@ impl Broker {
         for expired in produce.appended.iter().filter(|one| one.is_pending) {
             self.env.observe(now, expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
         }
-        self.respond_to_produce(produce.to, -1, &mut produce.response, net);
+        self.respond_to_produce(produce.to, -1, (&mut produce.response, &produce.appended), net);
     }
 
-    fn respond_to_produce(&mut self, to: ReplyTo, acks: i16, response: &mut ProduceResponse, net: &mut Endpoint) {
+    fn respond_to_produce(
+        &mut self,
+        to: ReplyTo,
+        acks: i16,
+        (response, appended): (&mut ProduceResponse, &[AppendedPartition]),
+        net: &mut Endpoint,
+    ) {
         if self.has_quotas() {
             let (_, bytes) = self.connections.client(to.conn);
             response.throttle_ms = self.throttle(to, Limited::Produced, bytes);
@@ -324,6 +330,13 @@ impl Broker {
                 self.connections.finish_silently(to.conn, net);
             }
             return;
+        }
+        if let Some(observe) = &self.client_observer {
+            let acknowledged =
+                appended.iter().filter(|one| response.topics[one.at.0].partitions[one.at.1].error.is_none());
+            let batches = acknowledged.map(|one| (one.partition, one.base_offset..one.last_offset + 1)).collect();
+            let (client_id, _) = self.connections.client(to.conn);
+            observe(&client_id, ClientActivity::Acknowledged { broker: self.env.id, conn: to.conn, batches });
         }
         if to.api_version >= 10 {
             self.add_leader_hints(response);

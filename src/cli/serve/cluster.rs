@@ -378,15 +378,16 @@ impl Member {
             Role::Controller { config, intake, elected } => {
                 let open = async move || {
                     let (process, net) =
-                        open_controller(&medium, config, intake, election_observer(name, elected, ledger)).await?;
-                    Ok((process, network.attach(machine, net)))
+                        open_controller(&medium, config, intake, election_observer(name, elected, ledger.clone()))
+                            .await?;
+                    Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
             }
             Role::Broker { options, intake, readiness, .. } => {
                 let open = async move || {
-                    let (process, net) = open_broker(&medium, options, intake, readiness, ledger).await?;
-                    Ok((process, network.attach(machine, net)))
+                    let (process, net) = open_broker(&medium, options, intake, readiness, ledger.clone()).await?;
+                    Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
             }

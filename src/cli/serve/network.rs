@@ -10,11 +10,14 @@ use std::sync::atomic::{AtomicI16, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use kafka_protocol::messages::ApiKey;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use super::super::pool::lock;
+use super::verdict::Ledger;
 use crate::scenario::Link;
+use crate::world::ConnId;
 use crate::world::real::{self, Gate, Passing, RealEndpoint};
 use crate::world::sim::{Direction, LinkConditions, LinkModel, LinkTiming, MessageEffect, MessageRule};
 
@@ -66,8 +69,8 @@ impl Network {
         result
     }
 
-    /// Puts the endpoint of a node into this network.
-    pub fn attach(self: Arc<Self>, node: String, endpoint: RealEndpoint) -> RealEndpoint {
+    /// Puts the endpoint of a node into this network. The ledger learns which acknowledgements are dropped.
+    pub fn attach(self: Arc<Self>, node: String, endpoint: RealEndpoint, ledger: Ledger) -> RealEndpoint {
         let port = endpoint.local_addr().expect("a node listens").port();
         // The node may have ended before it served these connections, and clients may get their addresses.
         lock(&self.callers).retain(|(_, to), _| *to != port);
@@ -80,11 +83,13 @@ impl Network {
                 Ok(stream)
             })
         }));
-        endpoint.behind(Box::new(move |from| {
+        endpoint.behind(Box::new(move |conn, from| {
             let (network, node) = (self.clone(), node.clone());
             Box::new(Accepted {
                 network,
                 node,
+                ledger: ledger.clone(),
+                conn,
                 ends: (from, port),
                 links: OnceLock::new(),
                 api_key: AtomicI16::new(-1),
@@ -144,6 +149,8 @@ impl NetworkFaults {
 struct Accepted {
     network: Arc<Network>,
     node: String,
+    ledger: Ledger,
+    conn: ConnId,
     ends: (SocketAddr, u16),
     /// Of requests and of responses.
     links: OnceLock<[Link; 2]>,
@@ -169,7 +176,11 @@ impl Accepted {
             return None;
         }
         let mut faults = lock(&self.network.faults);
-        let delay = faults.delay(link, (self.api_key.load(Ordering::Relaxed), direction), bytes);
+        let message = (self.api_key.load(Ordering::Relaxed), direction);
+        let delay = faults.delay(link, message, bytes);
+        if message == (ApiKey::Produce as i16, Direction::Response) {
+            self.ledger.note_produce_response(self.conn, delay.is_none());
+        }
         if delay == Some(Duration::ZERO) && !faults.is_cut(link) {
             return None;
         }

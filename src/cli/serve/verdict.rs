@@ -3,11 +3,13 @@
 //! A broker knows what it acknowledged and what it sent, and how far groups have committed. It does not know what consumers
 //! did with the records, and a fetch does not name its group. It cannot recognize a record either that a producer without
 //! idempotence sends again, because that can be in another batch. But a producer only does so without an acknowledgement.
+//! A response that a fault drops is no acknowledgement.
 //!
 //! Fetches count for a group when their client id also joined that group, or committed for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,8 +18,8 @@ use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
 use super::super::cluster::{Cluster as Client, Connection, Trouble};
 use super::super::pool::lock;
 use crate::observe::{ClientActivity, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
-use crate::protocol::{BrokerId, TopicPartition};
-use crate::world::HostPort;
+use crate::protocol::{BrokerId, Offset, TopicPartition};
+use crate::world::{ConnId, HostPort};
 
 /// How long the coordinators may take to tell what groups have committed.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -35,7 +37,12 @@ pub struct Ledger {
     partitions: Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>,
     /// The groups of each client id.
     groups: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,
+    /// The Produce responses that have not passed the network yet.
+    unsent: Arc<Mutex<BTreeMap<ConnId, Acknowledgement>>>,
 }
+
+/// The sender of a Produce response, and the records that the response acknowledges.
+type Acknowledgement = (BrokerId, Vec<(TopicPartition, Range<Offset>)>);
 
 /// The records of one partition since the server's start.
 #[derive(Default)]
@@ -123,6 +130,21 @@ impl Ledger {
                     let reads = traffic.reads.entry(client_id.to_owned()).or_default();
                     reads.again += reads.sent.add(from.0, to.0);
                 }
+            }
+            ClientActivity::Acknowledged { broker, conn, batches } => {
+                lock(&self.unsent).insert(conn, (broker, batches));
+            }
+        }
+    }
+
+    /// The network has passed or dropped the Produce response on this connection.
+    pub fn note_produce_response(&self, conn: ConnId, is_dropped: bool) {
+        let Some((broker, batches)) = lock(&self.unsent).remove(&conn).filter(|_| is_dropped) else { return };
+        let mut all = lock(&self.partitions);
+        for (partition, offsets) in batches {
+            // A later leader has other records at the offsets of a deposed one.
+            if let Some(traffic) = all.get_mut(&partition).filter(|traffic| traffic.leads == Some(broker)) {
+                traffic.acknowledged.remove(offsets.start.0, offsets.end.0);
             }
         }
     }
@@ -305,6 +327,11 @@ impl Ranges {
         known
     }
 
+    fn remove(&mut self, from: i64, to: i64) {
+        let sides = self.0.iter().flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
+        self.0 = sides.filter(|range| range.0 < range.1).collect();
+    }
+
     /// Removes what is not below `end`.
     fn cut(&mut self, end: i64) {
         self.0.truncate(self.0.partition_point(|range| range.0 < end));
@@ -365,7 +392,7 @@ fn add_positions(broker: &HostPort, positions: &mut Positions) -> Result<(), Tro
 mod tests {
     use super::*;
     use crate::observe::BatchInfo;
-    use crate::protocol::{LeaderEpoch, Offset};
+    use crate::protocol::LeaderEpoch;
 
     fn orders() -> TopicPartition {
         TopicPartition::new("orders", 0)
@@ -459,5 +486,8 @@ mod tests {
         let mut ranges = Ranges::default();
         assert_eq!([ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)], [0, 0, 0, 9]);
         assert_eq!(ranges.0, [(0, 15)]);
+        ranges.remove(5, 7);
+        ranges.remove(12, 15);
+        assert_eq!(ranges.0, [(0, 5), (7, 12)]);
     }
 }

@@ -93,7 +93,7 @@ pub trait Gate: Send + Sync {
 }
 
 /// Makes the gate for a connection from this address.
-pub type Gates = Box<dyn Fn(SocketAddr) -> Box<dyn Gate> + Send + Sync>;
+pub type Gates = Box<dyn Fn(ConnId, SocketAddr) -> Box<dyn Gate> + Send + Sync>;
 
 /// The real network as one process sees it. Dropping it closes everything; frames already sent are still written as
 /// long as the runtime lives.
@@ -279,7 +279,7 @@ impl RealEndpoint {
 
     fn converse(&self, id: ConnId, stream: TcpStream, outbox: mpsc::Receiver<Outgoing>, intake: Option<Arc<Intake>>) {
         let gates = self.gates.as_ref().filter(|_| intake.is_some());
-        let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(peer));
+        let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(id, peer));
         self.conversations.spawn(converse(id, stream, outbox, self.inbox.clone(), intake, gate));
     }
 }
