@@ -98,6 +98,14 @@ impl Server {
         }
     }
 
+    /// Ends it as Ctrl-C does, and returns its verdict.
+    fn interrupt(mut self) -> String {
+        Command::new("kill").args(["-INT", &self.process.id().to_string()]).status().unwrap();
+        let verdict = std::io::read_to_string(self.process.stdout.take().unwrap()).unwrap();
+        assert!(self.process.wait().unwrap().success());
+        verdict
+    }
+
     /// Ends it as `kill -9` does; what it said.
     fn kill(mut self) -> String {
         self.process.kill().unwrap();
@@ -115,7 +123,7 @@ impl Drop for Server {
 fn serve(data_dir: &Path, brokers: usize) -> Command {
     let mut command = Command::new(FAULTLINE);
     command.args(["serve", "--listen", "127.0.0.1:0", "--brokers", &brokers.to_string(), "--data-dir"]).arg(data_dir);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
@@ -180,6 +188,50 @@ fn a_killed_server_serves_again_before_the_sessions_of_its_brokers_have_ended() 
     };
     assert_eq!(leaders, [1, 1, 1]);
     assert!(begin.elapsed() < Duration::from_secs(6));
+}
+
+#[test]
+fn the_first_client_sees_a_complete_cluster_also_after_a_kill() {
+    let dir = tempfile::tempdir().unwrap();
+    for is_new in [true, false, false] {
+        let mut process = serve(dir.path(), 3).spawn().unwrap();
+        let mut said = BufReader::new(process.stderr.take().unwrap()).lines().map(Result::unwrap);
+        // The other brokers do not even listen yet.
+        let first = said.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned())).unwrap();
+        let server = Server { process, brokers: vec![first], page: String::new(), said: None };
+        let metadata = server.metadata(0);
+        assert_eq!(metadata.brokers.len(), 3);
+        if is_new {
+            let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into());
+            let topic = topic.with_num_partitions(3).with_replication_factor(3);
+            let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+            assert_eq!(server.ask(0, &request, 4).topics[0].error_code, 0);
+        } else {
+            assert!(metadata.topics[0].partitions.iter().all(|partition| partition.leader_id.0 > 0), "{metadata:?}");
+        }
+    }
+}
+
+#[test]
+fn all_brokers_share_the_configured_memory_for_requests() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = serve(dir.path(), 2);
+    command.arg("--config=queued.max.request.bytes=100000");
+    let said = String::from_utf8(command.output().unwrap().stderr).unwrap();
+    assert!(said.contains("must be at least socket.request.max.bytes"), "{said}");
+    command.arg("--config=socket.request.max.bytes=100000");
+    let server = Server::run(command, 2);
+    let send = |broker: usize, bytes| ask(&server.brokers[broker], &produce(0, vec![0; bytes].into()), 7);
+    assert!(send(0, 100_000).is_err());
+    // Half a request to one broker takes all the memory. It loses its connection when the other broker needs some.
+    let mut half = TcpStream::connect(&server.brokers[0]).unwrap();
+    half.write_all(&[&100_000u32.to_be_bytes()[..], &[0; 100]].concat()).unwrap();
+    half.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+    let is_open = || {
+        send(1, 90_000).unwrap();
+        (&half).read(&mut [0]).is_err()
+    };
+    settled(is_open, |is_open| i16::from(*is_open));
 }
 
 /// Old versions of CreateTopics have room for 32,767 bytes in an error message, which names the topic.
@@ -443,7 +495,6 @@ fn with_faults(dir: &Path, brokers: usize, config: &[&str], faults: &[&str]) -> 
     let mut command = serve(dir, brokers);
     command.arg("--faults").arg(dir.join("faults.toml")).args(config.iter().map(|line| format!("--config={line}")));
     let server = Server::run(command, brokers);
-    settled(|| server.metadata(0), |metadata| i16::from(metadata.brokers.len() < brokers));
     let replicas =
         CreatableReplicaAssignment::default().with_broker_ids((1..=brokers as i32).map(Into::into).collect());
     let topic = CreatableTopic::default().with_name(StrBytes::from("orders").into()).with_assignments(vec![replicas]);
@@ -498,6 +549,8 @@ fn a_dropped_response_closes_the_connection_after_the_record_was_written() {
     ask(&server.brokers[0], &MetadataRequest::default(), 9).unwrap();
     assert_eq!(send().unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
     assert_eq!(send().unwrap().responses[0].partition_responses[0].base_offset, 2);
+    let verdict = server.interrupt();
+    assert!(verdict.starts_with("orders: 2 records acknowledged, 1 more written"), "{verdict}");
 }
 
 #[test]
@@ -617,9 +670,7 @@ fn a_new_topic_takes_records_as_soon_as_the_metadata_names_it() {
 #[test]
 fn the_server_says_in_the_end_what_its_brokers_saw() {
     let dir = tempfile::tempdir().unwrap();
-    let mut command = serve(dir.path(), 1);
-    command.stdout(Stdio::piped());
-    let mut server = Server::run(command, 1);
+    let server = Server::start(dir.path(), 1);
     assert_eq!(server.create_topic("orders", 1), 0);
     // A producer without idempotence sends a batch again.
     for _ in 0..2 {
@@ -639,14 +690,10 @@ fn the_server_says_in_the_end_what_its_brokers_saw() {
     let topic = OffsetCommitRequestTopic::default().with_name(orders).with_partitions(vec![both]);
     let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
     settled(|| server.ask(0, &commit, 7), |response| response.topics[0].partitions[0].error_code);
-    let mut stdout = server.process.stdout.take().unwrap();
-    Command::new("kill").args(["-INT", &server.process.id().to_string()]).status().unwrap();
-    let mut said = String::new();
-    stdout.read_to_string(&mut said).unwrap();
+    let said = server.interrupt();
     let counts = "orders: 2 records acknowledged, 0 more written, 2 sent to consumers again\n\
                   group billing, orders: 1 skipped, 2 fetched again, 0 not yet committed\n";
     assert!(said.starts_with(counts), "{said}");
-    assert!(server.process.wait().unwrap().success());
 }
 
 #[test]
@@ -675,6 +722,19 @@ fn a_test_in_rust_has_a_broker_of_its_own() {
     drop(kafka);
     assert_eq!(TcpStream::connect(address).unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
     assert!(!data_dir.exists());
+}
+
+/// The workload is over before the next look at the disks of the brokers.
+#[test]
+fn a_short_run_on_real_processes_reads_its_last_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let scenario = "# Nothing is lost.\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
+                    [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 5\nacks = 'all'\n";
+    std::fs::write(dir.path().join("short.toml"), scenario).unwrap();
+    let mut command = Command::new(FAULTLINE);
+    let output = command.args(["run", "short.toml", "--on", "serve"]).current_dir(dir.path()).output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success() && !said.contains("unseen"), "{said}");
 }
 
 #[test]
