@@ -111,7 +111,7 @@ struct DoneVariant {
 impl DoneVariant {
     /// Whether the claim holds on both, in words.
     fn result(&self) -> String {
-        let (hidden, remarks) = (self.not_observed.join(", "), self.remarks.join("; "));
+        let (hidden, remarks) = (self.not_observed.join(", "), self.remarks.join(". "));
         match self.claim {
             Claim::NotPlayed => "not played".to_owned(),
             Claim::Holds if self.not_observed.is_empty() => "yes".to_owned(),

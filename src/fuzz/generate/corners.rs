@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
+use proptest::sample::select;
 
 use super::Pace;
-use crate::scenario::{
-    Action, AdminAction, Condition, Fault, Messages, NetworkAction, Target, Variant, When, Workload,
-};
+use crate::scenario::{Action, Condition, Fault, Messages, NetworkAction, Target, Variant, When, Workload};
 use crate::world::sim::Direction;
 
 #[derive(Clone, Debug)]
 pub(super) struct Corners {
-    /// Which settings of the first topic contradict those of the brokers, one bit for each.
-    contradictions: Option<u8>,
+    /// The first topic's own `min.insync.replicas`, `unclean.leader.election.enable` and `flush.messages`. They are drawn apart
+    /// from those of the brokers, so code that reads the wrong one often gets another value.
+    overrides: Option<(i16, bool, u32)>,
     /// `producer.id.block.size`
     id_block: Option<i32>,
     /// From when on, and for how long, in milliseconds of a brisk cluster.
@@ -26,24 +26,26 @@ pub(super) struct Corners {
 
 pub(super) fn corners() -> BoxedStrategy<Corners> {
     let drawn = (
-        prop::option::weighted(0.1, 1..8_u8),
+        prop::option::weighted(0.1, (1..=3_i16, prop::bool::weighted(0.3), select(&[1, 1_000_000][..]))),
         prop::option::weighted(0.1, 1..=2),
         prop::option::weighted(0.05, (0..10_000_u64, 500..8_000_u64)),
-        prop::option::weighted(0.3, 5..40_u64),
+        prop::option::weighted(0.04, 5..40_u64),
     );
-    let corners = |(contradictions, id_block, unheard_change, throttle)| Corners {
-        contradictions,
-        id_block,
-        unheard_change,
-        throttle,
-    };
+    let corners =
+        |(overrides, id_block, unheard_change, throttle)| Corners { overrides, id_block, unheard_change, throttle };
     drawn.prop_map(corners).boxed()
 }
 
 impl Corners {
     pub fn happen(self, variant: &mut Variant, pace: Pace) {
-        if let Some(bits) = self.contradictions {
-            contradict(variant, bits);
+        if let Some((min_isr, is_unclean, flush_messages)) = self.overrides {
+            let topic = &mut variant.topics[0];
+            let overrides = [
+                ("min.insync.replicas", min_isr.min(topic.replication_factor).to_string()),
+                ("unclean.leader.election.enable", is_unclean.to_string()),
+                ("flush.messages", flush_messages.to_string()),
+            ];
+            topic.config.extend(overrides.map(|(key, value)| (key.to_owned(), value)));
         }
         if let Some(size) = self.id_block {
             variant.cluster.config.producer_id_block_size = size;
@@ -52,23 +54,9 @@ impl Corners {
             hide_isr_change(variant, pace.time(at), pace.time(lasts));
         }
         if let Some(seconds) = self.throttle {
-            throttle_reassignments(variant, seconds);
+            throttle_replication(variant, seconds);
         }
     }
-}
-
-/// Code that reads the brokers' setting instead of the topic's gets another value.
-fn contradict(Variant { cluster, topics, .. }: &mut Variant, bits: u8) {
-    let (brokers, topic) = (&cluster.config, &mut topics[0]);
-    let min_isr = brokers.min_insync_replicas % i32::from(topic.replication_factor) + 1;
-    let flush_messages = if topic.effective_config(brokers).log.flush_messages > 20 { 1 } else { 1_000_000 };
-    let opposites = [
-        ("min.insync.replicas", min_isr.to_string()),
-        ("unclean.leader.election.enable", (!brokers.unclean_leader_election_enable).to_string()),
-        ("flush.messages", flush_messages.to_string()),
-    ];
-    let drawn = (0..).zip(opposites).filter(|(bit, _)| bits >> bit & 1 == 1);
-    topic.config.extend(drawn.map(|(_, (key, value))| (key.to_owned(), value)));
 }
 
 /// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes late.
@@ -87,11 +75,8 @@ fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
     variant.faults.push(Fault::generated((when_dropped, Duration::ZERO), delay, None, Some(lasts)));
 }
 
-/// As `kafka-reassign-partitions --throttle` does (KIP-73).
-fn throttle_reassignments(Variant { cluster, topics, workloads, faults, .. }: &mut Variant, seconds: u64) {
-    if !faults.iter().any(|fault| matches!(fault.action, Action::Admin(AdminAction::Reassign { .. }))) {
-        return;
-    }
+/// As `kafka-reassign-partitions --throttle` does (KIP-73). It slows down every follower outside the ISR.
+fn throttle_replication(Variant { cluster, topics, workloads, .. }: &mut Variant, seconds: u64) {
     // Each record may have a batch and a marker of its own.
     const OVERHEAD: u64 = 200;
     let bytes = workloads.iter().map(|workload| match workload {

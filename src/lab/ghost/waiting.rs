@@ -361,7 +361,9 @@ mod tests {
             let fetched =
                 replica(replica(Told::new().changes(1, &[1, 2]), led), view(false)).appends(1, 0).appends(2, 0);
             let committed = ReplicaEvent::HighWatermark { offset: Offset(1), as_leader: true, follower: None };
-            replica(replica(fetched, committed).appends(1, 1).waits(seconds), view(true)).violations()
+            let mut behind = replica(fetched, committed).appends(1, 1);
+            behind.1 += Duration::from_secs(seconds);
+            replica(behind, view(true)).violations()
         };
         assert_eq!(shrinks_after(20), ["isr-shrunk-early"]);
         assert!(shrinks_after(30).is_empty());
