@@ -229,6 +229,8 @@ pub enum ResponseEvent {
     Served { from: Offset, to: Offset },
     /// The leader told a consumer at `offset` to fetch from `replica` (KIP-392).
     ReferredTo { offset: Offset, replica: BrokerId },
+    /// A follower's fetch waited until its timeout, although the partition had got enough records for it.
+    NotWoken,
     /// A client learned that the partition ends there (ListOffsets -1).
     LatestOffset { offset: Offset },
 }
@@ -496,6 +498,7 @@ impl ResponseEvent {
             ResponseEvent::ReferredTo { offset, replica } => {
                 write!(f, "sent a consumer at offset {offset} of {partition} to broker-{replica}")
             }
+            ResponseEvent::NotWoken => write!(f, "let a fetch of {partition} wait although there were records"),
             ResponseEvent::LatestOffset { offset } => write!(f, "said that {partition} ends at {offset}"),
         }
     }

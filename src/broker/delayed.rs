@@ -6,6 +6,7 @@ use super::fetch::DelayedFetch;
 use super::produce::DelayedProduce;
 use super::transactions::DelayedMarkers;
 use super::{Broker, Hosted, Key, Touched};
+use crate::observe::{Observation, ResponseEvent};
 use crate::world::{Endpoint, Time};
 
 pub(super) enum Delayed {
@@ -174,6 +175,14 @@ impl Broker {
     /// Answers the requests whose time has run out, with what there is.
     pub(super) fn expire_waiting(&mut self, now: Time, net: &mut Endpoint) {
         while let Some((id, operation)) = self.purgatory.pop_expired(now) {
+            // Only a throttle makes a follower wait for records that are there, or an append within this very event.
+            if let Delayed::Fetch(fetch) = &operation
+                && self.replication_rates.sent.is_unused()
+                && self.touched.is_empty()
+                && let Some(partition) = fetch.overdue(&self.partitions)
+            {
+                self.env.observe(now, Observation::Response(partition, ResponseEvent::NotWoken));
+            }
             self.finish(now, id, operation, None, net);
         }
     }

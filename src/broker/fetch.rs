@@ -12,7 +12,7 @@ use crate::config::{Isolation, ReplicaSelector};
 use crate::log::AbortedTransaction;
 use crate::observe::{ClientActivity, Observation, ResponseEvent};
 use crate::protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
-use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, duration_of};
+use crate::protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, duration_of};
 use crate::replica::{
     Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
 };
@@ -100,6 +100,16 @@ impl DelayedFetch {
             }
         }
         bytes >= self.fetch.bytes_min
+    }
+
+    /// A partition that alone has enough records for this fetch of a follower.
+    pub fn overdue(&self, partitions: &Partitions) -> Option<TopicPartition> {
+        let Fetch { reader, bytes_min, .. } = self.fetch;
+        self.fetch.reads().filter(|_| self.is_from_follower()).find_map(|(key, request)| {
+            let partition = &partitions.get(&key)?.partition;
+            let progress = partition.fetch_progress(reader, request, bytes_min);
+            matches!(progress, FetchProgress::Bytes(bytes) if bytes >= bytes_min).then(|| *partition.topic_partition())
+        })
     }
 }
 

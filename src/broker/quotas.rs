@@ -43,6 +43,10 @@ pub(super) struct Rate {
 }
 
 impl Rate {
+    pub fn is_unused(&self) -> bool {
+        self.windows.is_empty()
+    }
+
     pub fn record(&mut self, now: Time, bytes: f64) {
         while self.windows.front().is_some_and(|(start, _)| now.since(*start) >= WINDOW * WINDOWS as u32) {
             self.windows.pop_front();

@@ -107,6 +107,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
     pub fn build(mut self, topic_id: Uuid, partition_id: i32) -> Option<MetadataRecord> {
         let partition = self.partition;
         if let Some((replicas, isr)) = self.target.completed(&self.target_isr) {
+            let is_in_sync = |replica| isr.contains(replica);
+            assert!(self.target.adding.iter().all(is_in_sync), "a reassignment ends when its new replicas are in sync");
             self.target = Reassignment { replicas, ..Reassignment::default() };
             self.target_isr = isr;
         }

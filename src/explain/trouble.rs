@@ -568,6 +568,14 @@ fn rule(name: &str) -> &'static str {
         "isr-shrunk-early" => "a follower stays in the ISR for replica.lag.time.max.ms after it was last caught up",
         "endless-truncation" => "a follower finds where its log diverged after a few truncations (KIP-279)",
         "session-ended-early" => "a member stays in its group for a whole session timeout after each heartbeat",
+        "unclean-in-elr" => {
+            "a broker that did not shut down cleanly is not eligible to lead, because it may have lost records (KIP-966)"
+        }
+        "fetch-not-woken" => "a leader responds to a waiting follower as soon as it has enough records (DelayedFetch)",
+        "marker-not-awaited" => {
+            "a transaction is completed only when its marker is committed in every partition (KIP-98)"
+        }
+        "timed-out-early" => "a coordinator lets a transaction stay open for transaction.timeout.ms (KIP-98)",
         "laggard-in-isr" => "a follower that is behind for longer than replica.lag.time.max.ms leaves the ISR",
         "referred-outside-isr" => "a leader sends consumers to in-sync replicas only (KIP-392)",
         "compacted-uncommitted" => "compaction stays below the high watermark (LogCleanerManager.cleanableOffsets)",

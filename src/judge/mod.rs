@@ -123,12 +123,13 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Who leads in which epoch, who counts, and what is handed out must be right whatever is lost; so must recovery once all
 /// is healed.
-const NEVER_EXCUSED: [&str; 17] = [
+const NEVER_EXCUSED: [&str; 19] = [
     "broker-epoch-went-back",
     "committed-under-min-isr",
     "compacted-uncommitted",
     "fenced-in-isr",
     "fenced-leader",
+    "fetch-not-woken",
     "gave-up-early",
     "isr-shrunk-early",
     "key-moved",
@@ -141,6 +142,7 @@ const NEVER_EXCUSED: [&str; 17] = [
     "one-leader-per-epoch",
     "partition-epoch-went-back",
     "referred-outside-isr",
+    "unclean-in-elr",
 ];
 
 /// What a topic's settings allow.
@@ -421,6 +423,10 @@ impl<'a> Judge<'a> {
             let mut needed = self.partitions_of(coordinator::TRANSACTION_TOPIC).chain(own);
             let excuse = needed.find_map(|partition| self.excuse_missing(partition).or_else(|| partition.gap()));
             return excuse.or_else(|| self.excuse_forgetful_transactions());
+        }
+        if matches!(violation.name, "marker-not-awaited" | "timed-out-early") {
+            let own = self.partition(&violation.partition).and_then(Partition::gap);
+            return own.or_else(|| self.excuse_forgetful_transactions());
         }
         // A recreated topic may have fewer partitions, or may not be there yet.
         let is_of_successor = TopicPartition::parse(&violation.partition).is_some_and(|of| of.nth > 1);

@@ -84,7 +84,7 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
         });
     match profile {
         Profile::Transactions => drawn.prop_map(Some).boxed(),
-        _ => prop::option::weighted(0.15, drawn).boxed(),
+        _ => prop::option::weighted(0.25, drawn).boxed(),
     }
 }
 

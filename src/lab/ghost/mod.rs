@@ -438,8 +438,11 @@ impl Ghost {
                 let replica = self.replica(partition, machine);
                 let asks_now = *pending && !replica.asks_for_isr;
                 replica.asks_for_isr = *pending;
-                // A new member may not have fetched that.
-                if maximal_isr.iter().any(|member| !replica.maximal_isr.contains(member)) {
+                if replica.maximal_isr.is_empty() {
+                    // A new leader treats the members of its ISR as caught up (`Replica.resetReplicaState`).
+                    (replica.appended_at, replica.replicated_at) = (Some(at), Some(at));
+                } else if maximal_isr.iter().any(|member| !replica.maximal_isr.contains(member)) {
+                    // A new member may not have fetched the last append.
                     (replica.appended_at, replica.replicated_at) = (None, None);
                 }
                 replica.maximal_isr.clone_from(maximal_isr);
@@ -467,6 +470,9 @@ impl Ghost {
                 self.waiting.fenced(at, *broker, *fenced);
                 self.active.insert(*broker, !fenced);
                 let known = self.broker_epochs.insert(*broker, *broker_epoch);
+                if known.is_some_and(|known| known < *broker_epoch) && !self.shut_down.contains(broker) {
+                    self.waiting.returned_uncleanly.push(*broker);
+                }
                 if let Some(known) = known.filter(|known| broker_epoch < known) {
                     let detail =
                         format!("the controller's epoch of broker {broker} went from {known} to {broker_epoch}");
@@ -517,6 +523,10 @@ impl Ghost {
                     self.violate("producer-sequence", at, partition, detail);
                 }
             }
+            Observation::Response(partition, ResponseEvent::NotWoken) => {
+                let detail = format!("{machine} had records for a follower, and let its fetch wait until the timeout");
+                self.violate("fetch-not-woken", at, partition, detail);
+            }
             Observation::Response(partition, ResponseEvent::LatestOffset { offset }) => {
                 let ghost = self.partitions.get(partition);
                 let end = ghost.filter(|g| g.is_led_by(machine)).map(|g| g.true_high_watermark);
@@ -556,8 +566,11 @@ impl Ghost {
                     self.violate("producer-forgotten", at, partition, detail);
                 }
             }
-            Observation::Transaction(id, event) => self.transactions.note(at, id, event),
-            Observation::Log(_, LogEvent::OfTopic { .. } | LogEvent::TransactionEnded { .. })
+            Observation::Transaction(id, event) => self.observe_transaction(at, id, event),
+            Observation::Log(partition, LogEvent::TransactionEnded { offset, producer_id, .. }) => {
+                self.transactions.marker_written(partition, *producer_id, *offset);
+            }
+            Observation::Log(_, LogEvent::OfTopic { .. })
             | Observation::Replica(_, ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd)
             | Observation::Response(_, ResponseEvent::Acknowledged { .. } | ResponseEvent::Refused { .. })
             | Observation::Group(

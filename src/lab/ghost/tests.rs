@@ -334,6 +334,8 @@ fn what_a_coordinator_does_to_a_member_against_the_protocol_breaks_a_rule() {
     let told = |fact| Told::default().observes("broker-1", fact);
     assert_eq!(told(Observation::Group(group(), GroupEvent::UnawaitedSync)).violations(), ["unawaited-sync"]);
     assert_eq!(told(Observation::Group(group(), GroupEvent::ExpiredEarly)).violations(), ["session-ended-early"]);
+    let orders = TopicPartition::new("orders", 0);
+    assert_eq!(told(Observation::Response(orders, ResponseEvent::NotWoken)).violations(), ["fetch-not-woken"]);
     assert_eq!(told(Observation::Group(group(), GroupEvent::RefusedJoin)).violations(), ["refused-join"]);
     let expired = |is_rebalancing| {
         Observation::Group(

@@ -1,12 +1,13 @@
-//! What the coordinators say of transactions: when the last one of each producer ended in a partition.
+//! What the coordinators say of transactions, compared with the markers in the logs and with the producers' timeouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Ghost;
 use super::waiting::{Disturbers, disturbed_within};
-use crate::observe::{Observation, TransactionEvent};
-use crate::protocol::TopicPartition;
+use crate::coordinator::TRANSACTION_TOPIC;
+use crate::observe::{EndedBy, Observation, TransactionEvent};
+use crate::protocol::{Offset, TopicPartition};
 use crate::trace::{TraceEvent, TraceKind};
 use crate::world::Time;
 
@@ -19,14 +20,32 @@ const AFTERMATH: Duration = Duration::from_secs(60);
 pub struct TransactionGhost {
     /// `producer.id.expiration.ms`
     pub expiration: Duration,
+    /// `transaction.timeout.ms` by transactional id, the shortest if several producers share one.
+    pub timeouts: BTreeMap<String, Duration>,
+    /// By transactional id: the partitions of its open or decided transaction that have not confirmed a marker.
+    unmarked: BTreeMap<String, (BTreeSet<TopicPartition>, Stage)>,
+    /// The lowest offset of a marker for a producer's last transaction in a partition.
+    markers: BTreeMap<(TopicPartition, i64), Offset>,
     /// By transactional id: the producer, and when the outcome of its last transaction was decided.
     producers: BTreeMap<String, (i64, Time)>,
     /// When the outcome of a producer's last transaction in a partition was decided. Its marker is there, and no older.
     ended: BTreeMap<(TopicPartition, i64), Time>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+enum Stage {
+    #[default]
+    Open,
+    Decided,
+}
+
 impl TransactionGhost {
-    pub fn note(&mut self, at: Time, transactional_id: &str, event: &TransactionEvent) {
+    pub(super) fn marker_written(&mut self, partition: &TopicPartition, producer_id: i64, offset: Offset) {
+        let lowest = self.markers.entry((*partition, producer_id)).or_insert(offset);
+        *lowest = offset.min(*lowest);
+    }
+
+    fn note(&mut self, at: Time, transactional_id: &str, event: &TransactionEvent) {
         match event {
             TransactionEvent::Initialized { producer_id, .. } => {
                 self.producers.insert(transactional_id.to_owned(), (*producer_id, at));
@@ -54,6 +73,53 @@ impl TransactionGhost {
 }
 
 impl Ghost {
+    /// A transaction times out only after `transaction.timeout.ms`, and is completed only when all its markers are committed.
+    pub(super) fn observe_transaction(&mut self, at: Time, id: &str, event: &TransactionEvent) {
+        let TransactionGhost { timeouts, unmarked, markers, producers, .. } = &mut self.transactions;
+        let mut lacking = None;
+        match event {
+            TransactionEvent::Added { producer_id, partitions, begins, .. } => {
+                let (known, stage) = unmarked.entry(id.to_owned()).or_default();
+                if std::mem::take(stage) == Stage::Decided || *begins {
+                    known.clear();
+                }
+                for partition in partitions.iter().filter(|partition| known.insert(**partition)) {
+                    markers.remove(&(*partition, *producer_id));
+                }
+            }
+            TransactionEvent::Decided { by, .. } => {
+                let stage = unmarked.get_mut(id).map(|(_, stage)| std::mem::replace(stage, Stage::Decided));
+                // It began after the one before was decided. Timestamps are whole milliseconds.
+                let age = producers.get(id).map(|(_, before)| at.since(*before) + Duration::from_millis(1));
+                let is_early = age.zip(timeouts.get(id)).is_some_and(|(age, timeout)| age < *timeout);
+                if *by == EndedBy::Timeout && stage == Some(Stage::Open) && is_early && !self.moves_clocks {
+                    let detail = format!("a transaction of {id} was aborted before transaction.timeout.ms was over");
+                    self.violate("timed-out-early", at, &TopicPartition::new(TRANSACTION_TOPIC, 0), detail);
+                }
+            }
+            TransactionEvent::Marked { partitions } => {
+                if let Some((known, _)) = unmarked.get_mut(id) {
+                    known.retain(|partition| !partitions.contains(partition));
+                }
+                lacking = partitions.iter().copied().find(|partition| {
+                    let marker = producers.get(id).and_then(|(producer, _)| markers.get(&(*partition, *producer)));
+                    marker.zip(self.partitions.get(partition)).is_some_and(|(at, of)| *at >= of.true_high_watermark)
+                });
+            }
+            TransactionEvent::Completed => {
+                let decided = unmarked.remove(id).filter(|(_, stage)| *stage == Stage::Decided);
+                lacking = decided.and_then(|(known, _)| known.first().copied());
+            }
+            TransactionEvent::Initialized { .. } => drop(unmarked.remove(id)),
+            TransactionEvent::AwaitsClock { .. } => {}
+        }
+        if let Some(partition) = lacking {
+            let detail = format!("the coordinator of {id} stopped waiting for a marker that is not committed");
+            self.violate("marker-not-awaited", at, &partition, detail);
+        }
+        self.transactions.note(at, id, event);
+    }
+
     /// Once a transaction is decided, its markers must be written within [`MARKING_MAX`] without a fault. Until then the last
     /// stable offset stands still, and the producer cannot begin another transaction.
     pub fn check_markers(&mut self, at: Time, trace: &[TraceEvent]) {
@@ -93,5 +159,49 @@ impl Ghost {
                 self.violate("stuck-transaction", at, &partition, detail);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::LogEvent;
+
+    fn orders() -> TopicPartition {
+        TopicPartition::new("orders", 0)
+    }
+
+    /// A transaction that began at once is decided after so many seconds. Then `after` happens.
+    fn violations(seconds: u64, by: EndedBy, high_watermark: i64, after: &[TransactionEvent]) -> Vec<&'static str> {
+        let mut ghost = Ghost::default();
+        ghost.transactions.timeouts.insert("job".to_owned(), Duration::from_secs(10));
+        ghost.partition_mut(&orders()).true_high_watermark = Offset(high_watermark);
+        let of_job = |event| Observation::Transaction("job".to_owned(), event);
+        let (producer_id, producer_epoch, partitions) = (7, 0, vec![orders()]);
+        let initialized = TransactionEvent::Initialized { producer_id, producer_epoch };
+        for event in [initialized, TransactionEvent::Added { producer_id, producer_epoch, partitions, begins: true }] {
+            ghost.observe(Time::ZERO, "broker-1".into(), &of_job(event));
+        }
+        let marker = LogEvent::TransactionEnded { offset: Offset(5), producer_id, is_commit: false };
+        let decided = [of_job(TransactionEvent::Decided { is_commit: false, by }), Observation::Log(orders(), marker)];
+        for observation in decided.into_iter().chain(after.iter().cloned().map(of_job)) {
+            ghost.observe(Time::from_millis(seconds * 1_000), "broker-1".into(), &observation);
+        }
+        ghost.violations.iter().map(|violation| violation.name).collect()
+    }
+
+    #[test]
+    fn a_transaction_gets_its_whole_timeout() {
+        assert_eq!(violations(9, EndedBy::Timeout, 0, &[]), ["timed-out-early"]);
+        assert!(violations(10, EndedBy::Timeout, 0, &[]).is_empty());
+        assert!(violations(9, EndedBy::Successor, 0, &[]).is_empty());
+    }
+
+    #[test]
+    fn a_transaction_is_completed_when_its_markers_are_committed() {
+        let ends = [TransactionEvent::Marked { partitions: vec![orders()] }, TransactionEvent::Completed];
+        assert!(violations(1, EndedBy::Producer, 6, &ends).is_empty());
+        assert_eq!(violations(1, EndedBy::Producer, 5, &ends), ["marker-not-awaited"]);
+        assert_eq!(violations(1, EndedBy::Producer, 6, &ends[1..]), ["marker-not-awaited"]);
     }
 }

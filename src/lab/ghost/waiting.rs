@@ -23,6 +23,8 @@ pub struct Waiting {
     pub lag_time_max: Duration,
     /// When the controller last fenced or unfenced a broker. It changes the partitions concerned at the same moment.
     unchecked_since: Option<Time>,
+    /// Brokers that registered at that moment, and had not shut down in an orderly way.
+    pub(super) returned_uncleanly: Vec<BrokerId>,
     /// When the controller last unfenced each broker.
     unfenced_at: BTreeMap<BrokerId, Time>,
     /// Since when brokers have been without a process, or the controller undisturbed, whichever is later.
@@ -86,8 +88,10 @@ impl Ghost {
     }
 
     /// The controller holds to its own decisions. A fenced broker leads nothing and is in no ISR, except as its last member;
-    /// and once a replica that may lead is unfenced, nobody waits for a leader.
+    /// and once a replica that may lead is unfenced, nobody waits for a leader. A broker that may have lost records is not
+    /// eligible to lead (KIP-966).
     fn check_elections(&mut self, at: Time) {
+        let returned_uncleanly = std::mem::take(&mut self.waiting.returned_uncleanly);
         let is_active = |broker: &BrokerId| self.active.get(broker).copied().unwrap_or(false);
         let came_back =
             |broker: &BrokerId, since: Time| self.waiting.unfenced_at.get(broker).is_some_and(|at| since < *at);
@@ -95,7 +99,9 @@ impl Ghost {
         let has_all_dirs = |broker: &BrokerId| !self.with_failed_dirs.contains(&Machine(*broker).to_string());
         let wrong = self.partitions.iter().filter(|(_, ghost)| ghost.is_made()).filter_map(|(partition, ghost)| {
             let PartitionGhost { leader, isr, elr, last_known_leader, leaderless_since, .. } = ghost;
-            let (name, detail) = if let Some(since) = *leaderless_since {
+            let (name, detail) = if let Some(broker) = elr.iter().find(|of| returned_uncleanly.contains(of)) {
+                ("unclean-in-elr", format!("broker {broker} is still eligible to lead after an unclean shutdown"))
+            } else if let Some(since) = *leaderless_since {
                 let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
                 let could_lead = candidates.find(|of| is_active(of) && came_back(of, since) && has_all_dirs(of))?;
                 ("no-election", format!("broker {could_lead} may lead and is unfenced again, but nobody leads"))
@@ -237,7 +243,7 @@ pub fn disturbed_within(
 mod tests {
     use super::*;
     use crate::observe::{
-        BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
+        BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
     };
     use crate::protocol::{BrokerEpoch, LeaderEpoch};
     use crate::trace::machine_of;
@@ -333,6 +339,19 @@ mod tests {
         assert!(back(waits_for(&[2], 3)).is_empty(), "broker 2 is waited for");
         let cleared = Observation::Controller(ControllerEvent::ElrCleared { partition: orders() });
         assert!(back(waits_for(&[3], 3).observes("controller", cleared)).is_empty(), "nobody may lead any more");
+    }
+
+    #[test]
+    fn only_an_orderly_stop_keeps_a_restarted_broker_eligible() {
+        let registers = |mut told: Told| {
+            told.0.partition_mut(&orders()).elr = vec![BrokerId(3)];
+            let (broker, broker_epoch) = (BrokerId(3), BrokerEpoch(2));
+            let registered = ControllerEvent::Fenced { broker, broker_epoch, fenced: true };
+            told.observes("controller", Observation::Controller(registered)).waits(1).violations()
+        };
+        let away = || Told::new().changes(1, &[1]).fences(3, true);
+        assert_eq!(registers(away()), ["unclean-in-elr"]);
+        assert!(registers(away().observes("broker-3", Observation::Broker(BrokerEvent::CleanShutdown))).is_empty());
     }
 
     #[test]
