@@ -307,6 +307,7 @@ impl Transactions {
         match if is_for_group { self.group_coordinator } else { self.coordinator } {
             Some(peer) => {
                 self.send(now, call, peer, manager, rpc, tag(call), net);
+                rpc.await_ready(peer, self.request_timeout);
                 self.is_in_flight = true;
             }
             None => self.find_coordinator(now, is_for_group, metadata, rpc, tag, net),

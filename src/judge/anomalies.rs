@@ -84,6 +84,7 @@ impl Judge<'_> {
             }
             Evidence::Duplicate(Duplicate { key, value, offsets, .. }) => {
                 let offsets: Vec<Offset> = offsets.iter().copied().map(Offset).collect();
+                let two_owners = || self.excuse_two_owners(key, value);
                 let value = value.as_u64();
                 let sent_again = || self.clients.excuse_duplicate(key, value?, self.may_miss_sequences(key));
                 let forgotten =
@@ -94,7 +95,7 @@ impl Judge<'_> {
                     self.partition(key).filter(|_| is_exactly_once).and_then(|of| self.excuse_torn_transactions(of))
                 };
                 let excuse = self.excuse_duplicate(key, value, &offsets).or_else(sent_again).or_else(forgotten);
-                ruling(excuse.or_else(misjudged).or_else(torn))
+                ruling(excuse.or_else(misjudged).or_else(torn).or_else(two_owners))
             }
             Evidence::TombstoneMissed(TombstoneMissed {
                 key, process, operation, tombstone, tombstone_offset, ..
@@ -137,6 +138,14 @@ impl Judge<'_> {
             Evidence::PrecommittedRead(read) => ruling(self.excuse_uncommitted_read(&read.key, &read.value, None)),
             Evidence::Phantom(_) => Ruling::Bug(String::new()),
         }
+    }
+
+    /// Why two transactions may have committed an output of the same input: its partition had two owners. Both are members, so
+    /// the coordinator fences neither (KIP-447).
+    fn excuse_two_owners(&self, output: &str, value: &Json) -> Option<Cause> {
+        let mut inputs = self.owned_twice.iter().filter(|input| self.acks.of_value(input, value).is_some());
+        let was_unclaimed = inputs.any(|input| self.partition(input).is_some_and(|of| of.unclaimed_at.is_some()));
+        (was_unclaimed && self.clients.is_exactly_once(output, value.as_u64()?)).then_some(Cause::NotLetGo)
     }
 
     /// Why the operation `reader` may have got a record that its producer had not committed.

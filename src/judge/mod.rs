@@ -173,6 +173,8 @@ pub struct Judge<'a> {
     unread: BTreeSet<String>,
     /// Partitions whose replicas did not all come back into the ISR.
     stuck: BTreeSet<String>,
+    /// Partitions that two members of a group owned at once.
+    owned_twice: BTreeSet<String>,
 }
 
 impl<'a> Judge<'a> {
@@ -225,6 +227,7 @@ impl<'a> Judge<'a> {
             acks: Acks::of(&outcome.history),
             unread: broken("unreadable"),
             stuck: broken("liveness"),
+            owned_twice: broken("owned-twice"),
         }
     }
 

@@ -148,6 +148,7 @@ impl Told {
             acks: Acks::default(),
             unread: BTreeSet::new(),
             stuck: BTreeSet::new(),
+            owned_twice: BTreeSet::new(),
         }
     }
 

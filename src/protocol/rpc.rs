@@ -147,6 +147,8 @@ struct Peer<T> {
     /// The level of the feature `transaction.version` (KIP-890); 0 until it is known.
     transaction_version: i16,
     queued: VecDeque<Pending<T>>,
+    /// The timeout of the queued requests, which starts again when the connection stands.
+    timeout_once_ready: Option<Duration>,
     in_flight: VecDeque<InFlight<T>>,
 }
 
@@ -241,6 +243,7 @@ impl<T> RpcClient<T> {
             retry_at: Time::ZERO,
             versions: Vec::new(),
             transaction_version: 0,
+            timeout_once_ready: None,
             queued: VecDeque::new(),
             in_flight: VecDeque::new(),
         });
@@ -310,6 +313,12 @@ impl<T> RpcClient<T> {
         let (api_key, deadline, expects_response) = (R::KEY, now + timeout, true);
         let request = Pending { correlation_id, api_key, api_version, frame, deadline, expects_response, tag };
         self.enqueue(now, peer, request, net);
+    }
+
+    /// If requests wait for the connection to `peer`, they get a whole `timeout` once it stands (`NetworkClientUtils.awaitReady`).
+    pub fn await_ready(&mut self, peer: PeerId, timeout: Duration) {
+        let peer = &mut self.peers[peer.0];
+        peer.timeout_once_ready = (!peer.queued.is_empty()).then_some(timeout);
     }
 
     /// Sends a request that has no response (Produce with acks=0). It completes when it is handed to the network.
@@ -469,6 +478,9 @@ impl<T> RpcClient<T> {
         match peer.link {
             Link::Down if !peer.queued.is_empty() && peer.retry_at <= now => self.begin_connect(now, index, net),
             Link::Ready { conn } => {
+                if let Some(timeout) = peer.timeout_once_ready.take() {
+                    peer.queued.iter_mut().for_each(|pending| pending.deadline = now + timeout);
+                }
                 while let Some(pending) = peer.queued.pop_front() {
                     let result = if !peer.serves(pending.api_key, pending.api_version) {
                         Err(RpcError::UnsupportedVersion)
@@ -540,6 +552,7 @@ impl<T> RpcClient<T> {
         let id = PeerId(index);
         let peer = &mut self.peers[index];
         peer.versions.clear();
+        peer.timeout_once_ready = None;
         let sent = peer.in_flight.drain(..).map(|r| (r.tag, true));
         let unsent = peer.queued.drain(..).map(|r| (r.tag, false));
         for (tag, sent) in sent.chain(unsent) {

@@ -1,33 +1,43 @@
 //! Whether a cluster that has just started is complete.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use crate::metadata::MetadataImage;
 use crate::protocol::{BrokerEpoch, BrokerId};
+
+const NO_PANIC: &str = "a panic ends the server";
 
 /// The unfenced brokers in the metadata of one broker.
 type View = BTreeMap<BrokerId, BrokerEpoch>;
 
 /// The view of each broker of the server. Clones share it.
 #[derive(Clone)]
-pub struct Readiness(watch::Sender<BTreeMap<BrokerId, View>>);
+pub struct Readiness {
+    views: Arc<Mutex<BTreeMap<BrokerId, View>>>,
+    changed: Arc<Notify>,
+}
 
 impl Readiness {
     pub fn of(brokers: impl Iterator<Item = BrokerId>) -> Readiness {
-        Readiness(watch::Sender::new(brokers.map(|id| (id, View::new())).collect()))
+        let views = brokers.map(|id| (id, View::new())).collect();
+        Readiness { views: Arc::new(Mutex::new(views)), changed: Arc::default() }
     }
 
     /// The broker has acted on this image.
     pub fn note(&self, broker: BrokerId, image: &MetadataImage) {
         let view = image.brokers.values().filter(|other| !other.fenced).map(|other| (other.id, other.epoch)).collect();
-        self.0.send_modify(|views| drop(views.insert(broker, view)));
+        self.views.lock().expect(NO_PANIC).insert(broker, view);
+        self.changed.notify_one();
     }
 
     /// Returns when every broker knows all brokers as unfenced.
     pub async fn complete(&self) {
-        self.0.subscribe().wait_for(is_complete).await.expect("`self` is a sender");
+        while !is_complete(&self.views.lock().expect(NO_PANIC)) {
+            self.changed.notified().await;
+        }
     }
 }
 
