@@ -84,8 +84,8 @@ impl Judge<'_> {
             }
             Evidence::Duplicate(Duplicate { key, value, offsets, .. }) => {
                 let offsets: Vec<Offset> = offsets.iter().copied().map(Offset).collect();
-                let two_owners = || self.excuse_two_owners(key, value);
                 let value = value.as_u64();
+                let two_owners = || self.excuse_two_owners(key, value?);
                 let sent_again = || self.clients.excuse_duplicate(key, value?, self.may_miss_sequences(key));
                 let forgotten =
                     || self.partition(key)?.may_have_forgotten_producer(value?).then_some(Cause::ProducerForgotten);
@@ -142,10 +142,10 @@ impl Judge<'_> {
 
     /// Why two transactions may have committed an output of the same input: its partition had two owners. Both are members, so
     /// the coordinator fences neither (KIP-447).
-    fn excuse_two_owners(&self, output: &str, value: &Json) -> Option<Cause> {
-        let mut inputs = self.owned_twice.iter().filter(|input| self.acks.of_value(input, value).is_some());
-        let was_unclaimed = inputs.any(|input| self.partition(input).is_some_and(|of| of.unclaimed_at.is_some()));
-        (was_unclaimed && self.clients.is_exactly_once(output, value.as_u64()?)).then_some(Cause::NotLetGo)
+    fn excuse_two_owners(&self, output: &str, value: u64) -> Option<Cause> {
+        let mut inputs = self.owned_twice.iter().filter_map(|input| self.partition(input));
+        let had_two_owners = inputs.any(|input| input.processed_unclaimed.contains(&value));
+        (had_two_owners && self.clients.is_exactly_once(output, value)).then_some(Cause::NotLetGo)
     }
 
     /// Why the operation `reader` may have got a record that its producer had not committed.

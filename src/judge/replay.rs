@@ -114,6 +114,8 @@ pub(super) struct Partition {
     pub awaits_clock: bool,
     /// When a group first gave it to others without who may have had it letting go of it.
     pub unclaimed_at: Option<Time>,
+    /// The values that members have processed since.
+    pub processed_unclaimed: BTreeSet<u64>,
     pub isr: Vec<String>,
     /// Who may lead if nobody in sync can: the ELR, and the last leader while there is none (KIP-966).
     pub eligible: Vec<String>,
@@ -203,6 +205,7 @@ impl Default for Partition {
             led_spoiled_at: None,
             awaits_clock: false,
             unclaimed_at: None,
+            processed_unclaimed: BTreeSet::new(),
             isr: Vec::new(),
             eligible: Vec::new(),
             last_leader_unknown: None,
@@ -337,8 +340,13 @@ impl Replay {
                         process.joined(event.at, *generation);
                     }
                 }
+                TraceKind::Processed { partition, value, .. } => {
+                    let of = TopicPartition::parse(partition).and_then(|of| replay.partitions.get_mut(&of));
+                    if let Some(of) = of.filter(|of| of.unclaimed_at.is_some()) {
+                        of.processed_unclaimed.extend(*value);
+                    }
+                }
                 TraceKind::Sent { .. }
-                | TraceKind::Processed { .. }
                 | TraceKind::Unfinished { .. }
                 | TraceKind::Committed { .. }
                 | TraceKind::BatchRetried { .. }

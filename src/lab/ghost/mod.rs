@@ -174,6 +174,8 @@ struct ReplicaGhost {
     replicated_at: Option<Time>,
     /// How often it was truncated since it was loaded or learnt of a leader epoch.
     truncations: u32,
+    /// No process has loaded it since an orderly stop. Its directory may have been offline meanwhile.
+    is_closed: bool,
     flushed: i64,
     /// How many replicas are in the ISR, by its own belief while it leads.
     isr_size: usize,
@@ -264,11 +266,15 @@ impl Ghost {
 
     /// A group's coordinator, and the leader epoch in which it leads the group's partition of `__consumer_offsets`.
     pub fn reign(&self, group: &str, broker: BrokerId) -> Option<Reign> {
-        let of_offsets = self.partitions.keys().filter(|key| key.topic.0.as_str() == coordinator::TOPIC);
-        let partitions = i32::try_from(of_offsets.count()).unwrap_or(i32::MAX);
-        let partition = TopicPartition::new(coordinator::TOPIC, coordinator::partition_for(group, partitions));
-        let log = self.partitions.get(&partition)?.logs.get(Machine(broker))?;
+        let log = self.coordinator_log(coordinator::TOPIC, group)?.logs.get(Machine(broker))?;
         Some((broker, log.leads?))
+    }
+
+    /// The partition of an internal topic that a group or a transactional id belongs to.
+    fn coordinator_log(&self, topic: &str, id: &str) -> Option<&PartitionGhost> {
+        let partitions = self.partitions.keys().filter(|key| key.topic.0.as_str() == topic).count();
+        let index = coordinator::partition_for(id, i32::try_from(partitions).unwrap_or(i32::MAX));
+        self.partitions.get(&TopicPartition::new(topic, index))
     }
 
     /// The disk with this replica's log is replaced. Logs of deleted topics do not count, and the metadata log has an observer of
@@ -324,7 +330,7 @@ impl Ghost {
                 replica.compared = 0;
                 replica.leads = None;
                 replica.known_from = log_end.0;
-                replica.truncations = 0;
+                (replica.truncations, replica.is_closed) = (0, false);
             }
             Observation::Log(partition, LogEvent::Appended { as_leader, batches, sequences, .. }) => {
                 let ghost = self.partition_mut(partition);
@@ -438,7 +444,7 @@ impl Ghost {
                 let replica = self.replica(partition, machine);
                 let asks_now = *pending && !replica.asks_for_isr;
                 replica.asks_for_isr = *pending;
-                if replica.maximal_isr.is_empty() {
+                if replica.maximal_isr.is_empty() && !pending {
                     // A new leader treats the members of its ISR as caught up (`Replica.resetReplicaState`).
                     (replica.appended_at, replica.replicated_at) = (Some(at), Some(at));
                 } else if maximal_isr.iter().any(|member| !replica.maximal_isr.contains(member)) {
@@ -566,7 +572,7 @@ impl Ghost {
                     self.violate("producer-forgotten", at, partition, detail);
                 }
             }
-            Observation::Transaction(id, event) => self.observe_transaction(at, id, event),
+            Observation::Transaction(id, event) => self.observe_transaction(at, machine, id, event),
             Observation::Log(partition, LogEvent::TransactionEnded { offset, producer_id, .. }) => {
                 self.transactions.marker_written(partition, *producer_id, *offset);
             }
@@ -581,7 +587,11 @@ impl Ghost {
                 | GroupEvent::Unclaimed { .. },
             ) => {}
             Observation::Broker(BrokerEvent::Registered { .. }) => drop(self.shut_down.remove(&machine.0)),
-            Observation::Broker(BrokerEvent::CleanShutdown) => drop(self.shut_down.insert(machine.0)),
+            Observation::Broker(BrokerEvent::CleanShutdown) => {
+                self.shut_down.insert(machine.0);
+                let replicas = self.partitions.values_mut().filter_map(|partition| partition.logs.get_mut(machine));
+                replicas.for_each(|replica| replica.is_closed = true);
+            }
             Observation::Quorum(_) => unreachable!("handled above"),
             Observation::Broker(BrokerEvent::LogDirFailed { .. }) => {
                 self.with_failed_dirs.insert(machine.to_string());
@@ -591,8 +601,9 @@ impl Ghost {
 
     /// Only an orderly stop leaves the marker that spares a log its recovery, and then nothing is forgotten.
     fn check_clean_start(&mut self, at: Time, machine: Machine, partition: &TopicPartition, log_start: Offset) {
-        let before = Offset(self.replica(partition, machine).log_start);
-        let (name, detail) = if !self.shut_down.contains(&machine.0) {
+        let replica = self.replica(partition, machine);
+        let (before, is_closed) = (Offset(replica.log_start), replica.is_closed);
+        let (name, detail) = if !is_closed && !self.shut_down.contains(&machine.0) {
             ("false-clean-start", format!("{machine} skipped recovery, but its process had not shut down"))
         } else if log_start < before {
             (

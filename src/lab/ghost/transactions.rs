@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Ghost;
 use super::waiting::{Disturbers, disturbed_within};
+use super::{Ghost, Machine};
 use crate::coordinator::TRANSACTION_TOPIC;
 use crate::observe::{EndedBy, Observation, TransactionEvent};
 use crate::protocol::{Offset, TopicPartition};
@@ -74,7 +74,12 @@ impl TransactionGhost {
 
 impl Ghost {
     /// A transaction times out only after `transaction.timeout.ms`, and is completed only when all its markers are committed.
-    pub(super) fn observe_transaction(&mut self, at: Time, id: &str, event: &TransactionEvent) {
+    pub(super) fn observe_transaction(&mut self, at: Time, machine: Machine, id: &str, event: &TransactionEvent) {
+        // A deposed coordinator may speak of a transaction that ended long ago.
+        if self.coordinator_log(TRANSACTION_TOPIC, id).is_some_and(|log| !log.is_led_by(machine)) {
+            self.transactions.unmarked.remove(id);
+            return self.transactions.note(at, id, event);
+        }
         let TransactionGhost { timeouts, unmarked, markers, producers, .. } = &mut self.transactions;
         let mut lacking = None;
         match event {
