@@ -182,13 +182,12 @@ impl Group {
     fn retry_join(&mut self, now: Time) {
         self.state = ClassicState::Unjoined;
         self.needs_rejoin = true;
-        self.join_at = now + self.retry_backoff.after(self.join_attempts, &mut self.rng);
-        self.join_attempts += 1;
+        // This backoff does not grow (`AbstractCoordinator.joinGroupIfNeeded`).
+        self.join_at = now + self.retry_backoff.after(0, &mut self.rng);
         self.wake_by(self.join_at);
     }
 
     fn on_joined(&mut self, now: Time, response: JoinGroupResponse) {
-        self.join_attempts = 0;
         self.generation = response.generation_id;
         self.joins += 1;
         self.joined_asked_at = self.asked_at;

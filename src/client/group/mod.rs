@@ -148,7 +148,6 @@ pub(super) struct Group {
     needs_rejoin: bool,
     prepare: Prepare,
     join_at: Time,
-    join_attempts: u32,
     leading: Option<Leading>,
     /// The partition counts that we as leader assigned by.
     assigned_by: Option<BTreeMap<TopicName, i32>>,
@@ -237,7 +236,6 @@ impl Group {
             needs_rejoin: true,
             prepare: Prepare::NotStarted,
             join_at: Time::ZERO,
-            join_attempts: 0,
             leading: None,
             assigned_by: None,
             synced: None,
