@@ -89,6 +89,24 @@ fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
     });
 }
 
+#[test]
+fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
+    for scenario in looked_at() {
+        for (variant, point) in scenario.variants.iter().enumerate() {
+            let outcome = run_one(&scenario, variant, scenario.seed);
+            let explanations = explained(&scenario, variant, &outcome, &Wanted::All);
+            let report = RunReport::of(&scenario, variant, &outcome);
+            let place = format!("{}, {}", scenario.name, point.label());
+            assert_one_ruling(&report, (&scenario, variant), &outcome, &explanations, &place);
+        }
+    }
+}
+
+/// All shipped scenarios with `--release`: unoptimised a run takes ten times as long.
+fn looked_at() -> Vec<Scenario> {
+    shipped().into_iter().filter(|s| !cfg!(debug_assertions) || STORIES.contains(&s.name.as_str())).collect()
+}
+
 /// What every run of one scenario under one seed must satisfy. Returns how many remedies another variant confirmed.
 fn check(scenario: &Scenario, seed: u64) -> usize {
     let outcomes: Vec<RunOutcome> = (0..scenario.variants.len()).map(|v| run_one(scenario, v, seed)).collect();
@@ -130,8 +148,9 @@ fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
     let decides = matches!(
         &event.what,
         TraceKind::Observed(
-            Observation::Controller(ControllerEvent::PartitionChanged { .. })
-                | Observation::Log(_, LogEvent::Truncated { .. })
+            Observation::Controller(
+                ControllerEvent::PartitionChanged { .. } | ControllerEvent::PartitionDeleted { .. }
+            ) | Observation::Log(_, LogEvent::Truncated { .. })
                 | Observation::Log(_, LogEvent::Loaded { .. })
                 | Observation::Log(_, LogEvent::StartMoved { .. })
                 | Observation::Log(_, LogEvent::Compacted { .. })
@@ -262,11 +281,11 @@ fn check_remedies(
     confirmed
 }
 
+// FIXME: with `--release` this fails for some twenty scenarios. Records of an unreadable partition have no decisive event,
+// compacted records are counted differently than in the report, and some remedies do not save the record.
 #[test]
 fn every_lost_record_has_an_explanation_that_the_trace_and_the_other_variants_confirm() {
-    // All of them with `--release`: unoptimised a run takes ten times as long.
-    let is_looked_at = |s: &Scenario| !cfg!(debug_assertions) || STORIES.contains(&s.name.as_str());
-    let scenarios: Vec<Scenario> = shipped().into_iter().filter(is_looked_at).collect();
+    let scenarios = looked_at();
     let work: Vec<(&Scenario, u64)> = scenarios.iter().flat_map(|s| SEEDS.map(move |seed| (s, seed))).collect();
     let (next, confirmed, wrong) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
