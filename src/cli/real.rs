@@ -412,6 +412,7 @@ fn markdown(done: &[&Done], name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lab::breach::Breach;
     use crate::lab::outcome::Violation;
 
     /// A run without faults stands in for both runs. `broken`: the invariant that its observer reports.
@@ -423,15 +424,8 @@ mod tests {
         );
         let scenario = crate::scenario::parse("mine", "", &text).unwrap_or_else(|e| panic!("{}", e.render(false, 100)));
         let mut outcome = run_one(&scenario, 0, 1);
-        outcome.violations.extend(broken.map(|name| Violation {
-            name,
-            at: outcome.ended_at,
-            partition: "orders-0".to_owned(),
-            detail: String::new(),
-            group: None,
-            machine: None,
-            offset: None,
-        }));
+        let any = Violation::new(outcome.ended_at, "orders-0", Breach::SequenceStuck { times: 1 });
+        outcome.violations.extend(broken.map(|name| Violation { name, ..any }));
         let simulated = RunReport::of(&scenario, 0, &outcome);
         let real = RunReport::on_real_processes((&scenario, 0), &outcome, &simulated, "Kafka".to_owned());
         Pair { simulated, real: Ok(real) }.done()

@@ -37,6 +37,18 @@ pub enum ConsumerError {
     Broker { partition: TopicPartition, error: ErrorCode },
 }
 
+impl ConsumerError {
+    pub fn partition(&self) -> TopicPartition {
+        match self {
+            ConsumerError::OffsetOutOfRange { partition, .. }
+            | ConsumerError::NoOffsetForPartition { partition }
+            | ConsumerError::LogTruncation { partition, .. }
+            | ConsumerError::CorruptRecords { partition, .. }
+            | ConsumerError::Broker { partition, .. } => *partition,
+        }
+    }
+}
+
 /// Why a position was moved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -11,7 +11,9 @@ use crate::judge::Ruling;
 use crate::lab::outcome::Violation;
 use crate::observe::{LogEvent, Observation, ReplicaEvent};
 use crate::protocol::{Offset, TopicPartition};
+use crate::scenario::{Action, Messages};
 use crate::trace::TraceKind;
+use crate::world::sim::Direction;
 
 /// The part that a transaction has in a finding.
 pub(super) struct Ending {
@@ -44,7 +46,7 @@ impl Facts<'_> {
                 self.unmarked(longest, &partition, at)
             }
             "producer-forgotten" => self.forgotten(&partition, at),
-            "skipped-record" => self.aborted_input(&violation.partition, violation.offset?),
+            "skipped-record" => self.aborted_input(&violation.partition, violation.breach.offset()?),
             _ => None,
         }
     }
@@ -76,10 +78,14 @@ impl Facts<'_> {
         moments
     }
 
-    /// What faults did to the requests of one API and to their responses.
-    fn hits(&self, api: &str, events: Range<usize>) -> Vec<Ranked> {
+    /// What faults did to the messages that are `wanted`.
+    fn hits(&self, wanted: impl Fn(&Messages) -> bool, events: Range<usize>) -> Vec<Ranked> {
+        let is_wanted = |index: usize| match self.case.actions.get(index) {
+            Some(Action::Network(action)) => action.on_messages().is_some_and(|(messages, _)| wanted(messages)),
+            _ => false,
+        };
         let hit = |at: usize| match &self.case.trace[at].what {
-            TraceKind::FaultHit { index, detail } if detail.contains(api) => {
+            TraceKind::FaultHit { index, detail } if is_wanted(*index) => {
                 Some(Ranked::new(at, 1, format!("fault {} {detail}", index + 1)))
             }
             _ => None,
@@ -132,7 +138,7 @@ impl Facts<'_> {
         let end = written.marked.unwrap_or(until).min(until);
         let (id, coordinator) = (&one.id, &trace[decided].machine);
         let mut moments = self.life_in(one, Some(partition), until);
-        moments.extend(self.hits("WriteTxnMarkers", decided..end).into_iter().take(3));
+        moments.extend(self.hits(|of| of.request.0 == "WriteTxnMarkers", decided..end).into_iter().take(3));
         let blocked = format!("{id} cannot begin its next transaction before this one is completed.");
         if let Some((at, _)) = written.marker.filter(|(at, _)| *at < end && written.marked.is_none()) {
             let leader = &trace[at].machine;
@@ -233,7 +239,8 @@ impl Facts<'_> {
         let one = all.iter().rfind(|one| one.began < appended)?;
         let (decided, ..) = one.decided.filter(|(_, is_commit, _)| *is_commit)?;
         let coordinator = &self.case.trace[decided].machine;
-        let mut moments: Vec<Ranked> = self.hits("EndTxn request", 0..self.begin_call(one)).pop().into_iter().collect();
+        let ends = |of: &Messages| of.request.0 == "EndTxn" && of.direction == Direction::Request;
+        let mut moments: Vec<Ranked> = self.hits(ends, 0..self.begin_call(one)).pop().into_iter().collect();
         moments.push(Ranked::new(self.begin_call(one), 0, "began a later transaction in the same epoch"));
         moments.push(Ranked::new(decided, 0, "received the old EndTxn request, and committed the open transaction"));
         Some(Ending {

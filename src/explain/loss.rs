@@ -206,10 +206,9 @@ impl<'a> Facts<'a> {
         let summary = "The last leader has it. Nobody read it back.";
         let kept = "The last leader holds it: nothing was lost, but";
         let is_final = |at: Time| self.final_read_at.is_some_and(|from| at >= from);
-        let place = format!("in {partition} at position");
         let failed =
             self.case.trace.iter().rev().take_while(|event| is_final(event.at)).find_map(|event| match &event.what {
-                TraceKind::ReadFailed { error } if error.contains(&place) => Some(error.as_str()),
+                TraceKind::ReadFailed { partition: of, error } if *of == Some(partition.name) => Some(error.as_str()),
                 _ => None,
             });
         let high_watermark = self.case.trace.iter().rev().find_map(|event| match &event.what {

@@ -5,7 +5,8 @@ use crate::client::ResetReason;
 use crate::defect::Defects;
 use crate::history::{EventType, Function, MicroOp, Value};
 use crate::judge::Cause;
-use crate::lab::outcome::{End, GroupCase};
+use crate::lab::breach::Breach;
+use crate::lab::outcome::End;
 use crate::observe::{
     BatchInfo, ControllerEvent, GroupEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent,
     TruncationReason,
@@ -187,18 +188,10 @@ impl Run {
     }
 
     /// The observer saw an invariant broken by the event before.
-    fn violates(mut self, name: &'static str, group: Option<GroupCase>) -> Run {
-        let (at, partition, detail) = (self.now(), "orders-0".to_owned(), "something is broken".to_owned());
-        self.violations.push(Violation {
-            name,
-            at,
-            partition: partition.clone(),
-            detail: detail.clone(),
-            group,
-            machine: None,
-            offset: None,
-        });
-        self.event("lab", TraceKind::Violated { name: name.to_owned(), partition, detail })
+    fn violates(mut self, breach: Breach) -> Run {
+        let (name, detail) = (breach.rule().to_owned(), breach.to_string());
+        self.violations.push(Violation::new(self.now(), "orders-0", breach));
+        self.event("lab", TraceKind::Violated { name, partition: "orders-0".to_owned(), detail })
     }
 
     fn explain(&self, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
@@ -375,10 +368,11 @@ fn a_skip_without_a_reason_breaks_a_rule() {
     assert!(skip.decision.starts_with("consumer-1, which moved"), "{}", skip.decision);
 }
 
+const DIVERGED: Breach = Breach::Diverged { broker: BrokerId(1), offset: Offset(1), high_watermark: Offset(2) };
+
 #[test]
 fn a_violation_has_the_event_that_revealed_it_and_the_judges_ruling() {
-    let broken =
-        Run::with("all").commits(0, 6).high_watermark(1, 2).violates("log-matching", None).only("log-matching");
+    let broken = Run::with("all").commits(0, 6).high_watermark(1, 2).violates(DIVERGED).only("log-matching");
     assert!(broken.is_bug(), "{:?}", broken.ruling);
     let marked = broken.timeline.iter().find(|moment| moment.decisive).expect("the event before it");
     assert_eq!(marked.text, "moved its high watermark to 2");
@@ -389,7 +383,7 @@ fn a_violation_has_the_event_that_revealed_it_and_the_judges_ruling() {
     );
     // The power loss of another replica excuses nothing.
     let dark = Run::with("all").commits(0, 6).event("broker-2", TraceKind::Stopped { power_lost: true });
-    assert!(dark.high_watermark(1, 2).violates("log-matching", None).only("log-matching").is_bug());
+    assert!(dark.high_watermark(1, 2).violates(DIVERGED).only("log-matching").is_bug());
 }
 
 #[test]
@@ -403,9 +397,8 @@ fn two_owners_are_traced_to_the_coordinator_that_gave_the_partition_away_or_to_t
             run
         };
         let run = run.event("consumer-2", TraceKind::Joined { generation: 3 });
-        let members = ["consumer-1", "consumer-2"].map(str::to_owned).to_vec();
-        let case = GroupCase { group: "billing".to_owned(), members };
-        run.violates("owned-twice", Some(case)).only("owned-twice")
+        let members = ["consumer-1", "consumer-2"].map(str::to_owned);
+        run.violates(Breach::OwnedTwice { group: "billing".to_owned(), members, generation: 3 }).only("owned-twice")
     };
     let cause = |told: &Explanation| {
         let decisive = told.timeline.iter().find(|moment| moment.decisive).expect("there is a cause");
@@ -463,6 +456,8 @@ fn a_record_that_is_there_and_was_not_read_is_not_told_as_gone() {
     assert_eq!(above.decision, "the high watermark, which stayed at 1: consumers read below it");
     let error = "corrupt records in orders-0 at position 0: batch at offset 0: unsupported magic 34".to_owned();
     let stuck = Run::with("all").commits(0, 6).reads_back(&[]);
-    let stuck = stuck.event("final-reader", TraceKind::ReadFailed { error: error.clone() }).only("unseen");
+    let stuck = stuck
+        .event("final-reader", TraceKind::ReadFailed { partition: Some(orders().name), error: error.clone() })
+        .only("unseen");
     assert_eq!(stuck.decision, format!("the final reader's error: {error}"));
 }

@@ -50,11 +50,12 @@ impl Facts<'_> {
 
     fn explain_violation(&self, at: usize, violation: &Violation, ruling: Ruling) -> Explanation {
         let trace = self.case.trace;
-        let Violation { name, partition, detail, group, .. } = violation;
+        let Violation { name, partition, breach, .. } = violation;
+        let group = breach.group();
         let told = Explanation {
             kind: (*name).to_owned(),
             partition: partition.to_owned(),
-            summary: format!("At {}: {detail}.", seconds(self.moment(at, String::new()).ns)),
+            summary: format!("At {}: {breach}.", seconds(self.moment(at, String::new()).ns)),
             why: ruled(&ruling, rule(name)),
             ruling: Some(ruling),
             same_fate: SameFate { records: 1, offsets: Vec::new() },

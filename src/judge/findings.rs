@@ -42,7 +42,7 @@ pub fn findings(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) 
     for violation in &outcome.violations {
         let told = || {
             let ms = u64::try_from(violation.at.since(outcome.started_at).as_millis()).unwrap_or(u64::MAX);
-            format!("at {} in {}: {}", seconds(ms), violation.partition, violation.detail)
+            format!("at {} in {}: {}", seconds(ms), violation.partition, violation.breach)
         };
         add(violation.name, judge.violation(violation), &told);
     }

@@ -348,7 +348,7 @@ impl<'a> Judge<'a> {
     /// Why nobody may own what a member had that is gone.
     fn excuse_forgotten_rebalance(&self, violation: &Violation) -> Option<Cause> {
         let is_forgotten = |downgrade: &Downgrade| {
-            let is_of_group = violation.group.as_ref().is_some_and(|case| case.group == downgrade.group);
+            let is_of_group = violation.breach.group().is_some_and(|case| case.group == downgrade.group);
             let members = self.members.get(&downgrade.group).filter(|_| is_of_group);
             members.is_some_and(|members| downgrade.is_forgotten(&self.replay, members))
         };
@@ -357,7 +357,7 @@ impl<'a> Judge<'a> {
 
     /// Why a group may wait for a new assignment: the coordinator's clock is behind the last one.
     fn excuse_clock_behind(&self, violation: &Violation) -> Option<Cause> {
-        let group = &violation.group.as_ref()?.group;
+        let group = &violation.breach.group()?.group;
         self.replay.awaiting_clock.contains(group).then_some(Cause::CoordinatorClockBehind)
     }
 
@@ -365,7 +365,7 @@ impl<'a> Judge<'a> {
     /// coordinator read when it took over.
     fn excuse_forgetful_coordinator(&self, violation: &Violation) -> Option<Cause> {
         let partitions = i32::try_from(self.offsets_partitions().count()).ok().filter(|count| *count > 0)?;
-        let index = coordinator::partition_for(&violation.group.as_ref()?.group, partitions);
+        let index = coordinator::partition_for(&violation.breach.group()?.group, partitions);
         let own = self.replay.partitions.get(&TopicPartition::new(coordinator::TOPIC, index))?;
         own.gap().or(own.led_spoiled_at.filter(|since| *since <= violation.at).map(|_| Cause::UntrustedDisk))
     }
@@ -456,7 +456,7 @@ impl<'a> Judge<'a> {
                     .or_else(|| self.excuse_stuck_coordinator())
                     // The owner may die after the group has settled, and then its partitions need a new assignment.
                     .or_else(|| self.excuse_clock_behind(violation))
-                    .or_else(|| violation.group.as_ref().and(self.transactions.excuse_endless_aborts(violation.at)));
+                    .or_else(|| violation.breach.group().and(self.transactions.excuse_endless_aborts(violation.at)));
             }
             // A leader that has lost what it knew of a producer cannot be right about its sequences.
             "producer-sequence" | "sequence-order" | "sequence-refused" if partition.may_have_forgotten_producers() => {
@@ -482,27 +482,30 @@ impl<'a> Judge<'a> {
                 return excuse.or(was_locked_out.then_some(Cause::LockedOut));
             }
             "false-clean-start" => {
-                let machine = violation.machine.as_ref()?;
+                let machine = &violation.breach.machine()?;
                 return self.replay.disks.may_keep_marker(machine).then_some(Cause::UntrustedDisk);
             }
             // A log that its disk has spoiled may have other epochs than its checkpoint says.
             "endless-truncation" => {
-                let mut involved = violation.machine.iter().chain(&partition.assigned);
+                let machine = violation.breach.machine();
+                let mut involved = machine.iter().chain(&partition.assigned);
                 return involved
                     .any(|machine| !self.replay.disks.keeps_flushed(machine))
                     .then_some(Cause::UntrustedDisk);
             }
             "corrupt-copy" | "log-start-went-back" | "unflushed" => {
-                let machine = violation.machine.as_ref()?;
-                let was_read =
-                    violation.offset.is_some_and(|offset| partition.was_recovered(machine, offset, &self.replay.disks));
+                let machine = &violation.breach.machine()?;
+                let was_read = violation
+                    .breach
+                    .offset()
+                    .is_some_and(|offset| partition.was_recovered(machine, offset, &self.replay.disks));
                 let is_sound = self.replay.disks.keeps_flushed(machine) || was_read;
                 return (!is_sound).then_some(Cause::UntrustedDisk);
             }
             "skipped-record" => {
                 // Its producer believes that it is committed, and a late request has aborted it.
                 let misjudged = || {
-                    let offset = violation.offset.filter(|offset| partition.is_aborted(*offset))?;
+                    let offset = violation.breach.offset().filter(|offset| partition.is_aborted(*offset))?;
                     let acknowledged = self.acks.at(&violation.partition, offset)?;
                     let excuse = self.transactions.excuse_outcome(&violation.partition, acknowledged.value?);
                     excuse
@@ -514,8 +517,9 @@ impl<'a> Judge<'a> {
             "owned-twice" | "offset-rewind" => {
                 let is_unclaimed = partition.unclaimed_at.is_some_and(|since| since <= violation.at);
                 let begins = |member: &str, at| {
-                    let case = violation.group.as_ref();
-                    violation.offset == Some(at) && case.is_some_and(|case| case.members.iter().any(|of| of == member))
+                    let case = violation.breach.group();
+                    violation.breach.offset() == Some(at)
+                        && case.is_some_and(|case| case.members.iter().any(|of| of == member))
                 };
                 return partition
                     .gap()

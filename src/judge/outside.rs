@@ -50,7 +50,7 @@ pub fn findings_from_outside(
                 rule: violation.name,
                 count: 1,
                 ruling: ruling(violation.name),
-                first: format!("{}: {}", violation.partition, violation.detail),
+                first: format!("{}: {}", violation.partition, violation.breach),
             }),
         }
     }

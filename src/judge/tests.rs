@@ -1,7 +1,7 @@
 use super::*;
 use crate::check::testing::history;
 use crate::client::ResetReason;
-use crate::lab::outcome::GroupCase;
+use crate::lab::breach::Breach;
 use crate::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent, Sequences,
     TransactionEvent, TruncationReason,
@@ -217,17 +217,9 @@ impl Told {
     /// The same for a member of the group that begins to read there.
     fn breaks_so(&self, name: &'static str, member: &str, offset: Option<i64>) -> Option<Cause> {
         let at = self.0.last().expect("something was told").at;
-        let (group, members, offset) = ("billing".to_owned(), vec![member.to_owned()], offset.map(Offset));
-        let group = Some(GroupCase { group, members });
-        let violation = Violation {
-            name,
-            at,
-            partition: "orders-0".to_owned(),
-            detail: String::new(),
-            group,
-            machine: None,
-            offset,
-        };
+        let (group, member) = ("billing".to_owned(), member.to_owned());
+        let breach = Breach::Rewound { group, member, offset: Offset(offset.unwrap_or(i64::MAX)), committed: 0 };
+        let violation = Violation { name, at, partition: "orders-0".to_owned(), breach };
         self.judge().excuse_violation(&violation)
     }
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use kafka_protocol::messages::TopicName;
 use serde::Serialize;
 
+use super::breach::Breach;
 use super::ghost::waiting::{Disturbers, disturbed_within};
 use super::ghost::{Ghost, Reign};
-use super::outcome::GroupCase;
 use crate::history::{EventType, Function, HistoryEvent, MicroOp};
 use crate::protocol::{Offset, TopicPartition};
 use crate::trace::TraceEvent;
@@ -308,9 +308,8 @@ impl Groups {
         let has_expired = group.expired.get(partition).is_some_and(|expired| *expired >= committed);
         let progress = group.progress.entry(*partition).or_default();
         if was_never_empty || !has_expired || !may_expire(progress.committed_at) {
-            let detail = format!("{member} begins at {offset} where group {group_id} had committed {committed}");
-            let case = GroupCase { group: group_id.to_owned(), members: vec![member.to_owned()] };
-            ghost.violate_in_group("offset-rewind", at, partition, case, detail).offset = Some(offset);
+            let (group, member) = (group_id.to_owned(), member.to_owned());
+            ghost.violate_in_group(at, partition, Breach::Rewound { group, member, offset, committed });
         }
     }
 
@@ -446,19 +445,17 @@ impl Groups {
         self.has_ended
     }
 
-    /// Groups that have not settled: each partition that a member subscribes to has one owner then, no more. With a
-    /// sentence for the verdict.
-    pub fn unsettled(&self) -> Vec<(TopicPartition, GroupCase, String)> {
+    /// Groups that have not settled: each partition that a member subscribes to has one owner then, no more.
+    pub fn unsettled(&self) -> Vec<(TopicPartition, Breach)> {
         let mut unsettled = Vec::new();
         for (id, group) in self.resting() {
             for partition in group.subscribed() {
                 let owners = group.owners.get(partition).map(|owners| &owners.members);
                 let is_owned_once = owners.is_some_and(|owners| owners.len() == 1);
                 if !is_owned_once && !self.deleted.contains(partition) && !group.is_forgotten(partition) {
-                    let owners: Vec<&String> = owners.into_iter().flat_map(BTreeMap::keys).collect();
-                    let members: Vec<&String> = group.present.keys().collect();
-                    let detail = format!("group {id} with members {members:?}: owned by {owners:?}");
-                    unsettled.push((*partition, GroupCase::of(id), detail));
+                    let owners = owners.into_iter().flat_map(BTreeMap::keys).cloned().collect();
+                    let members = group.present.keys().cloned().collect();
+                    unsettled.push((*partition, Breach::Unsettled { group: id.clone(), members, owners }));
                 }
             }
         }
@@ -471,8 +468,8 @@ impl Groups {
     }
 
     /// Partitions that groups have not read to their ends: the partition, the number of its offsets that are left to be
-    /// handed out, and a sentence for the verdict.
-    pub fn behind(&self, ghost: &Ghost) -> Vec<(TopicPartition, u64, GroupCase, String)> {
+    /// handed out, and where the group stands.
+    pub fn behind(&self, ghost: &Ghost) -> Vec<(TopicPartition, u64, Breach)> {
         let mut behind = Vec::new();
         for (id, group) in self.resting() {
             for partition in group.subscribed() {
@@ -481,8 +478,8 @@ impl Groups {
                 let end = ghost.readable_end(&existing).0;
                 let is_read = handed >= end || ghost.has_nothing_from(&existing, Offset(handed));
                 if !is_read && !group.is_forgotten(partition) {
-                    let detail = format!("group {id} stays at offset {handed}, and the log ends at {end}");
-                    behind.push((existing, handed.abs_diff(end), GroupCase::of(id), detail));
+                    let breach = Breach::GroupBehind { group: id.clone(), position: Offset(handed), end: Offset(end) };
+                    behind.push((existing, handed.abs_diff(end), breach));
                 }
             }
         }
@@ -511,9 +508,7 @@ impl Groups {
                 let (without_any, without_servers) = (calm(Disturbers::All), calm(Disturbers::Servers));
                 if without_any > patience || without_servers > patience + longest_join {
                     let seconds = to.since(*from).as_secs();
-                    let detail =
-                        format!("nobody in group {id} owned it for {seconds} s, longer than a rebalance takes");
-                    ghost.violate_in_group("unowned-too-long", at, partition, GroupCase::of(id), detail);
+                    ghost.violate_in_group(at, partition, Breach::UnownedTooLong { group: id.clone(), seconds });
                 }
             }
         }
@@ -534,13 +529,12 @@ impl Groups {
                 let removed = ghost.removed_below(partition);
                 let passed: Vec<i64> = passed.into_iter().filter(|offset| *offset >= removed.0).collect();
                 if let Some(first) = passed.first() {
-                    let detail = format!(
-                        "group {id} has committed {} and nobody processed {} records before, the first at {first}",
-                        group.committed[partition],
-                        passed.len()
+                    let (committed, records, offset) = (group.committed[partition], passed.len(), Offset(*first));
+                    ghost.violate_in_group(
+                        at,
+                        partition,
+                        Breach::Skipped { group: id.clone(), committed, records, offset },
                     );
-                    let case = GroupCase::of(id);
-                    ghost.violate_in_group("skipped-record", at, partition, case, detail).offset = Some(Offset(*first));
                 }
             }
         }
@@ -687,9 +681,8 @@ impl Group {
             let reign = |member| joined.get(member).and_then(|joined| joined.reign);
             let is_one_reign = reign(member).is_some() && reign(member) == reign(other);
             if is_one_reign || members.iter().all(|member| stored.get(member) == Some(generation)) {
-                let detail = format!("{member} and {other} own it, both in generation {generation} of {group_id}");
-                let case = GroupCase { group: group_id.to_owned(), members: members.to_vec() };
-                ghost.violate_in_group("owned-twice", at, partition, case, detail);
+                let (group, members) = (group_id.to_owned(), members.clone());
+                ghost.violate_in_group(at, partition, Breach::OwnedTwice { group, members, generation: *generation });
                 return false;
             }
             members.iter().all(|member| joined.get(member).is_none_or(|joined| joined.generation == *generation))

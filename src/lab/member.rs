@@ -706,7 +706,7 @@ impl MemberProcess {
                 state.trace_violations();
                 self.committed.extend(offsets);
             } else if let Err(error) = result {
-                let what = TraceKind::ReadFailed { error: format!("commit: {error}") };
+                let what = TraceKind::ReadFailed { partition: None, error: format!("commit: {error}") };
                 self.recorder.state().push(now, self.spec.name, what);
             }
         }
@@ -716,7 +716,7 @@ impl MemberProcess {
             self.recorder.state().groups.turned_away(&self.spec.membership.group);
         }
         for error in &of_group {
-            let what = TraceKind::ReadFailed { error: error.to_string() };
+            let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
         }
         // Its consumer will do nothing more: the exception ends the application, and its supervisor starts it again.

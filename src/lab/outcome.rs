@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::breach::Breach;
 use super::groups::GroupFigures;
 use crate::defect::Defects;
 use crate::history::HistoryEvent;
-use crate::protocol::Offset;
 use crate::trace::TraceEvent;
 use crate::world::Time;
 
@@ -52,14 +52,13 @@ pub struct Violation {
     pub name: &'static str,
     pub at: Time,
     pub partition: String,
-    /// One sentence with the replicas, offsets and epochs concerned.
-    pub detail: String,
-    /// Of a violation that concerns a consumer group.
-    pub group: Option<GroupCase>,
-    /// Of a violation that concerns one machine.
-    pub machine: Option<String>,
-    /// Of one that concerns a place in the log: of the record, or where a member began to read.
-    pub offset: Option<Offset>,
+    pub breach: Breach,
+}
+
+impl Violation {
+    pub fn new(at: Time, partition: impl Into<String>, breach: Breach) -> Violation {
+        Violation { name: breach.rule(), at, partition: partition.into(), breach }
+    }
 }
 
 /// Which group a violation concerns, and whom in it.
@@ -67,13 +66,6 @@ pub struct Violation {
 pub struct GroupCase {
     pub group: String,
     pub members: Vec<String>,
-}
-
-impl GroupCase {
-    /// Of the group as a whole.
-    pub fn of(group: &str) -> GroupCase {
-        GroupCase { group: group.to_owned(), members: Vec::new() }
-    }
 }
 
 /// How a run ended.

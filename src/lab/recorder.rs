@@ -8,9 +8,10 @@ use std::rc::Rc;
 use serde_json::Value as Json;
 use tokio::sync::Notify;
 
+use super::breach::Breach;
 use super::ghost::Ghost;
 use super::groups::Groups;
-use super::outcome::{Content, Contents, FiredFault, Violation};
+use super::outcome::{Content, Contents, FiredFault};
 use super::topics::Topics;
 use super::workload::number_of;
 use crate::client::ConsumerRecord;
@@ -283,8 +284,12 @@ impl RunState {
     #[cold]
     fn trace_new_violations(&mut self) {
         while let Some(violation) = self.ghost.violations.get(self.traced_violations) {
-            let Violation { name, at, partition, detail, group: _, machine: _, offset: _ } = violation.clone();
-            self.push(at, "lab", TraceKind::Violated { name: name.to_owned(), partition, detail });
+            let (name, partition) = (violation.name.to_owned(), violation.partition.clone());
+            self.push(
+                violation.at,
+                "lab",
+                TraceKind::Violated { name, partition, detail: violation.breach.to_string() },
+            );
             self.traced_violations += 1;
         }
     }
@@ -309,9 +314,8 @@ impl RunState {
             let place = (partition.topic.0.to_string(), record_key.clone());
             let known = *self.key_places.entry(place).or_insert(partition.partition);
             if known != partition.partition {
-                let detail =
-                    format!("{machine} sent a record of {record_key} there, and earlier ones to partition {known}");
-                self.ghost.violate("key-moved", at, partition, detail);
+                let breach = Breach::KeyMoved { producer: machine, key: record_key.clone(), before: known };
+                self.ghost.violate(at, partition, breach);
             }
         }
     }

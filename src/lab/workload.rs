@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::breach::Breach;
 use super::outcome::EXITED;
 use super::recorder::{ProcessId, Recorder, RunState, Sent};
 use super::topics::Topics;
@@ -151,18 +152,21 @@ impl ProduceSpec {
                 of_partition.iter().min_by_key(|(_, sent, _)| *sent).expect("not empty");
             let waited = now.since(*first_sent);
             let is_early = retries == RETRIES_MAX && waited < delivery_timeout.min(max_block);
-            let name = match error {
-                error if is_refused(error) && retries == RETRIES_MAX => "sequence-refused",
-                error if may_go_on(error) && is_early => "gave-up-early",
+            let (producer, records, ms) = (self.name, of_partition.len(), waited.as_millis() as u64);
+            let breach = match error {
+                error if is_refused(error) && retries == RETRIES_MAX => {
+                    Breach::SequenceRefused { producer, records, ms, error: error.to_string() }
+                }
+                error if may_go_on(error) && is_early => {
+                    Breach::GaveUpEarly { producer, records, ms, error: error.to_string() }
+                }
                 ClientError::Timeout => {
                     state.timed_out.push((*partition, *first_sent, now));
                     continue;
                 }
                 _ => continue,
             };
-            let (records, ms) = (of_partition.len(), waited.as_millis());
-            let detail = format!("{} gave {records} records up after {ms} ms with {error}", self.name);
-            state.ghost.violate_on_machine(name, now, partition, &self.name, detail);
+            state.ghost.violate(now, partition, breach);
         }
     }
 }
@@ -628,8 +632,9 @@ pub(super) fn trace_mishaps(now: Time, name: Name, consumer: &mut Consumer, reco
         state.push(now, name, what);
     }
     for error in consumer.take_errors() {
-        let what = TraceKind::ReadFailed { error: error.to_string() };
-        recorder.state().push(now, name, what);
+        let mut state = recorder.state();
+        let partition = Some(state.topics.latest(error.partition()).name);
+        state.push(now, name, TraceKind::ReadFailed { partition, error: error.to_string() });
     }
 }
 

@@ -11,6 +11,7 @@ use super::share::Outcome;
 use crate::check::{Evidence, Spread};
 use crate::explain::Settings;
 use crate::judge::{Finding, Ruling};
+use crate::lab::breach::Breach;
 use crate::lab::groups::GroupFigures;
 use crate::player::Story;
 
@@ -77,6 +78,8 @@ pub struct ViolationReport {
     pub at_ms: u64,
     pub partition: String,
     pub detail: String,
+    /// The brokers, offsets and epochs of `detail` as fields.
+    pub facts: Breach,
 }
 
 /// One line of `[expect]`, judged.

@@ -574,7 +574,7 @@ fn first_evidence(anomalies: &Anomalies) -> BTreeMap<String, Vec<Evidence>> {
 
 fn group_violations(violations: &[Violation], started_at: Time) -> Vec<ViolationReport> {
     let mut groups: Vec<ViolationReport> = Vec::new();
-    for Violation { name, at, partition, detail, group: _, machine: _, offset: _ } in violations {
+    for Violation { name, at, partition, breach } in violations {
         match groups.iter_mut().find(|group| group.name == *name) {
             Some(group) => group.count += 1,
             None => groups.push(ViolationReport {
@@ -582,7 +582,8 @@ fn group_violations(violations: &[Violation], started_at: Time) -> Vec<Violation
                 count: 1,
                 at_ms: at.since(started_at).as_millis() as u64,
                 partition: partition.clone(),
-                detail: detail.clone(),
+                detail: breach.to_string(),
+                facts: breach.clone(),
             }),
         }
     }

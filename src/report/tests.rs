@@ -4,11 +4,12 @@ use super::files::{self, Keep, Kept};
 use super::{Detail, Look, Report, RunReport, Verdict, human, junit, markdown};
 use crate::defect::Defects;
 use crate::history::{EventType, Function, HistoryEvent, MicroOp, Value};
+use crate::lab::breach::Breach;
 use crate::lab::outcome::{End, FiredFault, RunOutcome, Violation};
 use crate::observe::{
     BatchInfo, ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
-use crate::protocol::{LeaderEpoch, Offset, TopicPartition};
+use crate::protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use crate::scenario::{self, Scenario};
 use crate::trace::{Phase, TraceEvent, TraceKind};
 use crate::world::Time;
@@ -330,20 +331,13 @@ fn a_violation_and_a_fault_that_never_fired_are_unexpected() {
     let scenario = scenario();
     let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
     outcome.faults.clear();
-    outcome.violations.push(Violation {
-        name: "log-matching",
-        at: Time::from_millis(2_000),
-        partition: "orders-0".to_owned(),
-        detail: "broker-2 and broker-3 differ at offset 4".to_owned(),
-        group: None,
-        machine: None,
-        offset: None,
-    });
+    let breach = Breach::InventedBatch { broker: BrokerId(2), offset: Offset(4) };
+    outcome.violations.push(Violation::new(Time::from_millis(2_000), "orders-0", breach));
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!(
         report.problems,
         [
-            "a bug: log-matching, found 1: at 1.000s in orders-0: broker-2 and broker-3 differ at offset 4",
+            "a bug: log-matching, found 1: at 1.000s in orders-0: compaction on broker-2 left a batch at 4 that was not there",
             "fault 1 (power-loss leader(orders-0), line 14) never took effect",
         ]
     );
@@ -361,9 +355,8 @@ fn a_claimed_loss_explains_what_follows_from_it() {
             *required_acks = -1;
         }
     }
-    let name = "leader-completeness";
-    let (at, partition, detail) = (Time::from_millis(4_900), "orders-0".to_owned(), "broker-2 lacks 3".to_owned());
-    outcome.violations.push(Violation { name, at, partition, detail, group: None, machine: None, offset: None });
+    let breach = Breach::LeaderLacks { broker: BrokerId(2), epoch: LeaderEpoch(1), from: Offset(3), end: Offset(4) };
+    outcome.violations.push(Violation::new(Time::from_millis(4_900), "orders-0", breach));
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!((report.verdict, report.problems), (Verdict::AsExpected, Vec::new()));
 }

@@ -106,6 +106,9 @@ pub enum TraceKind {
     },
     /// A consumer met an error that it cannot get past.
     ReadFailed {
+        /// `None` for an error of its group.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        partition: Option<Name>,
         error: String,
     },
     /// From here on the client's operations are those of this process of the history.

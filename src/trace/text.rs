@@ -174,7 +174,7 @@ impl fmt::Display for What<'_> {
                 };
                 write!(f, "{verb} a transaction of {id}")
             }
-            TraceKind::ReadFailed { error } => write!(f, "cannot read on: {error}"),
+            TraceKind::ReadFailed { error, .. } => write!(f, "cannot read on: {error}"),
             TraceKind::Joined { generation } => write!(f, "joined generation {generation}"),
             TraceKind::Process { process } => write!(f, "is process {process} of the history"),
             TraceKind::Violated { name, partition, detail } => {

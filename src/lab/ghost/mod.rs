@@ -19,7 +19,8 @@ use self::producers::ProducerGhost;
 use self::quorum::QuorumGhost;
 use self::transactions::TransactionGhost;
 use self::waiting::{Lag, Waiting};
-use super::outcome::{GroupCase, Violation};
+use super::breach::{Breach, Weakness};
+use super::outcome::Violation;
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
@@ -346,9 +347,11 @@ impl Ghost {
                 if let (Some(last), Some(first)) = (last, batches.first())
                     && first.leader_epoch < last
                 {
-                    let epoch = first.leader_epoch;
-                    let detail = format!("{machine} appended a record of epoch {epoch} behind one of epoch {last}");
-                    self.violate("leader-epoch-went-back", at, partition, detail);
+                    self.violate(
+                        at,
+                        partition,
+                        Breach::AppendedOlderEpoch { broker: machine.0, epoch: first.leader_epoch, before: last },
+                    );
                 }
             }
             Observation::Log(partition, LogEvent::Truncated { to, .. }) => {
@@ -374,8 +377,11 @@ impl Ghost {
             Observation::Log(partition, LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones }) => {
                 let high_watermark = Offset(self.replica(partition, machine).high_watermark);
                 if *to > high_watermark {
-                    let detail = format!("{machine} compacted up to {to}, its high watermark is {high_watermark}");
-                    self.violate("compacted-uncommitted", at, partition, detail);
+                    self.violate(
+                        at,
+                        partition,
+                        Breach::CompactedUncommitted { broker: machine.0, to: *to, high_watermark },
+                    );
                 }
                 let offsets = *from..*to;
                 self.compacted(at, machine, partition, offsets.clone(), batches);
@@ -406,9 +412,8 @@ impl Ghost {
             }) => {
                 let ghost = self.partition_mut(partition);
                 if *leader_epoch < ghost.leader_epoch {
-                    let detail =
-                        format!("the controller's leader epoch went from {} to {leader_epoch}", ghost.leader_epoch);
-                    self.violate("leader-epoch-went-back", at, partition, detail);
+                    let before = ghost.leader_epoch;
+                    self.violate(at, partition, Breach::LeaderEpochWentBack { before, epoch: *leader_epoch });
                     return;
                 }
                 let before = std::mem::replace(&mut ghost.partition_epoch, *partition_epoch);
@@ -431,8 +436,7 @@ impl Ghost {
                 ghost.replicas.clone_from(replicas);
                 ghost.replicas_min = ghost.replicas_min.min(replicas.len());
                 if *partition_epoch <= before {
-                    let detail = format!("the controller's partition epoch went from {before} to {partition_epoch}");
-                    self.violate("partition-epoch-went-back", at, partition, detail);
+                    self.violate(at, partition, Breach::PartitionEpochWentBack { before, epoch: *partition_epoch });
                 }
                 // What such a leader lacks is stated when it leads.
                 if !unclean && !was_last_resort {
@@ -480,19 +484,19 @@ impl Ghost {
                     self.waiting.returned_uncleanly.push(*broker);
                 }
                 if let Some(known) = known.filter(|known| broker_epoch < known) {
-                    let detail =
-                        format!("the controller's epoch of broker {broker} went from {known} to {broker_epoch}");
-                    self.violate_of("broker-epoch-went-back", at, machine_of(*broker), detail);
+                    let breach = Breach::BrokerEpochWentBack { broker: *broker, before: known, epoch: *broker_epoch };
+                    self.violate(at, machine_of(*broker), breach);
                 }
             }
             Observation::Response(partition, ResponseEvent::ReferredTo { replica, .. }) => {
                 let isr = &self.replica(partition, machine).maximal_isr;
                 if !isr.is_empty() && !isr.contains(replica) {
-                    let detail = format!(
-                        "{machine} sent a consumer to broker {replica}, which is not in its ISR {:?}",
-                        numbers(isr)
+                    let isr = isr.clone();
+                    self.violate(
+                        at,
+                        partition,
+                        Breach::ReferredOutsideIsr { broker: machine.0, replica: *replica, isr },
                     );
-                    self.violate("referred-outside-isr", at, partition, detail);
                 }
             }
             Observation::Response(
@@ -505,8 +509,11 @@ impl Ghost {
             Observation::Response(partition, ResponseEvent::Served { to, .. }) => {
                 let high_watermark = Offset(self.replica(partition, machine).high_watermark);
                 if *to > high_watermark {
-                    let detail = format!("{machine} served records below {to}, its high watermark is {high_watermark}");
-                    self.violate("served-uncommitted", at, partition, detail);
+                    self.violate(
+                        at,
+                        partition,
+                        Breach::ServedUncommitted { broker: machine.0, to: *to, high_watermark },
+                    );
                 }
             }
             Observation::Response(partition, ResponseEvent::OutOfSequence { crc }) => {
@@ -514,62 +521,51 @@ impl Ghost {
                 let refusals = ghost.refusals.entry(*crc).or_default();
                 *refusals += 1;
                 if *refusals == REFUSALS_MAX && !ghost.producers.has_late_beginner {
-                    let detail = format!("a producer has sent a batch {REFUSALS_MAX} times that is out of sequence");
-                    self.violate("sequence-stuck", at, partition, detail);
+                    self.violate(at, partition, Breach::SequenceStuck { times: REFUSALS_MAX });
                 }
                 let replica = self.replica(partition, machine);
                 let mut latest = replica.batches.iter().rev().take(KNOWN_BATCHES).enumerate();
                 let is_known = |n: usize, batch: &BatchInfo| n == 0 || batch.base_offset.0 >= replica.known_from;
                 if let Some((_, known)) = latest.find(|(n, batch)| batch.crc == *crc && is_known(*n, batch)) {
-                    let known = *known;
-                    let detail = format!(
-                        "{machine} refused a batch as out of sequence that it has at offset {}",
-                        known.base_offset
-                    );
-                    self.violate("producer-sequence", at, partition, detail);
+                    let offset = known.base_offset;
+                    self.violate(at, partition, Breach::RefusedKnownBatch { broker: machine.0, offset });
                 }
             }
             Observation::Response(partition, ResponseEvent::NotWoken) => {
-                let detail = format!("{machine} had records for a follower, and let its fetch wait until the timeout");
-                self.violate("fetch-not-woken", at, partition, detail);
+                self.violate(at, partition, Breach::FetchNotWoken { broker: machine.0 });
             }
             Observation::Response(partition, ResponseEvent::LatestOffset { offset }) => {
                 let ghost = self.partitions.get(partition);
                 let end = ghost.filter(|g| g.is_led_by(machine)).map(|g| g.true_high_watermark);
                 if let Some(end) = end.filter(|end| offset < end) {
-                    let detail =
-                        format!("{machine}, the leader, says that {offset} is the end; it was at {end} before");
-                    self.violate("latest-offset-went-back", at, partition, detail);
+                    self.violate(at, partition, Breach::EndWentBack { broker: machine.0, end: *offset, before: end });
                 }
             }
             Observation::Group(group, GroupEvent::UnawaitedSync) => {
-                let detail = format!("the coordinator on {machine} did not wait for a member's SyncGroup any more");
-                self.violate_of("unawaited-sync", at, group.clone(), detail);
+                self.violate(at, group, Breach::UnawaitedSync { broker: machine.0 });
             }
             Observation::Group(group, GroupEvent::RefusedJoin) => {
-                let detail = format!("the coordinator on {machine} told a member to join that was joining");
-                self.violate_of("refused-join", at, group.clone(), detail);
+                self.violate(at, group, Breach::RefusedJoin { broker: machine.0 });
             }
             Observation::Group(group, GroupEvent::ExpiredEarly) => {
-                let detail = format!("the coordinator on {machine} ended the session of a member that sent heartbeats");
-                self.violate_of("session-ended-early", at, group.clone(), detail);
+                self.violate(at, group, Breach::SessionEndedEarly { broker: machine.0 });
             }
             Observation::Group(group, GroupEvent::OffsetExpired { partition, offset, is_rebalancing }) => {
                 if *is_rebalancing {
-                    let detail = format!(
-                        "the coordinator on {machine} forgot the commit of {offset} by group {group} while it rebalanced"
-                    );
-                    self.violate("expired-in-rebalance", at, partition, detail);
+                    let (group, committed) = (group.clone(), *offset);
+                    self.violate(at, partition, Breach::ExpiredInRebalance { broker: machine.0, group, committed });
                 }
             }
             Observation::Log(partition, LogEvent::ProducersExpired { producer_ids }) => {
                 let is_leader = self.partitions.get(partition).is_some_and(|ghost| ghost.is_led_by(machine));
                 let early = self.transactions.forgotten_early(at, partition, producer_ids);
                 if let Some((producer, ended_at)) = early.filter(|_| is_leader && !self.moves_clocks) {
-                    let age = at.since(ended_at).as_secs_f64();
-                    let detail =
-                        format!("{machine} forgot producer {producer} {age:.1} s after its last transaction had ended");
-                    self.violate("producer-forgotten", at, partition, detail);
+                    let ms = at.since(ended_at).as_millis() as u64;
+                    self.violate(
+                        at,
+                        partition,
+                        Breach::ProducerForgotten { broker: machine.0, producer_id: producer, ms },
+                    );
                 }
             }
             Observation::Transaction(id, event) => self.observe_transaction(at, machine, id, event),
@@ -603,17 +599,11 @@ impl Ghost {
     fn check_clean_start(&mut self, at: Time, machine: Machine, partition: &TopicPartition, log_start: Offset) {
         let replica = self.replica(partition, machine);
         let (before, is_closed) = (Offset(replica.log_start), replica.is_closed);
-        let (name, detail) = if !is_closed && !self.shut_down.contains(&machine.0) {
-            ("false-clean-start", format!("{machine} skipped recovery, but its process had not shut down"))
+        if !is_closed && !self.shut_down.contains(&machine.0) {
+            self.violate(at, partition, Breach::SkippedRecovery { broker: machine.0 });
         } else if log_start < before {
-            (
-                "log-start-went-back",
-                format!("{machine} shut down with log start {before} and came back with {log_start}"),
-            )
-        } else {
-            return;
-        };
-        self.violate_on_machine(name, at, partition, &machine.to_string(), detail);
+            self.violate(at, partition, Breach::LogStartWentBack { broker: machine.0, before, log_start });
+        }
     }
 
     /// `flush.messages`: so many records wait for the disk at most (`UnifiedLog.append`).
@@ -622,9 +612,11 @@ impl Ghost {
         let replica = self.replica(partition, machine);
         let waiting = u64::try_from(replica.log_end - replica.flushed).unwrap_or(0);
         if waiting >= limit {
-            let detail =
-                format!("{machine} acknowledged with {waiting} records not flushed, and flush.messages={limit}");
-            self.violate_on_machine("unflushed", at, partition, &machine.to_string(), detail);
+            self.violate(
+                at,
+                partition,
+                Breach::Unflushed { broker: machine.0, records: waiting, flush_messages: limit },
+            );
         }
     }
 
@@ -647,20 +639,14 @@ impl Ghost {
         ghost.replicas.iter().map(|replica| (log_end(ghost.leader) - log_end(*replica)).max(0)).sum()
     }
 
-    /// A sentence for the verdict on a partition that is not whole.
-    pub fn why_not_whole(&self, partition: &TopicPartition) -> String {
-        let Some(ghost) = self.partitions.get(partition) else { return "it was never created".to_owned() };
-        let isr: Vec<String> = ghost.isr.iter().copied().map(machine_of).collect();
-        if ghost.leader == BrokerId::NONE {
-            return format!("no leader; the in-sync replicas are {isr:?}");
+    /// What a partition lacks that is not whole.
+    pub fn why_not_whole(&self, partition: &TopicPartition) -> Breach {
+        let Some(ghost) = self.partitions.get(partition) else { return Breach::Leaderless { isr: Vec::new() } };
+        let (leader, epoch, isr) = (ghost.leader, ghost.leader_epoch, ghost.isr.clone());
+        if leader == BrokerId::NONE {
+            return Breach::Leaderless { isr };
         }
-        format!(
-            "leader {} in epoch {}, in-sync replicas {isr:?} of {:?}, {} records above the high watermark",
-            ghost.leader,
-            ghost.leader_epoch,
-            ghost.replicas,
-            ghost.uncommitted()
-        )
+        Breach::NotInSync { leader, epoch, isr, replicas: ghost.replicas.clone(), uncommitted: ghost.uncommitted() }
     }
 
     /// A consumer that starts at the beginning gets as far as here; zero where nothing is left to read.
@@ -772,8 +758,7 @@ impl Ghost {
             }
         }
         if let Some(invented) = left.next() {
-            let detail = format!("compaction on {machine} left a batch at {} that was not there", invented.base_offset);
-            self.violate("log-matching", at, partition, detail);
+            self.violate(at, partition, Breach::InventedBatch { broker: machine.0, offset: invented.base_offset });
         }
     }
 
@@ -796,11 +781,7 @@ impl Ghost {
         let early = tombstones.iter().copied().find(|tombstone| !is_over(tombstone));
         ghost.compactions.push((offsets, ms(at).saturating_add(delete_retention_ms)));
         if let Some(tombstone) = early.filter(|_| !self.moves_clocks) {
-            let detail = format!(
-                "compaction on {machine} took out the tombstone at offset {tombstone} less than delete.retention.ms after \
-                 the first that kept it"
-            );
-            self.violate("tombstone-too-early", at, partition, detail);
+            self.violate(at, partition, Breach::TombstoneTooEarly { broker: machine.0, offset: tombstone });
         }
     }
 
@@ -856,21 +837,26 @@ impl Ghost {
         }
         std::hint::cold_path();
         if went_back {
-            let detail = format!("{machine} leads and lowered its high watermark from {before} to {offset}");
-            self.violate("high-watermark-went-back", at, partition, detail);
+            self.violate(
+                at,
+                partition,
+                Breach::LoweredHighWatermark { broker: machine.0, before, high_watermark: offset },
+            );
         }
         if let Some(at_offset) = mismatch {
-            let detail = format!(
-                "{machine} holds another record than the committed one at offset {at_offset}, below its high watermark {offset}"
+            self.violate(
+                at,
+                partition,
+                Breach::Diverged { broker: machine.0, offset: at_offset, high_watermark: offset },
             );
-            self.violate("log-matching", at, partition, detail);
         }
-        for (name, detail) in broken {
-            self.violate(name, at, partition, detail);
-        }
-        for (name, member) in weak {
-            let detail = format!("high watermark {offset} at {machine}, but in-sync replica {member}");
-            self.violate(name, at, partition, detail);
+        let weak = weak.into_iter().map(|member| Breach::CommittedWithout {
+            leader: machine.0,
+            high_watermark: offset,
+            member,
+        });
+        for breach in broken.into_iter().chain(weak) {
+            self.violate(at, partition, breach);
         }
     }
 
@@ -885,10 +871,11 @@ impl Ghost {
         let Some(configured) = self.min_insync_replicas.get(partition.topic.0.as_str()) else { return };
         let required = (*configured).min(replicas);
         if isr_size < required {
-            let detail = format!(
-                "{machine} advanced its high watermark with {isr_size} replicas in sync, {required} are required"
+            self.violate(
+                at,
+                partition,
+                Breach::CommittedUnderMinIsr { broker: machine.0, in_sync: isr_size, required },
             );
-            self.violate("committed-under-min-isr", at, partition, detail);
         }
     }
 
@@ -900,8 +887,8 @@ impl Ghost {
             return;
         }
         let weak: Vec<_> = added.iter().filter_map(|member| ghost.weakness(Machine(*member), end)).collect();
-        for (name, member) in weak {
-            self.violate(name, at, partition, format!("committed up to {end}, but new in-sync replica {member}"));
+        for member in weak {
+            self.violate(at, partition, Breach::JoinedWithout { high_watermark: end, member });
         }
     }
 
@@ -914,12 +901,8 @@ impl Ghost {
         if leader.maximal_isr.is_empty() {
             return;
         }
-        let detail = format!(
-            "broker {missing} is in the controller's ISR {:?}, but leader broker {} does not count it",
-            numbers(&ghost.isr),
-            ghost.leader
-        );
-        self.violate("quorum-superset", at, partition, detail);
+        let breach = Breach::NotCounted { member: *missing, isr: ghost.isr.clone(), leader: ghost.leader };
+        self.violate(at, partition, breach);
     }
 
     /// An acknowledgement under acks=all promises that every electable replica has the records. Below the high watermark
@@ -938,9 +921,8 @@ impl Ghost {
             first_difference(held, ghost.logs[machine].range(from, last + 1), &ghost.compacted).is_some()
         };
         if let Some(member) = ghost.isr.iter().copied().map(Machine).find(lacks) {
-            let detail =
-                format!("{machine} acknowledged {base} to {last} (acks=all), in-sync replica {member} lacks it");
-            self.violate("acknowledged-incomplete", at, partition, detail);
+            let breach = Breach::AcknowledgedWithout { broker: machine.0, first: base, last, member: member.0 };
+            self.violate(at, partition, breach);
         }
     }
 
@@ -957,8 +939,7 @@ impl Ghost {
         replica.truncations = 0;
         let known = replica.leader_epoch.replace(epoch);
         if let Some(known) = known.filter(|known| epoch < *known) {
-            let detail = format!("{machine} went from leader epoch {known} to {epoch}");
-            self.violate("leader-epoch-went-back", at, partition, detail);
+            self.violate(at, partition, Breach::LearntOlderEpoch { broker: machine.0, epoch, before: known });
         }
     }
 
@@ -1010,70 +991,22 @@ impl Ghost {
             }
         }
         if let Some(other) = other {
-            let detail = format!("both {other} and {machine} became leader in epoch {epoch}");
-            self.violate("one-leader-per-epoch", at, partition, detail);
+            self.violate(at, partition, Breach::TwoLeaders { broker: machine.0, other: other.0, epoch });
         }
         if let Some((from, end)) = lost {
-            let detail = format!("{machine}, leader in epoch {epoch}, lacks committed records in [{from}, {end})");
-            self.violate("leader-completeness", at, partition, detail);
+            self.violate(at, partition, Breach::LeaderLacks { broker: machine.0, epoch, from, end });
         }
     }
 
+    /// `subject`: a partition, or else a group or a machine.
     #[cold]
-    pub fn violate(
-        &mut self,
-        name: &'static str,
-        at: Time,
-        partition: &TopicPartition,
-        detail: String,
-    ) -> &mut Violation {
-        self.violate_of(name, at, partition.to_string(), detail)
+    pub fn violate(&mut self, at: Time, subject: impl fmt::Display, breach: Breach) {
+        self.violations.push(Violation::new(at, subject.to_string(), breach));
     }
 
-    #[cold]
-    fn violate_of(&mut self, name: &'static str, at: Time, subject: String, detail: String) -> &mut Violation {
-        self.violations.push(Violation {
-            name,
-            at,
-            partition: subject,
-            detail,
-            group: None,
-            machine: None,
-            offset: None,
-        });
-        self.violations.last_mut().expect("just pushed")
-    }
-
-    /// The same for what one machine does to a partition.
-    #[cold]
-    pub fn violate_on_machine(
-        &mut self,
-        name: &'static str,
-        at: Time,
-        partition: &TopicPartition,
-        machine: &str,
-        detail: String,
-    ) -> &mut Violation {
-        let violation = self.violate(name, at, partition, detail);
-        violation.machine = Some(machine.to_owned());
-        violation
-    }
-
-    /// The same for what a consumer group does with a partition.
-    #[cold]
-    pub fn violate_in_group(
-        &mut self,
-        name: &'static str,
-        at: Time,
-        partition: &TopicPartition,
-        case: GroupCase,
-        detail: String,
-    ) -> &mut Violation {
-        // Members know a partition by its name only.
-        let partition = self.existing(partition).unwrap_or(*partition);
-        let violation = self.violate(name, at, &partition, detail);
-        violation.group = Some(case);
-        violation
+    /// The same for what a consumer group does with a partition, which its members know by name only.
+    pub fn violate_in_group(&mut self, at: Time, partition: &TopicPartition, breach: Breach) {
+        self.violate(at, self.existing(partition).unwrap_or(*partition), breach);
     }
 }
 
@@ -1135,30 +1068,23 @@ impl PartitionGhost {
         differs.into_iter().chain(is_short).min().map(|lacks| lacks.max(from))
     }
 
-    /// Members of the controller's ISR that do not hold `news`, the records reported as committed in [from, end): the
-    /// violation, and why.
-    fn weak_members(&self, from: Offset, end: Offset, news: &[BatchInfo]) -> Vec<(&'static str, String)> {
+    /// Members of the controller's ISR that do not hold `news`, the records reported as committed in [from, end).
+    fn weak_members(&self, from: Offset, end: Offset, news: &[BatchInfo]) -> Vec<Weakness> {
         self.isr.iter().filter_map(|member| self.differs(Machine(*member), from, end, news)).collect()
     }
 
     /// The same for one replica and all that is committed. Not what the leader has deleted, as in [`Self::compare`].
-    fn weakness(&self, machine: Machine, end: Offset) -> Option<(&'static str, String)> {
+    fn weakness(&self, machine: Machine, end: Offset) -> Option<Weakness> {
         let compared = self.logs.get(machine).map_or(0, |replica| replica.compared);
         let from = Offset(compared).max(self.led_from).min(end);
         self.differs(machine, from, end, range(&self.committed, from, end))
     }
 
-    fn differs(
-        &self,
-        machine: Machine,
-        from: Offset,
-        end: Offset,
-        news: &[BatchInfo],
-    ) -> Option<(&'static str, String)> {
+    fn differs(&self, machine: Machine, from: Offset, end: Offset, news: &[BatchInfo]) -> Option<Weakness> {
         let replica = self.logs.get(machine);
         let log_end = replica.map_or(0, |replica| replica.log_end);
         if log_end < end.0 {
-            return Some(("candidate-completeness", format!("{machine} ends at {log_end}")));
+            return Some(Weakness::Short { broker: machine.0, log_end: Offset(log_end) });
         }
         let replica = replica?;
         let from = from.max(Offset(replica.log_start)).max(self.led_from);
@@ -1166,7 +1092,7 @@ impl PartitionGhost {
             return None;
         }
         let differs = first_difference(replica.range(from, end), range(news, from, end), &self.compacted)?;
-        Some(("strong-isr", format!("{machine} holds another record at offset {differs}")))
+        Some(Weakness::Diverged { broker: machine.0, offset: differs })
     }
 
     /// Committed records are lost from `from` on: the committed log is what the leader of now holds.
@@ -1181,10 +1107,6 @@ impl PartitionGhost {
             replica.compared = replica.compared.min(from.0);
         }
     }
-}
-
-fn numbers(brokers: &[BrokerId]) -> Vec<i32> {
-    brokers.iter().map(|broker| broker.0).collect()
 }
 
 /// Whether two logs, in the order of their offsets, hold the same from `from` on because they end with the same batch and

@@ -3,6 +3,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::Breach;
 use crate::observe::{BatchInfo, Sequences};
 use crate::protocol::Offset;
 
@@ -63,9 +64,9 @@ impl ProducerGhost {
         }
     }
 
-    /// The batches are committed; returns what does not follow on what was, and the rule that it breaks. The first that is heard of a producer may
+    /// The batches are committed; returns what does not follow on what was. The first that is heard of a producer may
     /// be any sequence: so it is for a leader.
-    pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<(&'static str, String)> {
+    pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<Breach> {
         let mut broken = Vec::new();
         if self.stated.told.is_empty() {
             return broken;
@@ -87,24 +88,14 @@ impl ProducerGhost {
                 true => last.last.checked_add(1).unwrap_or(0),
                 false => 0,
             };
-            let Sequences { producer_id, producer_epoch, first, last: end } = stated;
-            let at = batch.base_offset;
+            let offset = batch.base_offset;
             if stated.producer_epoch == last.producer_epoch
                 && number.zip(earlier).is_some_and(|(number, earlier)| number < earlier)
             {
-                let detail = format!(
-                    "sequences {first} to {end} in epoch {producer_epoch} of producer {producer_id} at offset {at} are of \
-                     records that were sent before those of the sequences before them"
-                );
-                broken.push(("sequence-order", detail));
+                broken.push(Breach::SequencesReordered { batch: stated, offset });
             }
             if stated.producer_epoch < last.producer_epoch || stated.first != expected {
-                let (last_epoch, last) = (last.producer_epoch, last.last);
-                let detail = format!(
-                    "sequences {first} to {end} in epoch {producer_epoch} of producer {producer_id} at offset {at} \
-                     follow on {last} in epoch {last_epoch}"
-                );
-                broken.push(("producer-sequence", detail));
+                broken.push(Breach::SequenceGap { batch: stated, offset, before: last });
             }
         }
         broken
@@ -128,7 +119,7 @@ mod tests {
     use crate::protocol::LeaderEpoch;
 
     /// (epoch, first sequence, records) of one producer's batches, in the order of the log.
-    fn broken(batches: &[(i16, i32, i32)]) -> Vec<(&'static str, String)> {
+    fn broken(batches: &[(i16, i32, i32)]) -> Vec<Breach> {
         let mut ghost = ProducerGhost::default();
         let mut offset = Offset::ZERO;
         let mut infos = Vec::new();

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Ghost;
+use super::{Breach, Ghost};
 use crate::name::Name;
 use crate::observe::{Observation, QuorumEvent};
 use crate::protocol::{LeaderEpoch, Offset};
@@ -55,10 +55,8 @@ impl QuorumGhost {
 impl Ghost {
     /// Every fault has ended, and some controller still lacks metadata.
     pub fn note_stuck_controllers(&mut self, at: Time) {
-        let ends = self.quorum.logs.iter().map(|(machine, (_, end))| format!("{machine} {end}"));
-        let detail =
-            format!("the metadata logs still end at different offsets: {}", ends.collect::<Vec<_>>().join(", "));
-        self.violate_of("liveness", at, METADATA.to_owned(), detail);
+        let log_ends = self.quorum.logs.iter().map(|(machine, (_, end))| (*machine, *end)).collect();
+        self.violate(at, METADATA, Breach::ControllersBehind { log_ends });
     }
 
     /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's election
@@ -101,9 +99,8 @@ impl Ghost {
                     let stayed = active.remove(machine).flatten().map(|since| at.since(since));
                     if let Some(stayed) = stayed.filter(|stayed| *stayed > limit && !slowed.contains(machine.as_str()))
                     {
-                        let detail =
-                            format!("{machine} stayed active beside its successor for {} ms", stayed.as_millis());
-                        self.violate_of("not-resigned", *at, METADATA.to_owned(), detail);
+                        let ms = stayed.as_millis() as u64;
+                        self.violate(*at, METADATA, Breach::NotResigned { controller: *machine, ms });
                     }
                 }
                 _ => {}
@@ -123,14 +120,12 @@ impl Ghost {
                 let other = quorum.leaders.insert(leader_epoch, machine).filter(|other| *other != machine);
                 let lost = quorum.committed.last_key_value().map(|(offset, epoch)| (*epoch, *offset + 1));
                 if let Some(other) = other {
-                    let detail = format!("{other} and {machine} were both elected in epoch {leader_epoch}");
-                    Some(("one-leader-per-epoch", detail))
+                    Some(Breach::TwoControllers { controller: machine, other, epoch: leader_epoch })
                 } else if let Some((_, end)) =
                     lost.filter(|lost| lost.0 <= leader_epoch && (last_epoch, log_end) < *lost)
                 {
                     quorum.committed.split_off(&log_end);
-                    let detail = format!("{machine} was elected with log end {log_end}, and {end} was committed");
-                    Some(("metadata-lost", detail))
+                    Some(Breach::ElectedWithout { controller: machine, log_end, committed: end })
                 } else {
                     None
                 }
@@ -151,15 +146,9 @@ impl Ghost {
                 let (known, first) = *quorum.snapshots.entry(offset).or_insert((crc, machine));
                 let committed = quorum.committed.get(&(offset + -1)).copied();
                 if known != crc {
-                    let detail = format!(
-                        "the snapshots of {first} and {machine} differ, and both say what the metadata was before offset {offset}"
-                    );
-                    Some(("metadata-lost", detail))
+                    Some(Breach::SnapshotsDiffer { controller: machine, other: first, end: offset })
                 } else if committed != Some(last_epoch) {
-                    let detail = format!(
-                        "{machine} has a snapshot up to {offset}, which was not committed in epoch {last_epoch}"
-                    );
-                    Some(("metadata-lost", detail))
+                    Some(Breach::SnapshotUncommitted { controller: machine, end: offset, epoch: last_epoch })
                 } else {
                     None
                 }
@@ -175,21 +164,21 @@ impl Ghost {
                 let logs = quorum.logs.iter().filter(|(of, _)| named.is_none_or(|voters| voters.contains(of)));
                 let holders = logs.filter(|(_, log)| **log >= (leader_epoch, offset + 1)).count();
                 if let Some(known) = known {
-                    let detail = format!(
-                        "{machine} committed a record of epoch {leader_epoch} at offset {offset}, where one of epoch {known} was"
-                    );
-                    Some(("metadata-lost", detail))
+                    Some(Breach::MetadataOverwritten {
+                        controller: machine,
+                        offset,
+                        epoch: leader_epoch,
+                        before: known,
+                    })
                 } else if as_leader && holders <= named.map_or(quorum.voters, Vec::len) / 2 {
-                    let detail =
-                        format!("{machine} committed offset {offset}, which {holders} controllers have on disk");
-                    Some(("metadata-minority", detail))
+                    Some(Breach::CommittedByMinority { controller: machine, offset, holders })
                 } else {
                     None
                 }
             }
         };
-        if let Some((name, detail)) = wrong {
-            self.violate_of(name, at, METADATA.to_owned(), detail);
+        if let Some(breach) = wrong {
+            self.violate(at, METADATA, breach);
         }
     }
 }

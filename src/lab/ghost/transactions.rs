@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::waiting::{Disturbers, disturbed_within};
-use super::{Ghost, Machine};
+use super::{Breach, Ghost, Machine};
 use crate::coordinator::TRANSACTION_TOPIC;
 use crate::observe::{EndedBy, Observation, TransactionEvent};
 use crate::protocol::{Offset, TopicPartition};
@@ -98,8 +98,8 @@ impl Ghost {
                 let age = producers.get(id).map(|(_, before)| at.since(*before) + Duration::from_millis(1));
                 let is_early = age.zip(timeouts.get(id)).is_some_and(|(age, timeout)| age < *timeout);
                 if *by == EndedBy::Timeout && stage == Some(Stage::Open) && is_early && !self.moves_clocks {
-                    let detail = format!("a transaction of {id} was aborted before transaction.timeout.ms was over");
-                    self.violate("timed-out-early", at, &TopicPartition::new(TRANSACTION_TOPIC, 0), detail);
+                    let breach = Breach::TimedOutEarly { transactional_id: id.to_owned() };
+                    self.violate(at, TopicPartition::new(TRANSACTION_TOPIC, 0), breach);
                 }
             }
             TransactionEvent::Marked { partitions } => {
@@ -119,8 +119,7 @@ impl Ghost {
             TransactionEvent::AwaitsClock { .. } => {}
         }
         if let Some(partition) = lacking {
-            let detail = format!("the coordinator of {id} stopped waiting for a marker that is not committed");
-            self.violate("marker-not-awaited", at, &partition, detail);
+            self.violate(at, partition, Breach::MarkerNotAwaited { transactional_id: id.to_owned() });
         }
         self.transactions.note(at, id, event);
     }
@@ -160,8 +159,8 @@ impl Ghost {
             let Some(since) = since.filter(|since| until.since(*since) > MARKING_MAX) else { continue };
             let waited = until.since(since);
             if waited > MARKING_MAX + disturbed_within(trace, (since, until), Disturbers::All, AFTERMATH) {
-                let detail = format!("a decided transaction of {id} waited {} s for its marker", waited.as_secs());
-                self.violate("stuck-transaction", at, &partition, detail);
+                let (transactional_id, seconds) = (id.to_owned(), waited.as_secs());
+                self.violate(at, partition, Breach::MarkerLate { transactional_id, seconds });
             }
         }
     }

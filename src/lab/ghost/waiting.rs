@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Ghost, Machine, PartitionGhost, numbers};
+use super::{Breach, Ghost, Machine, PartitionGhost};
 use crate::protocol::{BrokerId, Offset, TopicPartition};
 use crate::trace::{Phase, TraceEvent, TraceKind, is_controller};
 use crate::world::Time;
@@ -79,8 +79,7 @@ impl Ghost {
         let is_overdue = |since: &Time| at.since(*since) > limit;
         let overdue = self.waiting.dead_since.extract_if(.., |_, since| is_overdue(since));
         for (broker, since) in overdue.collect::<Vec<_>>() {
-            let detail = format!("broker {broker} has been dead for {} s and is not fenced", at.since(since).as_secs());
-            self.violate_of("not-fenced", at, format!("broker-{broker}"), detail);
+            self.violate(at, Machine(broker), Breach::NotFenced { broker, seconds: at.since(since).as_secs() });
         }
         if self.waiting.unchecked_since.take_if(|since| *since < at).is_some() {
             self.check_elections(at);
@@ -99,22 +98,21 @@ impl Ghost {
         let has_all_dirs = |broker: &BrokerId| !self.with_failed_dirs.contains(&Machine(*broker).to_string());
         let wrong = self.partitions.iter().filter(|(_, ghost)| ghost.is_made()).filter_map(|(partition, ghost)| {
             let PartitionGhost { leader, isr, elr, last_known_leader, leaderless_since, .. } = ghost;
-            let (name, detail) = if let Some(broker) = elr.iter().find(|of| returned_uncleanly.contains(of)) {
-                ("unclean-in-elr", format!("broker {broker} is still eligible to lead after an unclean shutdown"))
+            let breach = if let Some(broker) = elr.iter().find(|of| returned_uncleanly.contains(of)) {
+                Breach::UncleanInElr { broker: *broker }
             } else if let Some(since) = *leaderless_since {
                 let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
                 let could_lead = candidates.find(|of| is_active(of) && came_back(of, since) && has_all_dirs(of))?;
-                ("no-election", format!("broker {could_lead} may lead and is unfenced again, but nobody leads"))
+                Breach::NoElection { broker: *could_lead }
             } else if !is_active(leader) {
-                ("fenced-leader", format!("broker {leader} leads although it is fenced"))
+                Breach::FencedLeader { broker: *leader }
             } else {
-                let fenced = isr.iter().find(|member| !is_active(member))?;
-                ("fenced-in-isr", format!("broker {fenced} is in the ISR {:?} although it is fenced", numbers(isr)))
+                Breach::FencedInIsr { broker: *isr.iter().find(|member| !is_active(member))?, isr: isr.clone() }
             };
-            Some((name, *partition, detail))
+            Some((*partition, breach))
         });
-        for (name, partition, detail) in wrong.collect::<Vec<_>>() {
-            self.violate(name, at, &partition, detail);
+        for (partition, breach) in wrong.collect::<Vec<_>>() {
+            self.violate(at, partition, breach);
         }
     }
 
@@ -131,9 +129,7 @@ impl Ghost {
     pub(super) fn check_shrink(&mut self, at: Time, machine: Machine, partition: &TopicPartition) {
         let ago = self.replica(partition, machine).replicated_at.map(|replicated_at| at.since(replicated_at));
         if let Some(ago) = ago.filter(|ago| *ago < self.waiting.lag_time_max) {
-            let ms = ago.as_millis();
-            let detail = format!("{machine} wants to shrink its ISR, but all members were caught up {ms} ms ago");
-            self.violate("isr-shrunk-early", at, partition, detail);
+            self.violate(at, partition, Breach::ShrunkEarly { broker: machine.0, ms: ago.as_millis() as u64 });
         }
     }
 
@@ -142,8 +138,7 @@ impl Ghost {
         let replica = self.replica(partition, machine);
         replica.truncations += 1;
         if replica.truncations == TRUNCATIONS_MAX {
-            let detail = format!("{machine} has truncated its log {TRUNCATIONS_MAX} times under the same leader");
-            self.violate_on_machine("endless-truncation", at, partition, &machine.to_string(), detail);
+            self.violate(at, partition, Breach::EndlessTruncation { broker: machine.0, times: TRUNCATIONS_MAX });
         }
     }
 
@@ -176,10 +171,8 @@ impl Ghost {
         let isr = &ghost.isr;
         ghost.lags.retain(|lag| isr.contains(&lag.follower));
         if let Some((Lag { follower, since, .. }, reached)) = laggard {
-            let (seconds, reached) = (at.since(since).as_secs(), Offset(reached));
-            let detail =
-                format!("broker {follower} has been behind for {seconds} s, at {reached}, and is still in the ISR");
-            self.violate("laggard-in-isr", at, partition, detail);
+            let (seconds, log_end) = (at.since(since).as_secs(), Offset(reached));
+            self.violate(at, partition, Breach::Laggard { follower, seconds, log_end });
         }
     }
 }
