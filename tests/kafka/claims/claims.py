@@ -886,6 +886,47 @@ def rebootstrap_rewinds():
     c.stop()
 
 
+@claim
+def late_out_of_range():
+    """late-out-of-range"""
+    selector = {"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"}
+    racks = {1: {"broker.rack": "a"}, 2: {"broker.rack": "b"}}
+    c = Cluster("late_out_of_range", n=2, config=selector, own=racks, features=features, client_proxy=True)
+    c.topic("__consumer_offsets", "1", cleanup_policy="compact")
+    c.topic("orders", "1:2")
+    c.produce("orders", 100, 100, acks="all").wait()
+    # The control still prefers the follower when the response arrives, because it has the default of five minutes.
+    age, pause = 70, c.dir / "pause"
+    members = {"classic": ("classic", age), "consumer": ("consumer", age), "control": ("classic", 300)}
+    polled = lambda name: sum(map(int, re.findall(r"polled {orders-0=(\d+)", c.told(name))))
+    for name, (protocol, seconds) in members.items():
+        c.member("orders", name, name, client_rack="b", group_protocol=protocol, metadata_max_age_ms=seconds * 1000, pause=pause)
+    c.until("all have read 100 from the follower", lambda: min(map(polled, members)) >= 100)
+    expiry = time.time() + age
+    time.sleep(2)
+    # A consumer that polls would lose a fetch with the follower, and return to the leader.
+    pause.touch()
+    time.sleep(3)
+    c.proxy.rules[2, 1] = HOLD
+    c.power_loss(2)
+    c.start(2)
+    c.wait_started(2)
+    time.sleep(max(expiry - 15 - time.time(), 0))
+    fetches = c.proxy.gate("client>2", FETCH)
+    pause.unlink()
+    # The first fetch of each only finds that the restart has ended its fetch session.
+    c.until("all fetch from the follower, whose log is empty", lambda: fetches["held"] >= len(members), 10)
+    fetches["pass"] = len(members)
+    c.until("all fetch again, in a new session; held", lambda: fetches["held"] >= 2 * len(members), 10)
+    time.sleep(max(expiry + 3 - time.time(), 0))
+    c.say("the follower responds now; records polled so far:", *map(polled, members))
+    fetches["take"], fetches["open"] = False, True
+    time.sleep(10)
+    for name in members:
+        c.say(f"RESULT {name}: {polled(name)} records polled, of 100")
+    c.stop()
+
+
 CLEANS_AT_ONCE = {"log.cleaner.backoff.ms": 500, "log.cleaner.min.cleanable.ratio": 0.01}
 
 
