@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -19,7 +20,7 @@ use super::{Exit, RunArgs, RunFormat, complain, print, stdout_look, stop_on_sign
 use crate::lab::outcome::RunOutcome;
 use crate::lab::real::{Software, missing, play};
 use crate::lab::run::run_one;
-use crate::report::{Detail, Report, RunReport, Verdict, human, junit};
+use crate::report::{Detail, Report, RunReport, Verdict, human};
 use crate::scenario::{Scenario, render};
 use crate::trace::{Phase, seconds};
 
@@ -206,7 +207,8 @@ pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exi
     fs::write(&table, markdown(&done, &name)).with_context(|| table.display().to_string())?;
     match args.format {
         RunFormat::Json => print(&(serde_json::to_string_pretty(&done)? + "\n"))?,
-        RunFormat::Human | RunFormat::Junit => print(&summary(&done, &name, &table))?,
+        RunFormat::Junit => print(&junit(done.iter().map(|done| (&*done.scenario, &*done.variants)))?)?,
+        RunFormat::Human => print(&summary(&done, &name, &table))?,
     }
     Ok(match (done.len() == all, done.iter().all(|done| done.claim() != Claim::Fails)) {
         (false, _) => Exit::Broken,
@@ -257,7 +259,7 @@ fn one(
             let compared = Compared { report: Report::of(&reports), variants: &variants };
             print(&(serde_json::to_string_pretty(&compared)? + "\n"))?;
         }
-        RunFormat::Junit => print(&junit(&reports)?)?,
+        RunFormat::Junit => print(&junit([(&*scenario.name, &*variants)])?)?,
         RunFormat::Human => {
             for report in &mut reports {
                 let place = report.on.as_ref().map_or("simulated", |_| args.on.map_or("", On::word));
@@ -384,6 +386,26 @@ fn summary(done: &[&Done], name: &str, table: &Path) -> String {
     text
 }
 
+/// A suite per scenario and a case per variant. A claim that was not played, or cannot be observed, is skipped.
+fn junit<'a>(scenarios: impl IntoIterator<Item = (&'a str, &'a [DoneVariant])>) -> anyhow::Result<String> {
+    let case = |variant: &DoneVariant| {
+        let mut status = match variant.claim {
+            Claim::Holds => TestCaseStatus::success(),
+            Claim::NotPlayed | Claim::NotObservable => TestCaseStatus::skipped(),
+            Claim::Fails => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        };
+        status.set_message(variant.result());
+        TestCase::new(variant.label.as_str(), status)
+    };
+    let mut report = quick_junit::Report::new("faultline");
+    for (scenario, variants) in scenarios {
+        let mut suite = TestSuite::new(scenario);
+        suite.add_test_cases(variants.iter().map(case));
+        report.add_test_suite(suite);
+    }
+    Ok(report.to_string()?)
+}
+
 /// The table of `docs/fidelity.md`.
 fn markdown(done: &[&Done], name: &str) -> String {
     let [holds, hidden, fails, left_out] = sorted(done);
@@ -439,6 +461,8 @@ mod tests {
         let done = Done { scenario: "mine".to_owned(), hash: String::new(), on: "Kafka".to_owned(), variants };
         assert!(summary(&[&done], "Kafka", Path::new("table")).contains("0 of 1 scenarios"));
         assert!(markdown(&[&done], "Kafka").contains("| nothing lost | not observable: quorum-superset |"));
+        let xml = junit([("mine", &*done.variants)]).expect("it can be written");
+        assert!(xml.contains(r#"<skipped message="not observable: quorum-superset""#), "{xml}");
         assert!(serde_json::to_string(&done).expect("plain data").contains(r#""claim":"not-observable""#));
     }
 
