@@ -53,13 +53,28 @@ impl FromStr for Defect {
 }
 
 thread_local! {
-    static ASKED: Cell<u64> = const { Cell::new(0) };
+    static ASKED: [Cell<u32>; Defect::ALL.len()] = const { [const { Cell::new(0) }; _] };
 }
 
-/// Which defects the decisions made on this thread have reached, whether they were on or not. Of any other it makes no
+/// How often decisions have reached each defect, whether it was on or not. For a defect that none has reached, it makes no
 /// difference whether it is on.
-pub fn asked() -> Defects {
-    Defects(ASKED.get())
+#[derive(Clone, Debug, Default)]
+pub struct Asked(Vec<(Defect, u32)>);
+
+impl Asked {
+    pub fn contains(&self, defect: Defect) -> bool {
+        self.iter().any(|(asked, _)| asked == defect)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Defect, u32)> {
+        self.0.iter().copied()
+    }
+}
+
+/// The defects that the decisions made on this thread have reached.
+pub fn asked() -> Asked {
+    let all = Defect::ALL.iter().map(|defect| (*defect, ASKED.with(|times| times[*defect as usize].get())));
+    Asked(all.filter(|(_, times)| *times > 0).collect())
 }
 
 /// Which defects are on: a bit set.
@@ -73,7 +88,7 @@ impl Defects {
     /// Asked where the response makes a difference, and only there: behind the conditions that it depends on ([`asked`]).
     #[inline]
     pub fn has(self, defect: Defect) -> bool {
-        ASKED.set(ASKED.get() | defect.bit());
+        ASKED.with(|times| times[defect as usize].update(|times| times.saturating_add(1)));
         self.contains(defect)
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::client::ResetReason;
-use crate::defect::Defects;
+use crate::defect::Asked;
 use crate::history::{EventType, Function, MicroOp, Value};
 use crate::judge::Cause;
 use crate::lab::breach::Breach;
@@ -209,7 +209,7 @@ impl Run {
             ended_at: self.now(),
             wall_ms: 0,
             cpu: None,
-            asked: Defects::NONE,
+            asked: Asked::default(),
             messages: 0,
             events: self.trace.len() as u64,
         };

@@ -433,7 +433,7 @@ mod tests {
         let signature = Signature { rule: rule.clone(), site: String::new() };
         let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
         let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
-        let points = [("leader: just elected", ["crash", "pause"][(seed % 2) as usize])].into();
+        let points = [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
         Attempt { is_promising: seed.is_multiple_of(7), failure, points }
     }
 

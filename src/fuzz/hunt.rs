@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::coverage::{self, Points};
 use super::shrink::{Oracle, unexcused};
 use super::{Profile, campaign, generate};
-use crate::defect::Defects;
+use crate::defect::{Asked, Defects};
 use crate::judge::Failure;
 use crate::lab::run::{run_one, thread_cpu_time};
 use crate::scenario::Scenario;
@@ -26,7 +26,7 @@ pub const EASY: u64 = 2 * BLOCK;
 pub struct Trial {
     pub scenario: Scenario,
     /// The defects that its decisions came to.
-    pub asked: Defects,
+    pub asked: Asked,
     pub points: Points,
     pub failure: Option<Failure>,
     /// A run has a thread of its own: of that and of this one.

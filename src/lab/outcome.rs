@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::breach::Breach;
 use super::groups::GroupFigures;
-use crate::defect::Defects;
+use crate::defect::Asked;
 use crate::history::HistoryEvent;
 use crate::trace::TraceEvent;
 use crate::world::Time;
@@ -98,7 +98,7 @@ pub struct RunOutcome {
     /// What the run's thread used, where the system tells.
     pub cpu: Option<Duration>,
     /// The defects that its decisions came to; any other, switched on, gives the same run ([`asked`](crate::defect::asked)).
-    pub asked: Defects,
+    pub asked: Asked,
     /// By topic, what it holds in the end, if somebody asked.
     pub contents: Contents,
     /// Frames delivered by the network.

@@ -2,7 +2,7 @@
 
 use super::files::{self, Keep, Kept};
 use super::{Detail, Look, Report, RunReport, Verdict, human, junit, markdown};
-use crate::defect::Defects;
+use crate::defect::Asked;
 use crate::history::{EventType, Function, HistoryEvent, MicroOp, Value};
 use crate::lab::breach::Breach;
 use crate::lab::outcome::{End, FiredFault, RunOutcome, Violation};
@@ -81,7 +81,7 @@ impl RunOf {
             ended_at: Time::from_millis(9_000),
             wall_ms: 12,
             cpu: None,
-            asked: Defects::NONE,
+            asked: Asked::default(),
             messages: 345,
         }
     }

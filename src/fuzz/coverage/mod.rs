@@ -23,20 +23,24 @@ const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
 const SEEDS_KEPT: usize = 128;
 
-/// The points of one run: a situation and a fault, or [`DECISION`] and a defect.
-pub type Points = BTreeSet<(&'static str, &'static str)>;
+/// The points of one run: a situation and a fault, or [`DECISION`] and a defect. The higher the score of a point, the more its
+/// run is worth varying.
+pub type Points = BTreeMap<(&'static str, &'static str), usize>;
 
+/// A decision scores how often the run reached it, because each time is a chance to go wrong. A fault scores how many different
+/// decisions the run reached.
 pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
+    let decisions = outcome.asked.iter().count();
     let hits = situations::of(&outcome.trace).into_iter();
-    let hits = hits.map(|(fault, situation)| (situation, variant.faults[fault].action.name()));
-    hits.chain(outcome.asked.iter().map(|defect| (DECISION, defect.name()))).collect()
+    let hits = hits.map(|(fault, situation)| ((situation, variant.faults[fault].action.name()), decisions));
+    hits.chain(outcome.asked.iter().map(|(defect, times)| ((DECISION, defect.name()), times as usize))).collect()
 }
 
 /// The runs that reached one point.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 struct Reached {
     runs: u64,
-    /// The most eventful of them: the number of decisions that each reached, and its seed.
+    /// The score and the seed of those with the highest scores.
     best: BTreeSet<(usize, u64)>,
 }
 
@@ -57,10 +61,10 @@ pub struct Coverage(BTreeMap<String, BTreeMap<String, Reached>>);
 impl Coverage {
     /// Keeps few seeds for each point, because every block of a shard is written to its file.
     pub fn add_run(&mut self, seed: u64, points: &Points) {
-        let decisions = points.iter().filter(|(situation, _)| *situation == DECISION).count();
         // A variation cannot be varied again.
-        let best = (generate::variation(seed, 0) == seed).then_some((decisions, seed));
-        for (situation, name) in points {
+        let can_vary = generate::variation(seed, 0) == seed;
+        for ((situation, name), score) in points {
+            let best = can_vary.then_some((*score, seed));
             self.entry(situation, name).add(1, best, if *situation == DECISION { 8 } else { 1 });
         }
     }
@@ -193,7 +197,7 @@ impl Store {
         let is_known = |(situation, name): &(&str, &str)| {
             known.contains_key(*situation) && known.values().any(|names| names.contains_key(*name))
         };
-        !known.is_empty() && !points.iter().all(is_known)
+        !known.is_empty() && !points.keys().all(is_known)
     }
 }
 
@@ -203,13 +207,17 @@ mod tests {
 
     const COMMON: [(&str, &str); 2] = [("leader: just elected", "crash"), (DECISION, "truncate-to-hw")];
 
+    fn scored(points: impl IntoIterator<Item = (&'static str, &'static str)>) -> Points {
+        points.into_iter().map(|point| (point, 1)).collect()
+    }
+
     /// A hundred runs, of which only seed 7 reaches a second situation, and only seed 9 a second decision.
     fn store() -> Store {
         let mut store = Store::new(Profile::Storage);
         for seed in 1..=100 {
             let rare = [(7, ("leader: alone in the ISR", "pause")), (9, (DECISION, "ofle-v0"))];
             let rare = rare.into_iter().filter(|(of, _)| *of == seed).map(|(_, point)| point);
-            store.coverage.add_run(seed, &rare.chain(COMMON).collect());
+            store.coverage.add_run(seed, &scored(rare.chain(COMMON)));
         }
         store
     }
@@ -231,6 +239,16 @@ mod tests {
     }
 
     #[test]
+    fn the_runs_that_reached_a_decision_most_often_are_varied() {
+        let mut store = Store::new(Profile::Storage);
+        for seed in 1..=100 {
+            store.coverage.add_run(seed, &[((DECISION, "ofle-v0"), 100 - seed as usize)].into());
+        }
+        let steered = (1..400).step_by(2).map(|seed| store.steer(seed, Defects::NONE.with(Defect::OfleV0)));
+        assert!(steered.map(|seed| generate::variation(seed, 0)).all(|base| base <= 8));
+    }
+
+    #[test]
     fn seeds_of_another_generator_do_not_steer() {
         let read = |store: &Store| Store::parse(&serde_json::to_string(store).unwrap()).unwrap();
         assert_eq!(read(&store()), store());
@@ -240,9 +258,9 @@ mod tests {
 
     #[test]
     fn a_fault_that_no_campaign_has_seen_is_new_and_a_new_pair_is_not() {
-        assert!(store().is_new(&[("leader: just elected", "flap")].into()));
-        assert!(!store().is_new(&[("leader: just elected", "pause")].into()));
-        assert!(!Store::new(Profile::Storage).is_new(&COMMON.into()), "the first campaign prefers nothing");
+        assert!(store().is_new(&scored([("leader: just elected", "flap")])));
+        assert!(!store().is_new(&scored([("leader: just elected", "pause")])));
+        assert!(!Store::new(Profile::Storage).is_new(&scored(COMMON)), "the first campaign prefers nothing");
     }
 
     #[test]
