@@ -109,7 +109,7 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     }
 }
 
-/// Each of these scenarios was drawn by the fuzzer, and the judge once reported it as a bug.
+/// The judge once reported each of these scenarios as a bug.
 #[test]
 fn former_false_alarms_stay_silent() {
     for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist") {
@@ -119,14 +119,18 @@ fn former_false_alarms_stay_silent() {
     }
 }
 
-/// In each of these scenarios a defect loses records, and the judge once accepted an unrelated event as the reason.
+/// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as the reason.
 #[test]
-fn unrelated_events_excuse_no_loss() {
-    for file in find_files(&["tests/fixtures/bugs".into()]).expect("fixtures exist") {
-        let scenario = load(&file).expect("fixtures are valid");
+fn unrelated_events_excuse_nothing() {
+    for (name, rules) in [
+        ("after-unclean-election", &["lost-write", "unseen"][..]),
+        ("slightly-wrong-clock", &["lost-write", "unseen"]),
+        ("power-loss-after-read", &["aborted-read"]),
+        ("power-loss-after-retry", &["nonmonotonic-send"]),
+    ] {
+        let scenario = load(format!("tests/fixtures/bugs/{name}.toml").as_ref()).expect("fixtures are valid");
         let failure = examine(&scenario.variants[0], &run_one(&scenario, 0, scenario.seed));
-        let is_loss = |rule: &String| rule == "lost-write" || rule == "unseen";
-        assert!(failure.is_some_and(|failure| failure.broken.keys().any(is_loss)), "{}", file.display());
+        assert!(failure.is_some_and(|failure| rules.iter().any(|rule| failure.broken.contains_key(*rule))), "{name}");
     }
 }
 

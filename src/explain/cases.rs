@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 
 use super::loss::NamedRecord;
-use super::{Case, Explanation, Facts, Moment, Remedy, SameFate, Setting};
+use super::{Case, Explanation, Facts, Moment, Remedy, SameFate, Setting, remedies};
 use crate::check::{AbortedRead, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen};
 use crate::history::{EventType, MicroOp};
 use crate::judge::{Cause, Ruling};
@@ -158,9 +158,9 @@ impl Facts<'_> {
         all.extend(self.explain_violations());
         all.extend(self.explain_clients());
         all.extend(self.explain_unavailability());
-        // A record whose key has a later value is not lost.
+        // A record whose key has a later value is not lost. Records that were deleted on purpose matter little more.
         let is_compacted = |explanation: &Explanation| explanation.ruling == Some(Ruling::Expected(Cause::Compacted));
-        all.sort_by_key(is_compacted);
+        all.sort_by_key(|one| (is_compacted(one), one.ruling == Some(Ruling::Expected(Cause::Expired))));
         for explanation in all.iter_mut().filter(|one| is_compacted(one) && LOSSES.contains(&one.kind.as_str())) {
             explanation.kind = "compacted".to_owned();
         }
@@ -177,7 +177,9 @@ impl Facts<'_> {
         let names = super::prose::list(&names).replace(".)", ")");
         for explanation in explanations.iter_mut().filter(|e| e.is_bug()) {
             explanation.why = format!("{} Switched on: {names}.", explanation.why);
-            let settings = vec![Setting { key: "defects", value: "none".to_owned() }];
+            let mut settings = vec![Setting { key: "defects", value: "none".to_owned() }];
+            let needs_acks = explanation.remedies.iter().any(remedies::waits_for_all);
+            settings.extend(needs_acks.then(|| Setting { key: "acks", value: "all".to_owned() }));
             explanation.remedies = vec![Remedy { settings, why: "the rule holds without the defect".to_owned() }];
         }
         explanations

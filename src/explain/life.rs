@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::prose::brokers;
-use super::replay::Replay;
+use super::replay::{Replay, Stored};
 use crate::observe::{
     BatchInfo, ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
@@ -187,23 +187,24 @@ impl Life {
         }
     }
 
-    /// Replays `partition` and follows the batch that event `appended_at` appended.
-    pub fn of(trace: &[TraceEvent], partition: &TopicPartition, batch: BatchInfo, appended_at: usize) -> Life {
+    /// Replays `partition` and follows the record that event `appended_at` appended.
+    pub fn of(trace: &[TraceEvent], partition: &TopicPartition, record: Stored, appended_at: usize) -> Life {
+        let batch = record.batch;
         let mut replay = Replay::new(trace, partition);
         let mut deposed = None;
         for at in 0..=appended_at {
             replay.step(at);
             if deposed.is_none() && replay.leader_epoch > batch.leader_epoch && replay.leader != BrokerId::NONE {
-                let now = snapshot(&replay, &batch, at);
+                let now = snapshot(&replay, &record, at);
                 deposed = Some(Deposed { by: replay.leader, leader_epoch: replay.leader_epoch, now });
             }
         }
         let leader = broker_of(&trace[appended_at].machine).unwrap_or(BrokerId::NONE);
-        let appended = snapshot(&replay, &batch, appended_at);
+        let appended = snapshot(&replay, &record, appended_at);
         let deposed = deposed.filter(|deposed| deposed.by != leader);
         let mut follower = Follower {
             trace,
-            batch,
+            record,
             leader,
             once: vec![leader],
             follows: BTreeMap::new(),
@@ -237,9 +238,9 @@ impl Life {
     }
 }
 
-fn snapshot(replay: &Replay<'_>, batch: &BatchInfo, at: usize) -> Snapshot {
-    let holders = replay.holders(batch);
-    let on_disk = holders.iter().copied().filter(|id| replay.flushed(*id) > batch.last_offset).collect();
+fn snapshot(replay: &Replay<'_>, record: &Stored, at: usize) -> Snapshot {
+    let holders = replay.holders(record);
+    let on_disk = holders.iter().copied().filter(|id| replay.flushed(*id) > record.batch.last_offset).collect();
     let (isr, elr, high_watermark) = (replay.isr.clone(), replay.elr.clone(), replay.high_watermark);
     Snapshot { at, holders, on_disk, isr, elr, high_watermark }
 }
@@ -253,7 +254,7 @@ struct Deposed {
 
 struct Follower<'a> {
     trace: &'a [TraceEvent],
-    batch: BatchInfo,
+    record: Stored,
     /// Who appended it.
     leader: BrokerId,
     replay: Replay<'a>,
@@ -275,13 +276,13 @@ impl Follower<'_> {
             TraceKind::Observed(observation) => self.observe(at, broker, observation),
             TraceKind::Stopped { power_lost } => {
                 let Some(broker) = broker else { return };
-                let (had, flushed) = (self.replay.has(broker, &self.batch), self.replay.flushed(broker));
+                let (had, flushed) = (self.replay.has(broker, &self.record), self.replay.flushed(broker));
                 if *power_lost {
                     self.power_lost.push(broker);
                 }
                 self.replay.step(at);
                 let comes_back_with = self.replay.log_end(broker);
-                match (had, self.replay.has(broker, &self.batch)) {
+                match (had, self.replay.has(broker, &self.record)) {
                     (true, false) => self.lost(at, broker, Loss::Power { flushed, comes_back_with }),
                     (true, true) => self.turns.push((at, Turn::Stopped { power_lost: *power_lost })),
                     (false, _) => {}
@@ -300,9 +301,9 @@ impl Follower<'_> {
     /// Applies an event that may take the broker's copy, and notes it if it does.
     fn step_and_lose(&mut self, at: usize, broker: Option<BrokerId>, loss: Loss) {
         let Some(broker) = broker else { return };
-        let had = self.replay.has(broker, &self.batch);
+        let had = self.replay.has(broker, &self.record);
         self.replay.step(at);
-        if had && !self.replay.has(broker, &self.batch) {
+        if had && !self.replay.has(broker, &self.record) {
             self.lost(at, broker, loss);
         }
     }
@@ -322,7 +323,7 @@ impl Follower<'_> {
             Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. })
                 if partition == self.replay.partition =>
             {
-                let now = snapshot(&self.replay, &self.batch, at);
+                let now = snapshot(&self.replay, &self.record, at);
                 self.replay.step(at);
                 self.turns.push((at, Turn::TopicDeleted { now }));
             }
@@ -330,9 +331,9 @@ impl Follower<'_> {
                 if partition == self.replay.partition =>
             {
                 let Some(broker) = broker else { return };
-                let had = self.replay.has(broker, &self.batch);
+                let had = self.replay.has(broker, &self.record);
                 self.replay.step(at);
-                let holds = self.replay.has(broker, &self.batch);
+                let holds = self.replay.has(broker, &self.record);
                 match (had, holds) {
                     (true, false) => self.lost(at, broker, Loss::Recovery { dropped_bytes: *dropped_bytes }),
                     (false | true, _) if self.once.contains(&broker) => {
@@ -345,9 +346,9 @@ impl Follower<'_> {
                 if partition == self.replay.partition =>
             {
                 let Some(broker) = broker else { return };
-                let had = self.replay.has(broker, &self.batch);
+                let had = self.replay.has(broker, &self.record);
                 self.replay.step(at);
-                if had && !self.replay.has(broker, &self.batch) {
+                if had && !self.replay.has(broker, &self.record) {
                     let known = (self.replay.leader, self.replay.leader_epoch);
                     let (leader, leader_epoch) = self.follows.get(&broker).copied().unwrap_or(known);
                     let loss = Loss::Truncated { from: *from, to: *to, reason: *reason, leader, leader_epoch };
@@ -363,7 +364,7 @@ impl Follower<'_> {
                 self.step_and_lose(at, broker, Loss::Compacted);
             }
             Observation::Log(partition, LogEvent::Appended { as_leader: false, batches, .. })
-                if partition == self.replay.partition && batches.contains(&self.batch) =>
+                if partition == self.replay.partition && batches.contains(&self.record.batch) =>
             {
                 self.replay.step(at);
                 let Some(broker) = broker else { return };
@@ -376,10 +377,10 @@ impl Follower<'_> {
                 if partition == self.replay.partition =>
             {
                 self.replay.step(at);
-                let holds = broker.is_some_and(|id| self.replay.has(id, &self.batch));
-                if holds && !self.committed && *offset > self.batch.last_offset {
+                let holds = broker.is_some_and(|id| self.replay.has(id, &self.record));
+                if holds && !self.committed && *offset > self.record.batch.last_offset {
                     self.committed = true;
-                    let now = snapshot(&self.replay, &self.batch, at);
+                    let now = snapshot(&self.replay, &self.record, at);
                     self.turns.push((at, Turn::Committed { now }));
                 }
             }
@@ -388,17 +389,17 @@ impl Follower<'_> {
                 ResponseEvent::Acknowledged { required_acks, base_offset, last_offset },
             ) if partition == self.replay.partition
                 && broker == Some(self.leader)
-                && (*base_offset, *last_offset) == (self.batch.base_offset, self.batch.last_offset)
-                && self.replay.has(self.leader, &self.batch) =>
+                && (*base_offset, *last_offset) == (self.record.batch.base_offset, self.record.batch.last_offset)
+                && self.replay.has(self.leader, &self.record) =>
             {
-                let now = snapshot(&self.replay, &self.batch, at);
+                let now = snapshot(&self.replay, &self.record, at);
                 self.turns.push((at, Turn::Acknowledged { required_acks: *required_acks, now }));
             }
             Observation::Response(partition, ResponseEvent::Served { from, to })
                 if partition == self.replay.partition && !self.served =>
             {
-                let holds = broker.is_some_and(|id| self.replay.has(id, &self.batch));
-                if holds && *from <= self.batch.last_offset && self.batch.base_offset < *to {
+                let holds = broker.is_some_and(|id| self.replay.has(id, &self.record));
+                if holds && *from <= self.record.batch.last_offset && self.record.batch.base_offset < *to {
                     self.served = true;
                     self.turns.push((at, Turn::Served));
                 }
@@ -426,7 +427,7 @@ impl Follower<'_> {
         isr: &[BrokerId],
         unclean: bool,
     ) {
-        let before = snapshot(&self.replay, &self.batch, at);
+        let before = snapshot(&self.replay, &self.record, at);
         let is_election = leader_epoch != self.replay.leader_epoch;
         self.replay.step(at);
         if !is_election {
@@ -439,7 +440,7 @@ impl Follower<'_> {
             self.turns.push((at, Turn::Leaderless { isr: isr.to_vec() }));
             return;
         }
-        let holds = self.replay.has(leader, &self.batch);
+        let holds = self.replay.has(leader, &self.record);
         let election = Election {
             leader,
             leader_epoch,
@@ -454,17 +455,17 @@ impl Follower<'_> {
 
     /// A replica says with which log it begins to lead or follow.
     fn took_a_role(&mut self, at: usize, broker: Option<BrokerId>) {
-        let had = broker.filter(|id| self.replay.has(*id, &self.batch));
+        let had = broker.filter(|id| self.replay.has(*id, &self.record));
         self.replay.step(at);
-        if let Some(broker) = had.filter(|id| !self.replay.has(*id, &self.batch)) {
+        if let Some(broker) = had.filter(|id| !self.replay.has(*id, &self.record)) {
             let log_end = self.replay.log_end(broker);
             self.lost(at, broker, Loss::Replaced { log_end });
         }
     }
 
     fn lost(&mut self, at: usize, broker: BrokerId, loss: Loss) {
-        let after = snapshot(&self.replay, &self.batch, at);
-        let was_flushed = matches!(&loss, Loss::Power { flushed, .. } if *flushed > self.batch.last_offset);
+        let after = snapshot(&self.replay, &self.record, at);
+        let was_flushed = matches!(&loss, Loss::Power { flushed, .. } if *flushed > self.record.batch.last_offset);
         self.turns.push((at, Turn::Lost(LostCopy { broker, loss, was_flushed, after })));
     }
 
@@ -475,7 +476,7 @@ impl Follower<'_> {
             Turn::TopicDeleted { now } => Some(now),
             _ => None,
         });
-        if self.replay.has(last_leader, &self.batch) {
+        if self.replay.has(last_leader, &self.record) {
             return deletion.map_or(Fate::Kept, |now| Fate::TopicDeleted { now: now.clone() });
         }
         // From here on no leader held it.

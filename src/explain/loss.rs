@@ -8,14 +8,15 @@ use super::life::{Election, Fate, Life, Loss, LostCopy, Snapshot, Turn};
 use super::prose::{brokers, count, list, machines};
 use super::records::{Append, Sending};
 use super::remedies::{self, Promise};
+use super::replay::Stored;
 use super::settings::TopicSettings;
-use super::{Explanation, Facts, Moment, ruled};
+use super::{Explanation, Facts, Moment, ruled, trouble};
 use crate::judge::{Cause, Ruling};
-use crate::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use crate::lab::outcome::Violation;
+use crate::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use crate::protocol::{BrokerId, Offset, TopicPartition, topic_of};
 use crate::scenario::{Action, DiskAction};
 use crate::trace::{TraceKind, broker_of, machine_of};
-use crate::world::Time;
 
 /// Events of a time line, at most.
 pub const MOMENTS_MAX: usize = 20;
@@ -48,6 +49,8 @@ impl Ranked {
 /// What there is to say of a record that nobody read, although its batch is still there.
 struct Unread {
     summary: &'static str,
+    /// The event that kept readers from it, if the trace shows one.
+    cause: Option<Ranked>,
     decision: String,
     why: String,
 }
@@ -118,34 +121,46 @@ impl<'a> Facts<'a> {
             return Some(self.never_appended(kind, record, sending, ruling));
         };
         let parsed = TopicPartition::parse(partition)?;
-        let mut life = Life::of(self.case.trace, &parsed, append.batch, append.at);
+        let mut life = Life::of(self.case.trace, &parsed, Stored { batch: append.batch, offset }, append.at);
         life.note_replaced_disks(|at, broker| self.is_disk_replaced(at, broker));
         let is_kept = matches!(life.fate, Fate::Kept);
-        let unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
+        let mut unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
             // The batch is still there, because compaction kept other records of it.
             Some(ruling @ Ruling::Expected(Cause::Compacted)) => Unread {
                 summary: GONE,
+                cause: None,
                 decision: "compaction, which removed the record from its batch".to_owned(),
                 why: ruled(ruling, "compaction keeps the latest record of every key"),
             },
             Some(ruling) if self.case.judge.is_aborted(partition, offset) => Unread {
                 summary: "The last leader has it. Consumers with read_committed skip it.",
+                cause: None,
                 decision: "the marker that aborted its transaction".to_owned(),
                 why: ruled(ruling, "a transaction that was committed is committed in all of its partitions"),
             },
             _ => self.unread(&parsed, offset),
         });
+        let cause = unread.as_mut().and_then(|unread| unread.cause.take());
         let end = if is_kept { "The last leader has it." } else { GONE };
         let (end, decision, why) = match (unread, &ruling) {
-            (Some(Unread { summary, decision, why }), _) => (summary, decision, why),
+            (Some(Unread { summary, decision, why, .. }), _) => (summary, decision, why),
             (None, None) => (end, decision(&life), "The last leader holds it.".to_owned()),
             (None, Some(ruling)) => {
                 let facts = promise.facts(&life).filter(|_| !ruling.is_bug());
-                let why = ruled(ruling, &remedies::rule(&life));
+                let rule = match (sending.is_acknowledged, sending.offset) {
+                    (true, None) => "a leader acknowledges a record only after it has appended it".to_owned(),
+                    _ => remedies::rule(&life),
+                };
+                let why = ruled(ruling, &rule);
                 (end, decision(&life), facts.map_or(why.clone(), |facts| format!("{why} {facts}")))
             }
         };
         let is_bug = ruling.as_ref().is_some_and(Ruling::is_bug);
+        let mut remedies = remedies::remedies(&life, &promise);
+        if is_bug {
+            // Without the defect, Kafka may still lose a record that did not wait for the ISR.
+            remedies.retain(|remedy| !self.case.settings.defects.is_empty() && remedies::waits_for_all(remedy));
+        }
         let holders = life.fate.moment().map(|m| m.holders.iter().map(|id| id.0).collect());
         let isr = life.fate.moment().map(|m| m.isr.iter().map(|id| id.0).collect());
         Some(Explanation {
@@ -154,13 +169,13 @@ impl<'a> Facts<'a> {
             offset: Some(offset.0),
             value: Some(value.clone()),
             summary: format!("{} {end}", self.summary(record, sending, offset)),
-            timeline: self.timeline(record, sending, &life, offset),
+            timeline: self.timeline(record, sending, (&life, offset), cause),
             decision,
             ruling,
             why,
             holders,
             isr,
-            remedies: if is_bug { Vec::new() } else { remedies::remedies(&life, &promise) },
+            remedies,
             ..Explanation::default()
         })
     }
@@ -192,7 +207,7 @@ impl<'a> Facts<'a> {
                 format!("{producer} sent {value} to {partition} with acks=0")
             }
             Some((_, TraceKind::Unknown { error, .. })) => {
-                format!("{producer} sent {value} to {partition} and never learnt what became of it ({error})")
+                format!("{producer} sent {value} to {partition} and never learned the outcome ({error})")
             }
             Some(_) | None => format!("{producer} sent {value} to {partition}"),
         };
@@ -203,36 +218,61 @@ impl<'a> Facts<'a> {
 
     /// Why a record that the last leader holds was not read back.
     fn unread(&self, partition: &TopicPartition, offset: Offset) -> Unread {
-        let summary = "The last leader has it. Nobody read it back.";
-        let kept = "The last leader holds it: nothing was lost, but";
-        let is_final = |at: Time| self.final_read_at.is_some_and(|from| at >= from);
-        let failed =
-            self.case.trace.iter().rev().take_while(|event| is_final(event.at)).find_map(|event| match &event.what {
-                TraceKind::ReadFailed { partition: of, error } if *of == Some(partition.name) => Some(error.as_str()),
-                _ => None,
-            });
-        let high_watermark = self.case.trace.iter().rev().find_map(|event| match &event.what {
+        let last = |what: &dyn Fn(&TraceKind) -> bool| self.case.trace.iter().rposition(|event| what(&event.what));
+        let leaderless = |at: &usize| {
+            let Some(ControllerEvent::PartitionChanged { leader, .. }) = change(&self.case.trace[*at].what) else {
+                return true;
+            };
+            *leader == BrokerId::NONE
+        };
+        let changed = last(
+            &|what| matches!(change(what), Some(ControllerEvent::PartitionChanged { partition: of, .. } | ControllerEvent::ElrCleared { partition: of }) if of == partition),
+        );
+        let events = self.case.trace.iter().enumerate();
+        let mut of_final_read =
+            events.clone().filter(|(_, event)| self.final_read_at.is_some_and(|from| from <= event.at));
+        let failed = of_final_read.find_map(|(at, event)| match &event.what {
+            TraceKind::ReadFailed { partition: of, error } if *of == Some(partition.name) => Some((at, error)),
+            _ => None,
+        });
+        let high_watermark = events.rev().find_map(|(at, event)| match &event.what {
             TraceKind::Observed(Observation::Replica(
                 of,
                 ReplicaEvent::HighWatermark { offset, as_leader: true, .. },
-            )) if of == partition => Some(*offset),
+            )) if of == partition => Some((at, *offset)),
             _ => None,
         });
-        let (decision, why) = match (failed, high_watermark.filter(|high_watermark| offset >= *high_watermark)) {
-            (_, Some(end)) => (
+        let (cause, decision, obstacle) = if let Some(at) = changed.filter(leaderless) {
+            let cause = self.any_moment(&partition.name, at);
+            (
+                cause,
+                "the controller, which elected no leader after this change".to_owned(),
+                "its partition has no leader",
+            )
+        } else if let Some((at, end)) = high_watermark.filter(|(_, end)| *end <= offset) {
+            (
+                Some(Ranked::new(at, 0, format!("moved its high watermark to {end}, for the last time"))),
                 format!("the high watermark, which stayed at {end}: consumers read below it"),
-                format!("{kept} it is not committed as long as members of the ISR lack it."),
-            ),
-            (Some(error), None) => (
+                "it is not committed as long as members of the ISR lack it",
+            )
+        } else if let Some((at, error)) = failed {
+            (
+                Some(Ranked::new(at, 0, "met a batch that it cannot read")),
                 format!("the final reader's error: {error}"),
-                format!("{kept} a consumer stays in front of a batch that it cannot read."),
-            ),
-            (None, None) => (
-                "the final read, which did not get so far".to_owned(),
-                format!("{kept} its partition could not be read to its end."),
-            ),
+                "a consumer cannot get past a corrupt batch",
+            )
+        } else {
+            (None, "the final read, which did not get so far".to_owned(), "its partition could not be read to its end")
         };
-        Unread { summary, decision, why }
+        let mut why = format!("The record is not lost, but {obstacle}.");
+        let is_it = |violation: &&Violation| violation.partition == *partition.name;
+        let mut violations = self.case.violations.iter().filter(is_it);
+        // A bug in this partition comes before whatever else may have made it unreadable.
+        let bug = violations.clone().find(|violation| self.case.judge.violation(violation).is_bug());
+        if let Some(violation) = bug.or_else(|| violations.find(|violation| violation.name == "unreadable")) {
+            why = format!("{why} {}", ruled(&self.case.judge.violation(violation), trouble::rule(violation.name)));
+        }
+        Unread { summary: "The last leader has it. Nobody read it back.", cause, decision, why }
     }
 
     fn time(&self, at: usize) -> String {
@@ -266,9 +306,17 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn timeline(&self, record: &NamedRecord, sending: &Sending, life: &Life, offset: Offset) -> Vec<Moment> {
+    /// `cause`: the decisive event of a record that is still there.
+    fn timeline(
+        &self,
+        record: &NamedRecord,
+        sending: &Sending,
+        (life, offset): (&Life, Offset),
+        cause: Option<Ranked>,
+    ) -> Vec<Moment> {
+        let decisive = life.fate.at().or(cause.as_ref().map(|cause| cause.at));
+        let sealed = decisive.unwrap_or(usize::MAX);
         let mut moments = Vec::new();
-        let sealed = life.fate.at().unwrap_or(usize::MAX);
         self.attempts(record, "it", sending, &mut moments);
         let epoch = life.batch.leader_epoch;
         let mut appended = format!("appended it at offset {offset} as leader in epoch {epoch}");
@@ -289,7 +337,11 @@ impl<'a> Facts<'a> {
                 moments.push(ranked);
             }
         }
-        self.slice(moments, life.fate.at())
+        if let Some(cause) = cause {
+            moments.retain(|moment| moment.at != cause.at);
+            moments.push(cause);
+        }
+        self.slice(moments, decisive)
     }
 
     /// Faults that were in force at event `at` on a machine that matters.
@@ -350,6 +402,12 @@ impl<'a> Facts<'a> {
             Turn::TopicDeleted { .. } => ranked(0, "deleted the topic with all of its records".to_owned()),
             Turn::FaultStarted { index, targets } if at < sealed && concerns(targets, life) => {
                 ranked(2, self.fault_text("started", *index, targets))
+            }
+            // What an administrator did may be why nobody can read the record.
+            Turn::FaultStarted { index, targets }
+                if matches!((&life.fate, self.case.actions.get(*index)), (Fate::Kept, Some(Action::Admin(_)))) =>
+            {
+                ranked(1, self.fault_text("started", *index, targets))
             }
             Turn::FaultEnded { index, targets } if concerns(targets, life) => {
                 ranked(3, self.fault_text("ended", *index, targets))
@@ -474,6 +532,10 @@ impl<'a> Facts<'a> {
         }
         None
     }
+}
+
+fn change(what: &TraceKind) -> Option<&ControllerEvent> {
+    if let TraceKind::Observed(Observation::Controller(event)) = what { Some(event) } else { None }
 }
 
 /// `NOT_LEADER_OR_FOLLOWER`

@@ -5,7 +5,7 @@
 //! here runs, judges or writes anything.
 //!
 //! - [`explain`]: `(&Case, &Wanted) -> Result<Vec<Explanation>, Unknown>`
-//! - [`first_lost`], [`deleted`], [`noticed`], [`broken`]: what reports tell, all from one [`Facts`] of a case.
+//! - A report asks [`first_lost`], [`deleted`], [`noticed`] and [`broken`]. They share one [`Facts`], which is slow to build.
 
 mod cases;
 mod clients;
@@ -159,6 +159,9 @@ pub struct Explanation {
     /// Any one of them would have.
     pub remedies: Vec<Remedy>,
     pub same_fate: SameFate,
+    /// It is about a broken invariant, so `same_fate` counts events.
+    #[serde(skip)]
+    pub is_violation: bool,
 }
 
 impl Explanation {

@@ -53,7 +53,7 @@ impl SameFate {
         }
         let mut runs: Vec<String> = self.offsets.iter().take(RUNS_MAX).map(|run| run_text(*run)).collect();
         if self.offsets.len() > RUNS_MAX {
-            runs.push(format!("{} more ranges", self.offsets.len() - RUNS_MAX));
+            runs.push(count((self.offsets.len() - RUNS_MAX) as u64, "more range"));
         }
         let records = count(self.records, "record");
         Some(if runs.is_empty() { records } else { format!("{}, {records}", list(&runs)) })
@@ -102,6 +102,10 @@ impl Explanation {
     /// `The same happened to offsets 151 to 183 of orders-0, 33 records.`
     pub fn same_fate_text(&self) -> Option<String> {
         self.same_fate.text().map(|text| match self.same_fate.offsets.is_empty() {
+            // A broken invariant is counted by its events.
+            true if self.is_violation => {
+                format!("This was seen {} times in {}.", self.same_fate.records, self.partition)
+            }
             true => format!("The same happened to {text} of {}.", self.partition),
             false => format!("The same happened to offsets {text} of {}.", self.partition),
         })

@@ -32,6 +32,29 @@ const ONE_KEPT_POWER: &str = "every in-sync replica would have had it, and one o
 
 /// Settings that would have kept the record that `life` follows, if there are any.
 pub fn remedies(life: &Life, promise: &Promise<'_>) -> Vec<Remedy> {
+    let mut remedies = against_decision(life, promise);
+    // A copy on a disk is of no use if a replica that never had the record is elected.
+    let is_passed_over = life.turns.iter().any(|(_, turn)| {
+        matches!(turn, Turn::Elected(election) if election.unclean && !election.holds && !election.held_once)
+    });
+    for remedy in remedies.iter_mut().filter(|remedy| is_passed_over && sets(remedy, FLUSH)) {
+        remedy.settings.push(Setting { key: CLEAN.0, value: CLEAN.1.to_owned() });
+        remedy.why += ", and the partition would have waited for that copy";
+    }
+    remedies
+}
+
+fn sets(remedy: &Remedy, (key, value): (&str, &str)) -> bool {
+    remedy.settings.iter().any(|setting| setting.key == key && setting.value == value)
+}
+
+/// Whether `acks=all` is a part of the remedy.
+pub fn waits_for_all(remedy: &Remedy) -> bool {
+    sets(remedy, ACKS)
+}
+
+/// Settings under which the decisive event would not have cost the record.
+fn against_decision(life: &Life, promise: &Promise<'_>) -> Vec<Remedy> {
     let unless_all = |why: &str| if promise.waits_for_all() { Vec::new() } else { vec![remedy(&[ACKS], why)] };
     match &life.fate {
         Fate::Kept | Fate::TopicDeleted { .. } => Vec::new(),
@@ -186,13 +209,16 @@ pub fn rule(life: &Life) -> String {
         )
     };
     match &life.fate {
+        _ if life.committed().is_none() && matches!(life.acknowledged(), Some((-1, _))) => {
+            "with acks=all, a leader acknowledges only records that every in-sync replica has".to_owned()
+        }
         Fate::AppendedByDeposedLeader { .. } => {
             "a deposed leader cannot commit a record that the ISR does not fetch (leader completeness)".to_owned()
         }
         Fate::Election(election) if let Some(to) = truncated_to(election.leader) => by_own_watermark(to),
         Fate::Election(election) => format!(
-            "every member of the ISR {} has to hold a committed record, and broker-{} did not (leader completeness)",
-            brokers(&election.before.isr),
+            "every replica that may lead ({}) has to hold a committed record, and broker-{} did not (leader completeness)",
+            election.before.electorate(),
             election.leader
         ),
         Fate::CopyLost(LostCopy {

@@ -8,6 +8,13 @@ use crate::observe::{BatchInfo, ControllerEvent, LogEvent, LogStartReason, Obser
 use crate::protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use crate::trace::{Gone, Replica, TraceEvent, TraceKind, broker_of};
 
+/// A record in the batch that a leader appended.
+#[derive(Clone, Copy, Debug)]
+pub struct Stored {
+    pub batch: BatchInfo,
+    pub offset: Offset,
+}
+
 /// What the controller committed last, and every replica.
 pub struct Replay<'a> {
     trace: &'a [TraceEvent],
@@ -22,6 +29,8 @@ pub struct Replay<'a> {
     pub high_watermark: Offset,
     /// Its topic was deleted, and the rest is as it was then: brokers that do not know it yet mean nothing any more.
     pub is_deleted: bool,
+    /// Where each log begins for its readers. Its first batch, and its files, may begin earlier.
+    log_starts: BTreeMap<BrokerId, Offset>,
     deleted_to: Offset,
     was_compacted: bool,
 }
@@ -38,24 +47,25 @@ impl<'a> Replay<'a> {
             elr: Vec::new(),
             high_watermark: Offset::ZERO,
             is_deleted: false,
+            log_starts: BTreeMap::new(),
             deleted_to: Offset::ZERO,
             was_compacted: false,
         }
     }
 
-    /// Brokers whose log holds `batch`, in order.
-    pub fn holders(&self, batch: &BatchInfo) -> Vec<BrokerId> {
-        self.replicas.keys().copied().filter(|id| self.has(*id, batch)).collect()
+    /// Brokers whose log holds the record, in order.
+    pub fn holders(&self, record: &Stored) -> Vec<BrokerId> {
+        self.replicas.keys().copied().filter(|id| self.has(*id, record)).collect()
     }
 
-    /// Whether the broker holds `batch`. One that compaction has rewritten is still the same to this story: the records
-    /// that were kept are in it.
-    pub fn has(&self, broker: BrokerId, batch: &BatchInfo) -> bool {
+    /// Whether the broker holds the record. A batch that compaction has rewritten counts as the same batch.
+    pub fn has(&self, broker: BrokerId, Stored { batch, offset }: &Stored) -> bool {
         let covers = |other: &BatchInfo| {
             let is_around = other.base_offset <= batch.base_offset && batch.last_offset <= other.last_offset;
             is_around && other.leader_epoch == batch.leader_epoch
         };
-        let replica = self.replicas.get(&broker);
+        let is_deleted = self.log_starts.get(&broker).is_some_and(|start| offset < start);
+        let replica = self.replicas.get(&broker).filter(|_| !is_deleted);
         replica.is_some_and(|log| log.has(batch) || (self.was_compacted && log.batches.iter().any(covers)))
     }
 
@@ -83,11 +93,23 @@ impl<'a> Replay<'a> {
                 }
                 self.was_compacted |= matches!(event, LogEvent::Compacted { .. });
                 if let Some(broker) = broker {
+                    let start = self.log_starts.entry(broker).or_insert(Offset::ZERO);
+                    match event {
+                        LogEvent::Loaded { log_start: to, .. } | LogEvent::StartMoved { to, .. } => *start = *to,
+                        LogEvent::Truncated { to, .. } => *start = *to.min(&*start),
+                        _ => {}
+                    }
                     self.replicas.entry(broker).or_default().apply(event, self.deleted_to);
                 }
             }
             TraceKind::Observed(Observation::Replica(partition, event)) if partition == self.partition => {
                 let replica = broker.map(|broker| self.replicas.entry(broker).or_default());
+                if let ReplicaEvent::BecameLeader { log_end, .. } | ReplicaEvent::BecameFollower { log_end, .. } = event
+                    && let Some(start) = broker.and_then(|broker| self.log_starts.get_mut(&broker))
+                {
+                    // It may begin with a new, empty log.
+                    *start = *log_end.min(&*start);
+                }
                 match (event, replica) {
                     (ReplicaEvent::HighWatermark { offset, as_leader: true, .. }, _) => self.high_watermark = *offset,
                     (ReplicaEvent::BecameLeader { leader_epoch, log_end, .. }, Some(replica)) => {

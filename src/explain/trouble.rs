@@ -58,6 +58,7 @@ impl Facts<'_> {
             summary: format!("At {}: {breach}.", seconds(self.moment(at, String::new()).ns)),
             why: ruled(&ruling, rule(name)),
             ruling: Some(ruling),
+            is_violation: true,
             same_fate: SameFate { records: 1, offsets: Vec::new() },
             ..Explanation::default()
         };
@@ -542,7 +543,7 @@ fn who(machine: &str) -> String {
 }
 
 /// The rule behind the name of a violation.
-fn rule(name: &str) -> &'static str {
+pub(super) fn rule(name: &str) -> &'static str {
     match name {
         "log-matching" => "log matching (replicas agree, record and epoch, below their high watermarks)",
         "leader-completeness" => "leader completeness (a leader holds everything below the true high watermark)",
@@ -606,7 +607,7 @@ fn rule(name: &str) -> &'static str {
         "expired-in-rebalance" => {
             "what the members of a group that rebalances will subscribe to is not known: no offset of it expires (KAFKA-13636)"
         }
-        "stuck-transaction" => "a coordinator sends the markers of a decided transaction until every partition has one",
+        "stuck-transaction" => "a producer gets its id, and every partition gets the marker of a decided transaction",
         "producer-forgotten" => {
             "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)"
         }
@@ -627,7 +628,7 @@ fn rule(name: &str) -> &'static str {
         "offset-rewind" => "a member continues at the offset that its group has committed",
         "skipped-record" => "a group that commits after processing skips no record",
         "stuck-group" => "after all faults have ended, every partition of a group gets exactly one owner",
-        "stuck-consumer" => "after all faults have ended, consumers read to the end",
+        "stuck-consumer" => "while no fault is in force, consumers read to the end",
         _ => "an invariant that the observer checks at every event",
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use super::{Acknowledged, Cause, Judge, Ruling};
+use super::{Acknowledged, Cause, END, Judge, Ruling};
 use crate::check::{
     AbortedRead, Because, CommittedTooFar, Duplicate, Evidence, InconsistentOffsets, Jump, LostLatest, LostWrite,
     TombstoneMissed, Unseen,
@@ -92,7 +92,7 @@ impl Judge<'_> {
                 let misjudged = || self.transactions.excuse_outcome(key, value?);
                 let torn = || {
                     let is_exactly_once = self.clients.is_exactly_once(key, value?);
-                    self.partition(key).filter(|_| is_exactly_once).and_then(|of| self.excuse_torn_transactions(of))
+                    self.excuse_torn_transaction(key, value, END).filter(|_| is_exactly_once)
                 };
                 let excuse = self.excuse_duplicate(key, value, &offsets).or_else(sent_again).or_else(forgotten);
                 ruling(excuse.or_else(misjudged).or_else(torn).or_else(two_owners))
@@ -109,7 +109,7 @@ impl Judge<'_> {
                     true => {
                         // Another member of the group may have read it.
                         let moved = || self.clients.excuse_move(*process, key, (*operation, u64::MAX));
-                        ruling(self.excuse_gap(key).or_else(moved))
+                        ruling(self.partition(key).and_then(|of| of.gap_before(END, Some(offset))).or_else(moved))
                     }
                     false => self.lost(key, Some(offset.0), tombstone),
                 }
@@ -129,13 +129,15 @@ impl Judge<'_> {
             Evidence::AbortedRead(AbortedRead { key, value, writer, reader, .. }) => {
                 // Of other sends that failed nothing is in any log.
                 let is_aborted = self.history.get(*writer as usize).is_some_and(|event| event.f == Function::Txn);
-                ruling(self.excuse_uncommitted_read(key, value, is_aborted.then_some(*reader)))
+                ruling(self.excuse_uncommitted_read(key, value, (*reader, is_aborted)))
             }
             Evidence::Cycle(cycle) => ruling(cycle.steps.iter().find_map(|step| match &step.because {
-                Because::Wr { key, value } => self.excuse_uncommitted_read(key, value, Some(step.to)),
+                Because::Wr { key, value } => self.excuse_uncommitted_read(key, value, (step.to, true)),
                 Because::Ww { .. } | Because::Process | Because::Realtime => None,
             })),
-            Evidence::PrecommittedRead(read) => ruling(self.excuse_uncommitted_read(&read.key, &read.value, None)),
+            Evidence::PrecommittedRead(read) => {
+                ruling(self.excuse_uncommitted_read(&read.key, &read.value, (read.operation, false)))
+            }
             Evidence::Phantom(_) => Ruling::Bug(String::new()),
         }
     }
@@ -148,13 +150,14 @@ impl Judge<'_> {
         (had_two_owners && self.clients.is_exactly_once(output, value)).then_some(Cause::NotLetGo)
     }
 
-    /// Why the operation `reader` may have got a record that its producer had not committed.
-    fn excuse_uncommitted_read(&self, key: &str, value: &Json, reader: Option<u64>) -> Option<Cause> {
-        let reader = reader.filter(|_| self.has_transactions).and_then(|index| self.history.get(index as usize));
-        let excuse = reader.and_then(|event| self.clients.excuse_aborted_read(event.process));
+    /// Why the operation `reader` may have got a record that its producer had not committed. `is_in_log`: the record was
+    /// appended, so that `read_uncommitted` shows it.
+    fn excuse_uncommitted_read(&self, key: &str, value: &Json, (reader, is_in_log): (u64, bool)) -> Option<Cause> {
+        let reader = self.history.get(reader as usize)?;
+        let excuse = self.clients.excuse_aborted_read(reader.process).filter(|_| is_in_log && self.has_transactions);
         let excuse = excuse.or_else(|| self.transactions.excuse_outcome(key, value.as_u64()?));
         // Without the record of its coordinator, a transaction ends with the next one of the same producer.
-        excuse.or_else(|| self.excuse_torn_transactions(self.partition(key)?))
+        excuse.or_else(|| self.excuse_torn_transaction(key, value.as_u64(), Time::from_nanos(reader.time)))
     }
 
     /// Rules on an acknowledged record that nobody finds any more, or that somebody read at `offset` before.
@@ -182,10 +185,10 @@ impl Judge<'_> {
     /// Why the transaction of an acknowledged record may have been aborted: its producer never heard that it was committed,
     /// or the marker that said so is legitimately lost.
     fn excuse_aborted(&self, key: &str, offset: Offset, value: &Json) -> Option<Cause> {
-        let partition = self.partition(key).filter(|partition| partition.is_aborted(offset))?;
+        self.partition(key).filter(|partition| partition.is_aborted(offset))?;
         match self.acks.in_doubt.get(&(key.to_owned(), value.to_string())) {
             Some(at) if *at == offset => Some(Cause::Aborted),
-            _ => self.excuse_torn_transactions(partition),
+            _ => self.excuse_torn_transaction(key, value.as_u64(), END),
         }
     }
 
@@ -210,7 +213,18 @@ impl Judge<'_> {
             _ => None,
         };
         let one_was_lost = || was_lost(earlier, offsets[0]).or_else(|| was_lost(later, offsets[1]));
-        by_producer().or_else(one_was_lost).or_else(|| self.excuse_gap(key))
+        let cut = || self.partition(key)?.gap_before(END, offsets[0].max(offsets[1]).map(Offset));
+        by_producer().or_else(|| one_was_lost().or_else(cut).filter(|_| !self.were_in_one_log(key, [earlier, later])))
+    }
+
+    /// Whether both records were committed before any leader lacked one of them. A later loss does not explain their order.
+    fn were_in_one_log(&self, key: &str, values: [&Json; 2]) -> bool {
+        let Some(partition) = self.partition(key) else { return false };
+        let committed =
+            |value| partition.ack(self.acks.of_value(key, value)?).filter(|ack| partition.was_committed(ack));
+        let [Some(one), Some(other)] = values.map(committed) else { return false };
+        let (epoch, last) = (one.leader_epoch.max(other.leader_epoch), one.last_offset.max(other.last_offset));
+        partition.losses.iter().all(|loss| epoch < loss.epoch || last < loss.from)
     }
 
     /// Why a consumer may have gone from one record to another that does not follow it.
@@ -229,7 +243,7 @@ impl Judge<'_> {
         }
         // The producer believes that they are committed, but they were aborted or never reached the log.
         let excuse = |value: &Json| {
-            let not_appended = || self.excuse_not_appended(self.partition(key)?, self.acks.of_value(key, value)?);
+            let not_appended = || self.excuse_not_appended(key, self.acks.of_value(key, value)?);
             let aborted = || self.excuse_aborted(key, self.acks.of_value(key, value)?.offset, value);
             self.transactions.excuse_outcome(key, value.as_u64()?).or_else(not_appended).or_else(aborted)
         };
@@ -241,12 +255,17 @@ impl Judge<'_> {
         if *distance < 1 && self.clients.may_go_back(*process) {
             return Some(Cause::Sought);
         }
+        let partition = self.partition(key)?;
+        let polled_at = Time::from_nanos(self.history.get(*operations.last()? as usize)?.time);
         // A broker that has not heard of the deletion still serves the topic, and the replay ignores it.
-        let deleted = || {
-            let polled_at = Time::from_nanos(self.history.get(*operations.last()? as usize)?.time);
-            (self.partition(key)?.deleted_at? <= polled_at).then_some(Cause::TopicDeleted)
+        let deleted = || (partition.deleted_at? <= polled_at).then_some(Cause::TopicDeleted);
+        let cut = match offsets[0] < offsets[1] {
+            // The skipped records may have come to these offsets only after a later cut.
+            true => partition.gap_before(END, offsets[1].map(Offset)),
+            // It may have stood behind markers, beyond its last record.
+            false => partition.gap_before(polled_at, None),
         };
-        self.excuse_gap(key).or_else(moved).or_else(by_client).or_else(removed).or_else(deleted)
+        cut.or_else(moved).or_else(by_client).or_else(removed).or_else(deleted)
     }
 
     /// Why nobody may have been handed the `skipped` records before offset `next`.
@@ -285,7 +304,8 @@ impl Judge<'_> {
         };
         let removed = || self.excuse_removed(key, Some(*committed), skipped);
         let recreated = || self.partition(key)?.is_recreated.then_some(Cause::TopicRecreated);
-        self.excuse_gap(key).or_else(removed).or_else(begins_at_end).or_else(recreated)
+        let cut = self.partition(key).and_then(|of| of.gap_before(END, Some(Offset(*committed))));
+        cut.or_else(removed).or_else(begins_at_end).or_else(recreated)
     }
 }
 

@@ -41,6 +41,10 @@ pub enum Cause {
     EligibleButMoved,
     /// There are fewer brokers than `offsets.topic.replication.factor`, or that is below `min.insync.replicas`.
     NoOffsetsTopic,
+    /// There are fewer brokers than `transaction.state.log.replication.factor` (`DefaultAutoTopicCreationManager`).
+    NoTransactionTopic,
+    /// A client's requests time out before a response can arrive, or it waits minutes before it connects again.
+    ClientTimeouts,
     /// A static group leader that restarts treats the partitions of its topics as assigned already
     /// (`ConsumerCoordinator.onLeaderElected`, KIP-814).
     ReturningLeader,
@@ -142,6 +146,8 @@ impl Cause {
             Cause::ElrEnabledLate => "eligible leader replicas switched on while nobody led",
             Cause::EligibleButMoved => "a reassignment below min.insync.replicas",
             Cause::NoOffsetsTopic => "offsets.topic.replication.factor",
+            Cause::NoTransactionTopic => "transaction.state.log.replication.factor",
+            Cause::ClientTimeouts => "the client's request.timeout.ms or reconnect.backoff.ms",
             Cause::Expired => "retention or DeleteRecords",
             Cause::TopicDeleted | Cause::TopicRecreated => "a deleted topic",
             Cause::Compacted => "cleanup.policy=compact",
@@ -200,9 +206,7 @@ impl Cause {
             Cause::MissedDeposition => {
                 "the leader did not hear that it had been deposed in between, nor what its followers truncated"
             }
-            Cause::ElrCleared => {
-                "min.insync.replicas changed while nobody led, so the controller forgot which replicas may lead"
-            }
+            Cause::ElrCleared => "the controller forgot which replicas may lead",
             Cause::ElrEnabledLate => {
                 "the controller removed the last replica from the ISR, and had not noted who led last"
             }
@@ -210,6 +214,12 @@ impl Cause {
                 "only a broker that no longer has a replica is eligible to lead, and nobody else is elected"
             }
             Cause::NoOffsetsTopic => "__consumer_offsets cannot have as many replicas as it needs",
+            Cause::NoTransactionTopic => {
+                "there are too few brokers for __transaction_state, so no transaction can begin"
+            }
+            Cause::ClientTimeouts => {
+                "its requests time out before a response can arrive, or it waits minutes to reconnect"
+            }
             Cause::ReturningLeader => {
                 "a restarted static group leader treated new partitions as assigned, and nobody has rejoined since"
             }
@@ -224,7 +234,7 @@ impl Cause {
             }
             Cause::NotLetGo => "the group reassigned a partition before its old owner confirmed giving it up",
             Cause::GrownByCleaning => "cleaning made a segment of the leader larger than segment.bytes",
-            Cause::BeginsWithinBatch => "the leader's log begins within a batch, and the follower's diverged below",
+            Cause::BeginsWithinBatch => "the leader's log begins within a batch, and the follower diverged before that",
             Cause::BegunAnew => "a follower's log began behind its leader's end, so it never got what is below",
             Cause::GrantedLate => "the controller accepted a late copy of an ISR change that the leader had given up",
             Cause::EpochHidden => "compaction removed the records that show where an epoch began",
@@ -233,7 +243,7 @@ impl Cause {
                 "the consumer forgot the leader epoch when it lost its metadata, and then believed a deposed leader"
             }
             Cause::LateResponse => "a late OFFSET_OUT_OF_RANGE from a follower counted as the leader's",
-            Cause::Expired => "retention or a client deleted the records",
+            Cause::Expired => "the log begins behind these records now",
             Cause::TopicDeleted => "the topic was deleted with its records",
             Cause::TopicRecreated => {
                 "the topic was deleted and created again, and a client went on with its position in the first one"

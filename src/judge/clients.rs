@@ -2,6 +2,7 @@
 //! partitions moved.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
@@ -15,6 +16,9 @@ use crate::protocol::TopicPartition;
 use crate::scenario::{CommitStyle, SeekTo, Variant, Workload};
 use crate::trace::{TraceEvent, TraceKind};
 use crate::world::Time;
+
+/// A client that waits longer between its connections may not get through before the run ends.
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// What one producer did with one value.
 struct Sending {
@@ -49,9 +53,35 @@ struct Consumer {
     writes: Option<CommitStyle>,
 }
 
+/// A client that writes in transactions.
+pub(super) struct Writer {
+    pub name: Name,
+    pub transactional_id: String,
+    /// The topic that it writes to.
+    pub topic: String,
+    /// Of a member that writes what it makes of its records.
+    pub group: Option<String>,
+}
+
+impl Writer {
+    fn of(workload: &Workload) -> Option<Writer> {
+        let (topic, group) = match workload {
+            Workload::Produce { topic, .. } => (topic.clone(), None),
+            Workload::Consume { membership, .. } => {
+                let membership = membership.as_ref()?;
+                (membership.output.clone()?, Some(membership.group.clone()))
+            }
+        };
+        Some(Writer { name: Name::of(workload.name()), transactional_id: workload.transactional_id()?, topic, group })
+    }
+}
+
 /// Looked up, never iterated where the order matters.
 #[derive(Default)]
 pub(super) struct Clients {
+    pub writers: Vec<Writer>,
+    /// Clients whose own settings keep them from getting a response.
+    misconfigured: BTreeSet<Name>,
     sendings: FxHashMap<(Name, u64), Sending>,
     producers: BTreeMap<Name, Producer>,
     consumers: BTreeMap<Name, Consumer>,
@@ -67,10 +97,18 @@ pub(super) struct Clients {
 
 impl Clients {
     pub fn of(variant: &Variant, trace: &[TraceEvent], history: &[HistoryEvent]) -> Clients {
-        let mut clients = Clients::default();
+        let writers = variant.workloads.iter().filter_map(Writer::of).collect();
+        let mut clients = Clients { writers, ..Clients::default() };
+        let latencies =
+            variant.cluster.links.iter().filter_map(|link| link.latency).chain([variant.cluster.link.latency]);
+        let round_trip = latencies.map(|latency| latency.least() * 2).max().unwrap_or_default();
+        let is_in_vain = |timeout: Duration, backoff: Duration| timeout <= round_trip || backoff > BACKOFF_MAX;
         for workload in &variant.workloads {
             match workload {
                 Workload::Produce { name, config, .. } => {
+                    if is_in_vain(config.request_timeout, config.reconnect_backoff) {
+                        clients.misconfigured.insert(Name::of(name));
+                    }
                     let producer = Producer {
                         acks: config.acks,
                         is_idempotent: config.enable_idempotence,
@@ -79,6 +117,10 @@ impl Clients {
                     clients.producers.insert(Name::of(name), producer);
                 }
                 Workload::Consume { name, config, membership, .. } => {
+                    let held = if config.fetch_min_bytes > 1 { config.fetch_max_wait } else { Duration::ZERO };
+                    if is_in_vain(config.request_timeout.saturating_sub(held), config.reconnect_backoff) {
+                        clients.misconfigured.insert(Name::of(name));
+                    }
                     let seek = membership.as_ref().and_then(|membership| membership.seek);
                     let consumer = Consumer {
                         group: config.group_id.clone(),
@@ -169,6 +211,18 @@ impl Clients {
             false => was_sent_again.then_some(Cause::RetryAppendedTwice),
             true => self.had_to_restate(sending, has_gap).then_some(Cause::NewProducerEpoch),
         }
+    }
+
+    /// Why a client may wait in vain in a healthy cluster.
+    pub fn excuse_waiting(&self, client: Name) -> Option<Cause> {
+        self.misconfigured.contains(&client).then_some(Cause::ClientTimeouts)
+    }
+
+    /// Whether `writer` may have sent this value. Any member of a group may write what another one wrote before.
+    pub fn may_have_sent(&self, writer: &Writer, partition: &str, value: Option<u64>) -> bool {
+        let sending = value.and_then(|value| self.sendings.get(&(Name::of(partition), value)));
+        let last = sending.and_then(|sending| self.writers.iter().find(|last| last.name == sending.producer));
+        last.is_some_and(|last| last.name == writer.name || (last.group.is_some() && last.group == writer.group))
     }
 
     /// A member of a group wrote this value in one transaction with the offset of its input.

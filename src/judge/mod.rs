@@ -2,8 +2,7 @@
 //!
 //! Detecting is not judging. [`crate::check`] finds anomalies in the history of the clients, and the observer of the
 //! laboratory finds broken invariants. Each of these cases gets one [`Ruling`] here, made from the life of that record,
-//! partition or group. Only transactions are judged more loosely: a legitimate loss in any coordinator's log excuses them.
-//! `run`, `explain`, `fuzz` and `shrink` all ask this judge.
+//! partition or group. `run`, `explain`, `fuzz` and `shrink` all ask this judge.
 //!
 //! Kafka may lose
 //! - a record that only had acks=1 and that no high watermark ever covered, once leadership has moved;
@@ -39,6 +38,7 @@ use serde::Serialize;
 use crate::config::GroupProtocol;
 use crate::coordinator;
 use crate::history::HistoryEvent;
+use crate::lab::breach::Breach;
 use crate::lab::outcome::{RunOutcome, Violation};
 use crate::observe::LogStartReason;
 use crate::protocol::{Offset, TopicPartition, topic_of};
@@ -46,7 +46,7 @@ use crate::scenario::{Topic, Variant, Workload};
 use crate::world::Time;
 
 use anomalies::Acks;
-use clients::Clients;
+use clients::{Clients, Writer};
 use clocks::Clocks;
 use downgrades::{Downgrade, Members};
 use replay::{Ack, ClientProcess, Expiry, Loss, Partition, Replay};
@@ -101,6 +101,12 @@ fn has_offsets(variant: &Variant) -> bool {
     (config.min_insync_replicas..=i32::try_from(variant.cluster.brokers).unwrap_or(i32::MAX)).contains(&replicas)
 }
 
+fn without_transaction_log(variant: &Variant) -> Option<Cause> {
+    let replicas = variant.cluster.config.transactions.topic_replication_factor;
+    let lacks_brokers = i64::from(variant.cluster.brokers) < i64::from(replicas);
+    (lacks_brokers && variant.has_transactions()).then_some(Cause::NoTransactionTopic)
+}
+
 /// The name of a static member of the classic protocol.
 fn static_member(workload: &Workload) -> Option<String> {
     match workload {
@@ -120,6 +126,9 @@ fn may_elect_uncleanly(topic: &Topic, variant: &Variant) -> bool {
 /// Brokers, and clients from them, hear of a new partition a while after the controller has made it; and so long after its
 /// own leader has, if news of it were held up.
 const HEARD_WITHIN: Duration = Duration::from_secs(2);
+
+/// After every event of a run.
+const END: Time = Time::from_nanos(u64::MAX);
 
 /// Who leads in which epoch, who counts, and what is handed out must be right whatever is lost; so must recovery once all
 /// is healed.
@@ -160,6 +169,8 @@ pub struct Judge<'a> {
     has_transactions: bool,
     /// `__consumer_offsets` can be created, and written to.
     has_offsets: bool,
+    /// Why transactions cannot work with these settings.
+    without_transaction_log: Option<Cause>,
     /// Static members of the classic protocol.
     static_members: BTreeSet<String>,
     /// The members of each group.
@@ -218,6 +229,7 @@ impl<'a> Judge<'a> {
             clocks: Clocks::of(variant, &outcome.trace),
             has_transactions: variant.has_transactions(),
             has_offsets: has_offsets(variant),
+            without_transaction_log: without_transaction_log(variant),
             static_members: variant.workloads.iter().filter_map(static_member).collect(),
             members: Members::of(variant),
             clients: Clients::of(variant, &outcome.trace, &outcome.history),
@@ -277,7 +289,10 @@ impl<'a> Judge<'a> {
         let excuse = excuse.or(partition.awaits_clock.then_some(Cause::BeganInFuture));
         let excuse =
             excuse.or_else(|| self.excuse_unwritable(coordinator::TRANSACTION_TOPIC).filter(|_| self.has_transactions));
-        excuse.or_else(|| self.excuse_torn_transactions(partition))
+        // A transaction stays open if its marker or its decision is lost.
+        let writes_there = |writer: &Writer| writer.topic == topic_of(key);
+        let lost_marker = || partition.gap().filter(|_| self.clients.writers.iter().any(writes_there));
+        excuse.or_else(|| self.excuse_forgetful_transactions(END, writes_there)).or_else(lost_marker)
     }
 
     /// Why fewer replicas than `min.insync.replicas` are in sync, so that nothing is committed, if that is legitimate.
@@ -313,7 +328,7 @@ impl<'a> Judge<'a> {
         }
         // A member that writes in transactions also needs their coordinator, and every partition that gets a marker.
         let mut needed = self.topics.keys().filter(|topic| self.has_transactions || *topic == coordinator::TOPIC);
-        needed.find_map(|topic| self.excuse_unwritable(topic))
+        self.without_transaction_log.or_else(|| needed.find_map(|topic| self.excuse_unwritable(topic)))
     }
 
     /// Why some partition of a topic commits nothing any more.
@@ -361,29 +376,47 @@ impl<'a> Judge<'a> {
         self.replay.awaiting_clock.contains(group).then_some(Cause::CoordinatorClockBehind)
     }
 
-    /// Why a group may start over, or go back: what its partition of `__consumer_offsets` held is lost, or was not what its
-    /// coordinator read when it took over.
+    /// Why a group may go back to older offsets: its partition of `__consumer_offsets` lost records, or its coordinator loaded
+    /// them from a spoiled disk.
     fn excuse_forgetful_coordinator(&self, violation: &Violation) -> Option<Cause> {
-        let partitions = i32::try_from(self.offsets_partitions().count()).ok().filter(|count| *count > 0)?;
-        let index = coordinator::partition_for(&violation.breach.group()?.group, partitions);
-        let own = self.replay.partitions.get(&TopicPartition::new(coordinator::TOPIC, index))?;
-        own.gap().or(own.led_spoiled_at.filter(|since| *since <= violation.at).map(|_| Cause::UntrustedDisk))
+        let own = self.coordinator_log(coordinator::TOPIC, &violation.breach.group()?.group)?;
+        let was_spoiled = own.led_spoiled_at.is_some_and(|since| since <= violation.at);
+        own.gap_before(violation.at, None).or(was_spoiled.then_some(Cause::UntrustedDisk))
     }
 
-    /// Why a transaction may be open in some partitions forever, or committed in only some: its coordinator, or one of them,
-    /// has legitimately lost how it ended.
-    fn excuse_torn_transactions(&self, partition: &Partition) -> Option<Cause> {
-        self.excuse_forgetful_transactions().or_else(|| partition.gap().filter(|_| self.has_transactions))
+    /// Why the transaction of a record may have ended wrongly by the time `at`: the record's partition lost the marker, or a
+    /// coordinator of its producer lost the decision.
+    fn excuse_torn_transaction(&self, key: &str, value: Option<u64>, at: Time) -> Option<Cause> {
+        let is_its = |writer: &Writer| self.clients.may_have_sent(writer, key, value);
+        let own = self.partition(key).filter(|_| self.clients.writers.iter().any(is_its));
+        self.excuse_forgetful_transactions(at, is_its).or_else(|| own?.gap_before(at, None))
     }
 
-    /// Why producers may wait forever for the end of a transaction: its coordinator has lost what it knew of it.
-    fn excuse_forgetful_transactions(&self) -> Option<Cause> {
-        let coordinators = self.partitions_of(coordinator::TRANSACTION_TOPIC).chain(self.offsets_partitions());
-        coordinators.filter(|_| self.has_transactions).find_map(Partition::gap)
+    /// Why the transactions of some clients may end wrongly, or never: one of their own coordinators had lost records by then.
+    fn excuse_forgetful_transactions(&self, at: Time, is_meant: impl Fn(&Writer) -> bool) -> Option<Cause> {
+        let mut logs = self.clients.writers.iter().filter(|writer| is_meant(writer)).flat_map(|writer| {
+            let offsets = writer.group.as_ref().and_then(|group| self.coordinator_log(coordinator::TOPIC, group));
+            self.coordinator_log(coordinator::TRANSACTION_TOPIC, &writer.transactional_id).into_iter().chain(offsets)
+        });
+        logs.find_map(|log| log.gap_before(at, None))
     }
 
-    fn offsets_partitions(&self) -> impl Iterator<Item = &Partition> {
-        self.partitions_of(coordinator::TOPIC)
+    /// The same for the clients that a violation is about.
+    fn excuse_forgetful_writers(&self, Violation { at, breach, .. }: &Violation) -> Option<Cause> {
+        let group = breach.group().map(|case| case.group);
+        self.excuse_forgetful_transactions(*at, |writer| match breach {
+            Breach::TimedOutEarly { transactional_id }
+            | Breach::MarkerNotAwaited { transactional_id }
+            | Breach::MarkerLate { transactional_id, .. } => writer.transactional_id == *transactional_id,
+            Breach::ProducerBlocked { producer } => writer.name == *producer,
+            _ => group.is_some() && writer.group == group,
+        })
+    }
+
+    /// The partition of an internal topic that a group or a transactional id belongs to.
+    fn coordinator_log(&self, topic: &str, id: &str) -> Option<&Partition> {
+        let partitions = i32::try_from(self.partitions_of(topic).count()).ok().filter(|count| *count > 0)?;
+        self.replay.partitions.get(&TopicPartition::new(topic, coordinator::partition_for(id, partitions)))
     }
 
     fn partitions_of<'b>(&'b self, topic: &'b str) -> impl Iterator<Item = &'b Partition> {
@@ -419,17 +452,31 @@ impl<'a> Judge<'a> {
                 .or_else(|| self.excuse_unnoticed(&violation.partition))
                 .or_else(|| self.excuse_forgotten_rebalance(violation))
                 .or_else(|| self.excuse_clock_behind(violation))
-                .or_else(|| self.excuse_forgetful_transactions());
+                .or_else(|| self.excuse_forgetful_writers(violation));
         }
-        if violation.name == "stuck-transaction" {
+        if let Breach::ProducerBlocked { producer: client }
+        | Breach::ConsumerBehind { consumer: client, .. }
+        | Breach::ConsumerStalled { consumer: client, .. } = violation.breach
+            && let Some(cause) = self.clients.excuse_waiting(client)
+        {
+            return Some(cause);
+        }
+        if let Breach::ProducerBlocked { producer } = violation.breach {
+            let topics =
+                self.clients.writers.iter().filter(|writer| writer.name == producer).map(|of| of.topic.as_str());
+            let excuse = topics.chain([coordinator::TRANSACTION_TOPIC]).find_map(|topic| self.excuse_unwritable(topic));
+            return self.without_transaction_log.or(excuse).or_else(|| self.excuse_forgetful_writers(violation));
+        }
+        if let Breach::MarkerLate { transactional_id, .. } = &violation.breach {
             let own = self.partition(&violation.partition);
-            let mut needed = self.partitions_of(coordinator::TRANSACTION_TOPIC).chain(own);
+            let mut needed =
+                self.coordinator_log(coordinator::TRANSACTION_TOPIC, transactional_id).into_iter().chain(own);
             let excuse = needed.find_map(|partition| self.excuse_missing(partition).or_else(|| partition.gap()));
-            return excuse.or_else(|| self.excuse_forgetful_transactions());
+            return excuse.or_else(|| self.excuse_forgetful_writers(violation));
         }
         if matches!(violation.name, "marker-not-awaited" | "timed-out-early") {
-            let own = self.partition(&violation.partition).and_then(Partition::gap);
-            return own.or_else(|| self.excuse_forgetful_transactions());
+            let own = self.partition(&violation.partition).and_then(|own| own.gap_before(violation.at, None));
+            return own.or_else(|| self.excuse_forgetful_writers(violation));
         }
         // A recreated topic may have fewer partitions, or may not be there yet.
         let is_of_successor = TopicPartition::parse(&violation.partition).is_some_and(|of| of.nth > 1);
@@ -454,6 +501,7 @@ impl<'a> Judge<'a> {
                     // It stays at a corrupt batch, also after the leader has changed.
                     .or(partition.is_served_spoiled.then_some(Cause::UntrustedDisk))
                     .or_else(|| self.excuse_stuck_coordinator())
+                    .or_else(|| self.excuse_forgetful_writers(violation))
                     // The owner may die after the group has settled, and then its partitions need a new assignment.
                     .or_else(|| self.excuse_clock_behind(violation))
                     .or_else(|| violation.breach.group().and(self.transactions.excuse_endless_aborts(violation.at)));
@@ -465,7 +513,7 @@ impl<'a> Judge<'a> {
             "sequence-order" => return None,
             "sequence-stuck" => return self.transactions.excuse_sequence(violation.at),
             // The marker that ended its last transaction may have gone with the end of the log.
-            "producer-forgotten" => return partition.gap(),
+            "producer-forgotten" => return partition.gap_before(violation.at, None),
             "sequence-refused" => {
                 return self.may_miss_sequences(&violation.partition).then_some(Cause::NewProducerEpoch);
             }
@@ -508,11 +556,12 @@ impl<'a> Judge<'a> {
                     let offset = violation.breach.offset().filter(|offset| partition.is_aborted(*offset))?;
                     let acknowledged = self.acks.at(&violation.partition, offset)?;
                     let excuse = self.transactions.excuse_outcome(&violation.partition, acknowledged.value?);
-                    excuse
-                        .or_else(|| self.excuse_not_appended(partition, acknowledged))
-                        .or_else(|| self.excuse_forgetful_transactions())
+                    excuse.or_else(|| self.excuse_not_appended(&violation.partition, acknowledged)).or_else(|| {
+                        self.excuse_torn_transaction(&violation.partition, acknowledged.value, violation.at)
+                    })
                 };
-                return partition.gap().or_else(|| partition.resets.excuse_skip(violation.at)).or_else(misjudged);
+                let gap = partition.gap_before(violation.at, violation.breach.offset());
+                return gap.or_else(|| partition.resets.excuse_skip(violation.at)).or_else(misjudged);
             }
             "owned-twice" | "offset-rewind" => {
                 let is_unclaimed = partition.unclaimed_at.is_some_and(|since| since <= violation.at);
@@ -522,7 +571,7 @@ impl<'a> Judge<'a> {
                         && case.is_some_and(|case| case.members.iter().any(|of| of == member))
                 };
                 return partition
-                    .gap()
+                    .gap_before(violation.at, None)
                     .or_else(|| self.excuse_forgetful_coordinator(violation))
                     .or(is_unclaimed.then_some(Cause::NotLetGo))
                     .or_else(|| partition.resets.excuse_rewind(violation.at, begins));
@@ -587,35 +636,37 @@ impl<'a> Judge<'a> {
         if partition.went_with_topic(acknowledged) {
             return Some(Cause::TopicDeleted);
         }
-        if self.has_expired(key, partition, offset, sent_at) {
-            return Some(Cause::Expired);
-        }
+        let expired_at = self.expired_at(key, partition, offset, sent_at);
         // Its successor may have been lost since.
-        if partition.is_compacted(offset) && (is_superseded || partition.gap().is_some()) {
-            return Some(Cause::Compacted);
-        }
-        let Some(ack) = partition.ack(acknowledged) else { return self.excuse_not_appended(partition, acknowledged) };
+        let is_compacted = partition.is_compacted(offset) && (is_superseded || partition.gap().is_some());
+        let removed = expired_at.map(|_| Cause::Expired).or(is_compacted.then_some(Cause::Compacted));
+        let Some(ack) = partition.ack(acknowledged) else {
+            return removed.or_else(|| self.excuse_not_appended(key, acknowledged));
+        };
+        // Retention and compaction remove only what is committed, so they removed another record at this offset.
         if partition.was_left_behind(ack) {
             return Some(Cause::UncleanElection);
         }
         if ack.required_acks == 1 && !partition.was_committed(ack) {
             // A deposed leader that has not heard of it acknowledges too.
             let moved = partition.leader_epoch > ack.leader_epoch;
-            return moved.then_some(Cause::LeadershipMoved);
+            return moved.then_some(Cause::LeadershipMoved).or(removed);
         }
         // A leader of an earlier epoch had not heard of the loss.
-        partition.loss_of(offset, |loss| loss.at >= ack.at || ack.leader_epoch < loss.epoch)
+        let is_its = |loss: &Loss| loss.at >= ack.at || ack.leader_epoch < loss.epoch;
+        let was_lost_first = |loss: &Loss| is_its(loss) && loss.covers(offset) && Some(loss.at) < expired_at;
+        removed.filter(|_| !partition.losses.iter().any(was_lost_first)).or_else(|| partition.loss_of(offset, is_its))
     }
 
     /// Why a leader may have treated a new batch as a duplicate: its producer used the sequences of an aborted batch again, or
     /// its coordinator gave it an old epoch again.
-    fn excuse_not_appended(&self, partition: &Partition, acknowledged: &Acknowledged) -> Option<Cause> {
-        let reused = self
-            .transactions
-            .excuse_sequence(acknowledged.sent_at)
-            .filter(|_| partition.is_aborted(acknowledged.offset));
-        let forgotten = || self.partitions_of(coordinator::TRANSACTION_TOPIC).find_map(Partition::gap);
-        reused.or_else(forgotten).filter(|_| partition.ack(acknowledged).is_none())
+    fn excuse_not_appended(&self, key: &str, acknowledged: &Acknowledged) -> Option<Cause> {
+        let partition = self.partition(key).filter(|partition| partition.ack(acknowledged).is_none())?;
+        let reused = self.transactions.excuse_sequence(acknowledged.sent_at);
+        let is_its = |writer: &Writer| self.clients.may_have_sent(writer, key, acknowledged.value);
+        reused
+            .filter(|_| partition.is_aborted(acknowledged.offset))
+            .or_else(|| self.excuse_forgetful_transactions(acknowledged.acked_at, is_its))
     }
 
     /// Whether an acknowledged record is there, but not committed to the end, so that nobody reads it.
@@ -624,10 +675,10 @@ impl<'a> Judge<'a> {
         partition.ack(acknowledged).is_some_and(|ack| partition.is_uncommitted(ack))
     }
 
-    /// Retention by time deletes no record that is younger than `retention.ms`; retention by size leaves `retention.bytes`
+    /// When a replica first deleted this offset, and was allowed to. Retention by time deletes no record that is younger than `retention.ms`; retention by size leaves `retention.bytes`
     /// (`UnifiedLog.deleteRetentionSizeBreachedSegments`).
-    fn has_expired(&self, key: &str, partition: &Partition, offset: Offset, sent_at: Time) -> bool {
-        let Some(rules) = self.topics.get(topic_of(key)) else { return false };
+    fn expired_at(&self, key: &str, partition: &Partition, offset: Offset, sent_at: Time) -> Option<Time> {
+        let rules = self.topics.get(topic_of(key))?;
         let is_old = |expiry: &Expiry| {
             let age = expiry.at.as_nanos().saturating_sub(sent_at.as_nanos());
             // Timestamps are whole milliseconds.
@@ -635,7 +686,7 @@ impl<'a> Judge<'a> {
             u64::try_from(rules.retention_ms).is_ok_and(|retention_ms| age_ms >= retention_ms)
         };
         let deleted = partition.expiries.iter().filter(|expiry| offset < expiry.to);
-        deleted.into_iter().any(|expiry| match expiry.reason {
+        let first = deleted.into_iter().find(|expiry| match expiry.reason {
             LogStartReason::RetentionTime => is_old(expiry),
             // Old segments may have gone with it.
             LogStartReason::RetentionSize => {
@@ -643,7 +694,8 @@ impl<'a> Judge<'a> {
                 is_large || is_old(expiry)
             }
             LogStartReason::DeleteRecords | LogStartReason::Leader => true,
-        })
+        });
+        first.map(|expiry| expiry.at)
     }
 
     /// Why a record that someone read at `offset` may be another one now, if it may.
@@ -665,11 +717,6 @@ impl<'a> Judge<'a> {
         let Some(partition) = self.partition(key) else { return false };
         let batch = partition.at_leader(offset);
         batch.is_some_and(|batch| value.is_none_or(|value| partition.may_have(&batch, offset, value)))
-    }
-
-    /// Whether a partition's log was legitimately cut below what consumers may have read.
-    fn excuse_gap(&self, key: &str) -> Option<Cause> {
-        self.partition(key)?.gap()
     }
 
     /// Why a consumer may have read what is at one offset, and then what is at another.
@@ -703,13 +750,19 @@ impl<'a> Judge<'a> {
 impl Partition {
     /// Why the log may have been cut below what consumers have read, if it may.
     fn gap(&self) -> Option<Cause> {
-        let lost = self.losses.iter().find_map(|loss| loss.cause);
+        self.gap_before(END, None)
+    }
+
+    /// The same for what a client saw at one time. A cut does not concern the offsets below it.
+    fn gap_before(&self, at: Time, offset: Option<Offset>) -> Option<Cause> {
+        let concerns = |loss: &&Loss| loss.at <= at && offset.is_none_or(|offset| loss.from <= offset);
+        let lost = self.losses.iter().filter(concerns).find_map(|loss| loss.cause);
         lost.or(self.is_served_with_holes.then_some(Cause::UntrustedDisk))
     }
 
     /// Why a committed record at `offset` was lost, by a loss that may be meant.
     fn loss_of(&self, offset: Offset, may_be_meant: impl Fn(&Loss) -> bool) -> Option<Cause> {
-        let losses = self.losses.iter().filter(|loss| loss.from <= offset && offset < loss.end);
+        let losses = self.losses.iter().filter(|loss| loss.covers(offset));
         losses.filter(|loss| may_be_meant(loss)).filter_map(|loss| loss.cause).next()
     }
 
@@ -743,7 +796,7 @@ impl Partition {
         })
     }
 
-    /// The record was not committed, and the next election was an unclean one. What was committed is lost in a [`Loss`].
+    /// Whether an unclean election came before the record was committed. A [`Loss`] covers only committed records.
     fn was_left_behind(&self, ack: &Ack) -> bool {
         !self.was_committed(ack) && self.is_succeeded_uncleanly(ack.leader_epoch)
     }

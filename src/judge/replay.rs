@@ -49,6 +49,12 @@ pub(super) struct Loss {
     pub cause: Option<Cause>,
 }
 
+impl Loss {
+    pub fn covers(&self, offset: Offset) -> bool {
+        self.from <= offset && offset < self.end
+    }
+}
+
 /// What a leader no longer held when it took over, for a reason that excuses it, committed or not: a deposed leader that
 /// has not heard of it may commit it yet, for this replica had confirmed it.
 struct Forgotten {

@@ -138,6 +138,7 @@ impl Told {
             clocks: Clocks::default(),
             has_transactions: false,
             has_offsets: true,
+            without_transaction_log: None,
             static_members: ["static-1".to_owned()].into(),
             members: [("billing".to_owned(), Members { names: vec!["consumer-1".to_owned()], rebalance_timeout })]
                 .into(),
@@ -438,7 +439,44 @@ fn an_unclean_election_excuses_no_record_that_its_leader_had_or_that_came_later(
     let lost = committed.acknowledges(3, -1, 2).truncates(2, 1).elects(2, 2, &[2]);
     assert_eq!(lost.breaks("leader-completeness"), None);
     assert_eq!([lost.lost(1), lost.lost(2)], [None, None]);
-    assert_eq!(lost.judge().excuse_gap("orders-0"), None);
+    assert_eq!(lost.judge().partition("orders-0").and_then(Partition::gap), None);
+}
+
+#[test]
+fn a_cut_excuses_nothing_before_it_or_below_it() {
+    let cut = healthy(-1).truncates(3, 1).changes(3, 1, &[3], true).leads(3, 1);
+    let skipped = |offset| cut.breaks_so("skipped-record", "consumer-1", Some(offset));
+    assert_eq!([skipped(0), skipped(1)], [None, Some(Cause::UncleanElection)]);
+    let (judge, before) = (cut.judge(), healthy(-1).0.last().expect("something was told").at);
+    assert_eq!(judge.partition("orders-0").and_then(|partition| partition.gap_before(before, None)), None);
+}
+
+#[test]
+fn a_deletion_does_not_excuse_a_record_that_was_lost_before() {
+    let deletes = |told: Told| told.expires(3, 2, LogStartReason::DeleteRecords).lost(1);
+    assert_eq!(deletes(healthy(-1).elects(3, 1, &[3])), Some(Cause::Expired));
+    assert_eq!(deletes(healthy(-1).truncates(3, 1).elects(3, 1, &[3])), None);
+    let only_on_leader = Told::default().elects(1, 0, &[1, 3]).appends(1, &[batch(0), batch(1)]).acknowledges(1, 1, 1);
+    assert_eq!(deletes(only_on_leader.elects(3, 1, &[3])), Some(Cause::LeadershipMoved));
+}
+
+#[test]
+fn a_coordinator_that_lost_records_excuses_only_its_own_transactions() {
+    let is_lost_with = |id: &str| {
+        let mut judge = healthy(-1).truncates(3, 1).changes(3, 1, &[3], true).leads(3, 1).judge();
+        let with_loss = judge.replay.partitions.remove(&orders()).expect("it was told of");
+        let own = coordinator::partition_for(id, 2);
+        let logs = [(own, with_loss), (1 - own, Partition::default())];
+        judge
+            .replay
+            .partitions
+            .extend(logs.map(|(n, log)| (TopicPartition::new(coordinator::TRANSACTION_TOPIC, n), log)));
+        let transactional_id = "job-1".to_owned();
+        let (name, topic) = ("producer-1".into(), "orders".to_owned());
+        judge.clients.writers.push(Writer { name, transactional_id: transactional_id.clone(), topic, group: None });
+        judge.excuse_violation(&Violation::new(END, "orders-0", Breach::MarkerNotAwaited { transactional_id }))
+    };
+    assert_eq!([is_lost_with("job-1"), is_lost_with("job-2")], [Some(Cause::UncleanElection), None]);
 }
 
 #[test]
@@ -722,7 +760,7 @@ fn compaction_may_hide_where_an_epoch_began() {
 fn consumers_may_miss_what_a_disk_that_forgets_has_lost_and_not_what_has_rotted() {
     let serves = |told: Told, broker: i32| {
         let served = Observation::Response(orders(), ResponseEvent::Served { from: Offset(0), to: Offset(1) });
-        told.observed(&format!("broker-{broker}"), served).judge().excuse_gap("orders-0")
+        told.observed(&format!("broker-{broker}"), served).judge().partition("orders-0").and_then(Partition::gap)
     };
     let lies = || healthy(-1).spoils(3, DiskAction::Fault(DiskFault::SyncLie));
     let forgot = || lies().spoils(3, DiskAction::DropCache);

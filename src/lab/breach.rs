@@ -159,11 +159,11 @@ pub enum Breach {
     ConsumerStalled { consumer: Name, position: Offset, seconds: u64 },
 
     // After all faults have ended.
-    #[error("no leader; the in-sync replicas are {:?}", machines(.isr))]
+    #[error("no leader; the in-sync replicas are {:?}", ids(.isr))]
     Leaderless { isr: Vec<BrokerId> },
     #[error(
         "leader {leader} in epoch {epoch}, in-sync replicas {:?} of {:?}, {uncommitted} records above the high watermark",
-        machines(.isr), ids(.replicas)
+        ids(.isr), ids(.replicas)
     )]
     NotInSync { leader: BrokerId, epoch: LeaderEpoch, isr: Vec<BrokerId>, replicas: Vec<BrokerId>, uncommitted: i64 },
     #[error("the metadata logs still end at different offsets: {}", ends(.log_ends))]
@@ -294,10 +294,6 @@ impl Breach {
 
 fn ids(brokers: &[BrokerId]) -> Vec<i32> {
     brokers.iter().map(|broker| broker.0).collect()
-}
-
-fn machines(brokers: &[BrokerId]) -> Vec<String> {
-    brokers.iter().copied().map(machine_of).collect()
 }
 
 fn ends(log_ends: &[(Name, Offset)]) -> String {

@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 
 use super::breach::Breach;
 use super::ghost::Ghost;
+use super::ghost::waiting::Standstill;
 use super::groups::Groups;
 use super::outcome::{Content, Contents, FiredFault};
 use super::topics::Topics;
@@ -78,6 +79,7 @@ pub struct RunState {
     pub timed_out: Vec<(TopicPartition, Time, Time)>,
     /// Where consumers without a group stand, once the workloads are over.
     pub positions: BTreeMap<(Name, TopicPartition), Offset>,
+    pub standstills: Vec<Standstill>,
     /// Administrative requests that have completed, by machine.
     pub admin_done: BTreeMap<String, Result<(), String>>,
     processes: i64,

@@ -429,6 +429,9 @@ impl TransactionalProcess {
                     self.arrivals.draw_next();
                     self.poll_if_due(now, net);
                 }
+            } else if self.writer.producer.transaction() == Some(TransactionState::Initializing) {
+                // `initTransactions` blocks the application, so it cannot end meanwhile.
+                return;
             } else if stops || self.sent >= self.spec.load.records {
                 return self.finish();
             } else if self.writer.is_ready() && self.due() <= now {

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::breach::Breach;
+use super::ghost::waiting::Standstill;
 use super::outcome::EXITED;
 use super::recorder::{ProcessId, Recorder, RunState, Sent};
 use super::topics::Topics;
@@ -496,6 +497,8 @@ pub struct ConsumeProcess {
     consumer: Consumer,
     process: ProcessId,
     partitions: Vec<TopicPartition>,
+    /// For each partition, its position and since when the consumer has had it.
+    stands: Vec<Option<(Offset, Time)>>,
     /// The final reader: where each partition must be read up to, once known, that is not.
     until: Option<BTreeMap<TopicPartition, Option<Offset>>>,
     /// Whose ends it has asked for.
@@ -514,8 +517,19 @@ impl ConsumeProcess {
     ) -> ConsumeProcess {
         let consumer = Consumer::new(&world, config, bootstrap);
         let process = recorder.new_process(world.now(), name);
-        let asked = BTreeMap::new();
-        ConsumeProcess { world, recorder, name, consumer, process, partitions, until: None, asked, finished: false }
+        let (asked, stands) = (BTreeMap::new(), vec![None; partitions.len()]);
+        ConsumeProcess {
+            world,
+            recorder,
+            name,
+            consumer,
+            process,
+            partitions,
+            stands,
+            until: None,
+            asked,
+            finished: false,
+        }
     }
 
     /// A consumer that reads every partition from its beginning to its end, and then exits.
@@ -562,7 +576,7 @@ impl ConsumeProcess {
         }
         trace_mishaps(now, self.name, &mut self.consumer, &self.recorder);
         if self.until.is_none() {
-            self.note_positions();
+            self.note_positions(now);
         }
         if let Some(until) = &mut self.until {
             let mut unanswered = Vec::new();
@@ -606,11 +620,18 @@ impl ConsumeProcess {
 
 impl ConsumeProcess {
     /// Also before the workloads end, because the consumer may then wait for a dead broker and take no step.
-    fn note_positions(&self) {
+    fn note_positions(&mut self, now: Time) {
         let mut state = self.recorder.state();
-        for partition in &self.partitions {
+        for (partition, stands) in self.partitions.iter().zip(&mut self.stands) {
             let key = (self.name, state.topics.latest(*partition));
-            match self.consumer.position(partition) {
+            let position = self.consumer.position(partition);
+            if let Some(next) = position.filter(|next| stands.is_none_or(|(before, _)| before != *next))
+                && let Some((position, from)) = stands.replace((next, now))
+                && now.since(from) > Standstill::SHORTEST
+            {
+                state.standstills.push(Standstill { consumer: self.name, partition: key.1, position, from, to: now });
+            }
+            match position {
                 Some(position) => state.positions.insert(key, position),
                 None if state.groups.has_ended() => None,
                 None => state.positions.remove(&key),

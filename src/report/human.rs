@@ -107,12 +107,15 @@ fn write_folders(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
 
 /// What happened to the data first; then whether anything needs attention.
 fn summary(runs: &[RunReport], look: Look) -> String {
-    let lost: u64 = runs.iter().map(RunReport::destroyed).sum();
+    let missing = |is_unread| runs.iter().filter(|run| run.is_unread() == is_unread).map(RunReport::destroyed).sum();
+    let (lost, unread): (u64, u64) = (missing(false), missing(true));
     let unexpected = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count();
-    let data = match lost {
-        0 => look.paint("32", "no acknowledged record lost"),
-        1 => look.paint("33", "1 acknowledged record lost"),
-        lost => look.paint("33", &format!("{lost} acknowledged records lost")),
+    let records = |count| crate::explain::count(count, "acknowledged record");
+    let data = match (lost, unread) {
+        (0, 0) => look.paint("32", "no acknowledged record lost"),
+        (_, 0) => look.paint("33", &format!("{} lost", records(lost))),
+        (0, _) => look.paint("33", &format!("{} unreadable", records(unread))),
+        (_, _) => look.paint("33", &format!("{} lost, {unread} unreadable", records(lost))),
     };
     let claims = match unexpected {
         0 if runs.iter().any(|run| !run.not_observed.is_empty()) => "some claims were not checked".to_owned(),

@@ -250,15 +250,19 @@ impl RunReport {
         self.unnamed_bugs().next().filter(|_| self.verdict == Verdict::Unexpected)
     }
 
+    /// Whether all missing records are in partitions that could not be read to the end.
+    pub fn is_unread(&self) -> bool {
+        let mut losses =
+            self.findings.iter().filter(|finding| ["lost-write", "unseen"].contains(&finding.rule)).peekable();
+        losses.peek().is_some() && losses.all(|finding| finding.ruling == Ruling::Unknown)
+    }
+
     /// The worst thing that happened to the data, if anything did.
     fn harm(&self) -> Option<String> {
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         let groups = self.groups.unwrap_or_default();
         let is_bug = |rule| self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
-        let mut losses =
-            self.findings.iter().filter(|finding| ["lost-write", "unseen"].contains(&finding.rule)).peekable();
-        let is_unread = losses.peek().is_some() && losses.all(|finding| finding.ruling == Ruling::Unknown);
-        let lost = match (self.has_lost_by_bug(), is_unread) {
+        let lost = match (self.has_lost_by_bug(), self.is_unread()) {
             (true, _) => "lost by a bug",
             (false, true) => "unreadable",
             (false, false) => "lost, expected",
@@ -277,6 +281,7 @@ impl RunReport {
         ];
         match harm.iter().find(|(count, _)| *count > 0) {
             Some((count, what)) => Some(format!("{count} {what}")),
+            None if self.counts.sent == 0 => Some("nothing sent".to_owned()),
             None => self.has_rewound().then(|| "records read again".to_owned()),
         }
     }

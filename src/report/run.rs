@@ -247,7 +247,8 @@ impl RunReport {
         harm.iter().any(|count| *count > 0) || self.has_rewound()
     }
 
-    /// The invariant that this run is about: a bug broke it, or the scenario claims that it breaks. `None` if records were lost,
+    /// The invariant that this run is about: a bug broke it, the scenario claims that it breaks, or nothing could be sent.
+    /// `None` if records were lost,
     /// skipped or duplicated, because that matters more. An aborted read always counts, unless its consumer asked for uncommitted
     /// records.
     pub fn broken_rule(&self) -> Option<&judge::Finding> {
@@ -260,7 +261,7 @@ impl RunReport {
         let is_unwanted = |finding: &&judge::Finding| finding.ruling != Ruling::Expected(judge::Cause::ReadUncommitted);
         let aborted_reads = self.findings.iter().filter(|finding| finding.rule == "aborted-read").filter(is_unwanted);
         invariants
-            .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule))
+            .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule) || self.counts.sent == 0)
             .chain(aborted_reads)
             .min_by_key(|finding| !finding.ruling.is_bug())
     }
@@ -330,11 +331,16 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
         Some(Ruling::Expected(judge::Cause::TopicDeleted)) => Some("Deleted with the topic"),
         _ => None,
     };
-    let title = if deleted.is_some() { "the first deleted record" } else { "the first lost record" };
+    let title = match (deleted, is_kept) {
+        (Some(_), _) => "the first deleted record",
+        (None, true) => "the first unreadable record",
+        (None, false) => "the first lost record",
+    };
     lines.push(match (all.text(), is_kept) {
         (Some(offsets), _) if let Some(deleted) = deleted => {
             format!("{deleted}: offsets {offsets} of {partition}.")
         }
+        (Some(lost), false) if all.offsets.is_empty() => format!("Lost in all: {lost} of {partition}."),
         (Some(lost), false) => format!("Lost in all: offsets {lost} of {partition}."),
         (None, false) => format!("It is the only acknowledged record of {partition} that was lost."),
         (Some(unread), true) => {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::waiting::{Disturbers, disturbed_within};
+use super::waiting::{Disturbers, calm_within};
 use super::{Breach, Ghost, Machine};
 use crate::coordinator::TRANSACTION_TOPIC;
 use crate::observe::{EndedBy, Observation, TransactionEvent};
@@ -13,8 +13,6 @@ use crate::world::Time;
 
 /// Markers take a few round trips.
 const MARKING_MAX: Duration = Duration::from_secs(30);
-/// After a fault, a request and then a connection may still time out.
-const AFTERMATH: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub struct TransactionGhost {
@@ -158,7 +156,7 @@ impl Ghost {
         for (id, partition, since, until) in waits {
             let Some(since) = since.filter(|since| until.since(*since) > MARKING_MAX) else { continue };
             let waited = until.since(since);
-            if waited > MARKING_MAX + disturbed_within(trace, (since, until), Disturbers::All, AFTERMATH) {
+            if calm_within(trace, (since, until), Disturbers::All) > MARKING_MAX {
                 let (transactional_id, seconds) = (id.to_owned(), waited.as_secs());
                 self.violate(at, partition, Breach::MarkerLate { transactional_id, seconds });
             }

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Breach, Ghost, Machine, PartitionGhost};
+use crate::name::Name;
+use crate::observe::{Observation, ReplicaEvent};
 use crate::protocol::{BrokerId, Offset, TopicPartition};
 use crate::trace::{Phase, TraceEvent, TraceKind, is_controller};
 use crate::world::Time;
@@ -177,11 +179,53 @@ impl Ghost {
     }
 }
 
+/// A consumer stayed at one position for a long time, and then continued.
+pub struct Standstill {
+    pub consumer: Name,
+    pub partition: TopicPartition,
+    pub position: Offset,
+    pub from: Time,
+    pub to: Time,
+}
+
+impl Standstill {
+    /// A shorter one is not checked.
+    pub const SHORTEST: Duration = Duration::from_secs(30);
+
+    /// A consumer gets a committed record soon, unless a fault is in force or has just ended. `waits`: what its settings add.
+    pub fn check(&self, trace: &[TraceEvent], waits: Duration) -> Option<Breach> {
+        let Standstill { consumer, partition, position, from, to } = *self;
+        let mut committed_at = None;
+        for event in trace.iter().take_while(|event| event.at <= to) {
+            if let TraceKind::Observed(Observation::Replica(of, event_of_replica)) = &event.what
+                && let ReplicaEvent::HighWatermark { offset, as_leader: true, .. } = event_of_replica
+                && *of == partition
+            {
+                committed_at = (position < *offset).then(|| committed_at.unwrap_or(event.at));
+            }
+        }
+        let calm = calm_within(trace, (from.max(committed_at?), to), Disturbers::ServersAnd(consumer));
+        (calm > Standstill::SHORTEST + waits).then_some(Breach::ConsumerStalled {
+            consumer,
+            position,
+            seconds: calm.as_secs(),
+        })
+    }
+}
+
+/// How long no fault was in force between two moments. After a fault, a request and then a connection may still time out.
+pub fn calm_within(trace: &[TraceEvent], (from, to): (Time, Time), by: Disturbers) -> Duration {
+    const AFTERMATH: Duration = Duration::from_secs(60);
+    to.since(from).saturating_sub(disturbed_within(trace, (from, to), by, AFTERMATH))
+}
+
 /// Faults that may make somebody wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Disturbers {
     /// Those of brokers, the controller, and everything between them.
     Servers,
+    /// Also those of this client.
+    ServersAnd(Name),
     All,
 }
 
@@ -194,7 +238,8 @@ pub fn disturbed_within(
 ) -> Duration {
     let is_meant = |targets: &[String]| {
         let is_server = |target: &String| target.starts_with("broker-") || is_controller(target);
-        by == Disturbers::All || targets.is_empty() || targets.iter().any(is_server)
+        let is_own = |target: &String| matches!(by, Disturbers::ServersAnd(client) if *client == **target);
+        by == Disturbers::All || targets.is_empty() || targets.iter().any(|target| is_server(target) || is_own(target))
     };
     let (mut in_force, mut since, mut disturbed, mut until) = (0_u32, None::<Time>, Duration::ZERO, from);
     let mut add = |begin: Time, end: Time| {
@@ -391,6 +436,29 @@ mod tests {
             ReplicaEvent::BecameFollower { leader_epoch: LeaderEpoch(2), leader: BrokerId(3), log_end: Offset(0) };
         let follows_another = truncates(Told::new()).observes("broker-2", Observation::Replica(orders(), next));
         assert!(truncates(follows_another).violations().is_empty());
+    }
+
+    #[test]
+    fn a_consumer_waits_only_for_records_that_are_not_committed_or_for_a_fault() {
+        let at = |seconds: u64| Time::from_millis(seconds * 1_000);
+        let event = |seconds, what| TraceEvent { at: at(seconds), machine: "broker-1".into(), what };
+        let commits = |seconds, offset| {
+            let moved = ReplicaEvent::HighWatermark { offset: Offset(offset), as_leader: true, follower: None };
+            event(seconds, TraceKind::Observed(Observation::Replica(orders(), moved)))
+        };
+        let consumer = Name::of("consumer-1");
+        let stood = Standstill { consumer, partition: orders(), position: Offset(5), from: at(10), to: at(300) };
+        let stalled = |seconds| Some(Breach::ConsumerStalled { consumer, position: Offset(5), seconds });
+        let check = |trace: &[TraceEvent]| stood.check(trace, Duration::ZERO);
+        assert_eq!(check(&[commits(20, 6), commits(299, 7)]), stalled(280));
+        assert_eq!(check(&[commits(20, 5), commits(299, 7)]), None, "there was nothing to read");
+        let crash = |machine: &str, until| {
+            let (index, targets) = (0, vec![machine.to_owned()]);
+            let started = event(20, TraceKind::FaultStarted { index, targets: targets.clone() });
+            [commits(20, 6), started, event(until, TraceKind::FaultEnded { index, targets })]
+        };
+        assert_eq!([check(&crash("broker-1", 30)), check(&crash("broker-1", 230))], [stalled(210), None]);
+        assert_eq!([check(&crash("producer-1", 230)), check(&crash("consumer-1", 230))], [stalled(280), None]);
     }
 
     #[test]

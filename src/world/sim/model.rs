@@ -45,6 +45,16 @@ pub enum Latency {
     },
 }
 
+impl Latency {
+    /// No packet is faster.
+    pub fn least(self) -> Duration {
+        match self {
+            Latency::Fixed(min) | Latency::Uniform { min, .. } | Latency::Exponential { min, .. } => min,
+            Latency::Bimodal { fast, slow, .. } => fast.0.min(slow.0),
+        }
+    }
+}
+
 /// What one directed link is like when nothing is wrong with it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LinkModel {
