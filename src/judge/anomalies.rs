@@ -209,6 +209,8 @@ impl Judge<'_> {
         // The later one took a place before the earlier one, at a leader that had lost that one, or never had it. Only one of the
         // two logs is left.
         let was_lost = |value: &Json, offset: Option<i64>| match self.lost(key, offset, value) {
+            // It was never committed. A batch that compaction has rewritten there only looks as if it might hold it.
+            Ruling::Expected(cause @ Cause::LeadershipMoved) => Some(cause),
             Ruling::Expected(cause) if !self.is_held(key, Offset(offset?), value.as_u64()) => Some(cause),
             _ => None,
         };
@@ -224,7 +226,8 @@ impl Judge<'_> {
             |value| partition.ack(self.acks.of_value(key, value)?).filter(|ack| partition.was_committed(ack));
         let [Some(one), Some(other)] = values.map(committed) else { return false };
         let (epoch, last) = (one.leader_epoch.max(other.leader_epoch), one.last_offset.max(other.last_offset));
-        partition.losses.iter().all(|loss| epoch < loss.epoch || last < loss.from)
+        partition.losses_before_commit(one) == partition.losses_before_commit(other)
+            && partition.losses.iter().all(|loss| epoch < loss.epoch || last < loss.from)
     }
 
     /// Why a consumer may have gone from one record to another that does not follow it.

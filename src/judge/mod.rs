@@ -376,6 +376,13 @@ impl<'a> Judge<'a> {
         self.replay.awaiting_clock.contains(group).then_some(Cause::CoordinatorClockBehind)
     }
 
+    /// Why members may get no position: an open transaction has offsets of their group (KIP-447), and its timeout waits for a
+    /// clock.
+    fn excuse_pending_offsets(&self, violation: &Violation) -> Option<Cause> {
+        let own = self.coordinator_log(coordinator::TOPIC, &violation.breach.group()?.group)?;
+        own.awaits_clock.then_some(Cause::BeganInFuture)
+    }
+
     /// Why a group may go back to older offsets: its partition of `__consumer_offsets` lost records, or its coordinator loaded
     /// them from a spoiled disk.
     fn excuse_forgetful_coordinator(&self, violation: &Violation) -> Option<Cause> {
@@ -502,6 +509,7 @@ impl<'a> Judge<'a> {
                     .or(partition.is_served_spoiled.then_some(Cause::UntrustedDisk))
                     .or_else(|| self.excuse_stuck_coordinator())
                     .or_else(|| self.excuse_forgetful_writers(violation))
+                    .or_else(|| self.excuse_pending_offsets(violation))
                     // The owner may die after the group has settled, and then its partitions need a new assignment.
                     .or_else(|| self.excuse_clock_behind(violation))
                     .or_else(|| violation.breach.group().and(self.transactions.excuse_endless_aborts(violation.at)));
@@ -755,8 +763,10 @@ impl Partition {
 
     /// The same for what a client saw at one time. A cut does not concern the offsets below it.
     fn gap_before(&self, at: Time, offset: Option<Offset>) -> Option<Cause> {
-        let concerns = |loss: &&Loss| loss.at <= at && offset.is_none_or(|offset| loss.from <= offset);
-        let lost = self.losses.iter().filter(concerns).find_map(|loss| loss.cause);
+        let losses = self.losses.iter().filter_map(|loss| Some((loss.at, loss.from, loss.cause?)));
+        let mut cuts = losses.chain(self.late_cuts.iter().map(|(at, from)| (*at, *from, Cause::UncleanElection)));
+        let cut = cuts.find(|(since, from, _)| *since <= at && offset.is_none_or(|offset| *from <= offset));
+        let lost = cut.map(|(.., cause)| cause);
         lost.or(self.is_served_with_holes.then_some(Cause::UntrustedDisk))
     }
 
@@ -802,7 +812,11 @@ impl Partition {
     }
 
     fn was_committed(&self, ack: &Ack) -> bool {
-        ack.batch.is_some_and(|batch| self.ever_committed.contains(&replay::identity(&batch)))
+        self.losses_before_commit(ack).is_some()
+    }
+
+    fn losses_before_commit(&self, ack: &Ack) -> Option<usize> {
+        self.ever_committed.get(&replay::identity(&ack.batch?)).copied()
     }
 
     /// Where the batch of an acknowledgement went at the replica that leads in the end.

@@ -134,11 +134,15 @@ pub(super) struct Partition {
     pub replicas: BTreeMap<String, Replica>,
     committed: Vec<BatchInfo>,
     high_watermark: Offset,
-    pub ever_committed: BTreeSet<(i64, i32, u32)>,
+    /// Every batch that was ever committed, and how many losses there had been before.
+    pub ever_committed: BTreeMap<(i64, i32, u32), usize>,
     /// The epochs of the unclean elections that the configuration allows.
     unclean_epochs: Vec<LeaderEpoch>,
     /// When something happened before the leader of such an election had taken over, or on a broker that had not heard of it.
     pub unclean_views: BTreeSet<Time>,
+    /// When such a leader took over although it was deposed already, and where its short log ended. Nothing is lost, but clients
+    /// with old metadata believe it.
+    pub late_cuts: Vec<(Time, Offset)>,
     /// Who was elected in which epoch, in their order.
     elections: Vec<(LeaderEpoch, String)>,
     /// Who leads, and has led since before another did, of which it has heard nothing.
@@ -220,9 +224,10 @@ impl Default for Partition {
             replicas: BTreeMap::new(),
             committed: Vec::new(),
             high_watermark: Offset::ZERO,
-            ever_committed: BTreeSet::new(),
+            ever_committed: BTreeMap::new(),
             unclean_epochs: Vec::new(),
             unclean_views: BTreeSet::new(),
+            late_cuts: Vec::new(),
             elections: Vec::new(),
             deaf: None,
             deaf_commits: Vec::new(),
@@ -396,7 +401,7 @@ impl Replay {
                 if self.disks.is_spoiled(machine) {
                     partition.spoiled_views.insert(at);
                 }
-                if partition.holds_uncommitted_under_compaction(machine, *offset) {
+                if partition.uncommitted_under_compaction(machine, *offset).is_some() {
                     partition.kept_under_compaction.insert(at);
                 }
                 if *as_leader {
@@ -767,8 +772,9 @@ impl Partition {
         }
     }
 
-    /// The replica holds below `end` what was never committed, at an offset at which compaction has removed what was.
-    fn holds_uncommitted_under_compaction(&self, machine: &str, end: Offset) -> bool {
+    /// The first offset below `end` at which the replica holds an uncommitted record, while compaction has removed the
+    /// committed one.
+    fn uncommitted_under_compaction(&self, machine: &str, end: Offset) -> Option<Offset> {
         // What compaction has rewritten has another CRC, and may begin later.
         let is_committed = |batch: &BatchInfo| {
             let at = self.committed.partition_point(|known| known.last_offset < batch.last_offset);
@@ -776,9 +782,9 @@ impl Partition {
                 .get(at)
                 .is_some_and(|known| known.last_offset == batch.last_offset && known.leader_epoch == batch.leader_epoch)
         };
-        let Some(replica) = self.replicas.get(machine).filter(|_| !self.compacted.is_empty()) else { return false };
+        let replica = self.replicas.get(machine).filter(|_| !self.compacted.is_empty())?;
         let mut below = replica.batches.iter().take_while(|batch| batch.base_offset < end);
-        below.any(|batch| self.is_compacted(batch.base_offset) && !is_committed(batch))
+        below.find(|batch| self.is_compacted(batch.base_offset) && !is_committed(batch)).map(|batch| batch.base_offset)
     }
 
     /// The epoch of the last unclean election.
@@ -837,7 +843,7 @@ impl Partition {
         // A batch across the high watermark is there already.
         let known_to = self.committed.last().map_or(before, |last| before.max(last.last_offset + 1));
         let news = range(&leader.batches, known_to, offset).to_vec();
-        self.ever_committed.extend(news.iter().map(identity));
+        self.ever_committed.extend(news.iter().map(|batch| (identity(batch), self.losses.len())));
         let lacks = self.lacked_by_successor(leader, &news, offset);
         self.committed.extend(news.iter().take_while(|batch| lacks.is_none_or(|from| batch.base_offset < from)));
         self.high_watermark = lacks.unwrap_or(offset);
@@ -919,6 +925,9 @@ impl Partition {
         log_end: Offset,
         (keeps_flushed, keeps_all, is_replaced): (bool, bool, bool),
     ) {
+        if epoch < self.elected_epoch() && log_end < self.high_watermark && self.unclean_epochs.contains(&epoch) {
+            self.late_cuts.push((at, log_end));
+        }
         let Some(leader) = self.replicas.get(machine).filter(|_| epoch >= self.elected_epoch()) else { return };
         let is_unclean = self.awaits_unclean_leader();
         self.led = Some((epoch, machine.to_owned()));
@@ -976,7 +985,7 @@ impl Partition {
             let more = held.filter(|batch| at_base(&self.committed, batch.base_offset).is_none());
             let more: Vec<BatchInfo> = more.copied().collect();
             // It keeps what never was committed where compaction has hidden that their logs part.
-            if self.holds_uncommitted_under_compaction(machine, self.high_watermark) {
+            if self.uncommitted_under_compaction(machine, self.high_watermark).is_some() {
                 self.kept_under_compaction.insert(at);
             }
             if !more.is_empty() {
@@ -985,6 +994,8 @@ impl Partition {
             }
             return;
         }
+        // Its log may have diverged earlier, where compaction has removed the committed records.
+        let from = self.uncommitted_under_compaction(machine, from).filter(|_| is_unclean).unwrap_or(from);
         let keep = self.committed.partition_point(|batch| batch.last_offset < from);
         // It has what lies above.
         let end = if begins_behind { Offset(leader.begun_anew_at) } else { self.high_watermark };
