@@ -395,7 +395,10 @@ fn junit<'a>(scenarios: impl IntoIterator<Item = (&'a str, &'a [DoneVariant])>) 
             Claim::Fails => TestCaseStatus::non_success(NonSuccessKind::Failure),
         };
         status.set_message(variant.result());
-        TestCase::new(variant.label.as_str(), status)
+        let mut case = TestCase::new(variant.label.as_str(), status);
+        let real = variant.real.as_deref().unwrap_or("not played");
+        case.set_system_out(format!("simulated: {}\nreal: {real}", variant.simulated));
+        case
     };
     let mut report = quick_junit::Report::new("faultline");
     for (scenario, variants) in scenarios {
@@ -463,6 +466,7 @@ mod tests {
         assert!(markdown(&[&done], "Kafka").contains("| nothing lost | not observable: quorum-superset |"));
         let xml = junit([("mine", &*done.variants)]).expect("it can be written");
         assert!(xml.contains(r#"<skipped message="not observable: quorum-superset""#), "{xml}");
+        assert!(xml.contains("real: nothing lost"), "{xml}");
         assert!(serde_json::to_string(&done).expect("plain data").contains(r#""claim":"not-observable""#));
     }
 

@@ -509,13 +509,14 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
     let _ = writeln!(
         text,
         "`faultline fuzz --defects-table reports/defects.md{profile} --seed {} --jobs {}`, on {cores} cores; one core alone would \
-         have taken {:.0} minutes. Medians of {CAMPAIGNS} campaigns of at most {} seeds each, those that found nothing counted as longer \
-         than all others. Each defect is looked for in the profile whose subject it spoils. CPU time is that of the search, without \
-         shrinking; shrinking is wall time. A seed whose decisions never come to a defect was run once for all of them: it \
-         counts with what it took, as the same run would have been made again. Of what has not shown after {} seeds, \
-         variations of the seeds that come to it are tried too, as many as seeds; they count as seeds. \"Came to\" are the seeds among those tried whose \
-         decisions did. Faults are what is left of the schedule; a certificate is complete if the run passes \
-         without any one of them. A run that also fails without the defect does not count. The rule is that of the first campaign that found it.\n",
+         have taken {:.0} minutes. The figures are medians of {CAMPAIGNS} campaigns of at most {} seeds each. A campaign that \
+         found nothing counts as the longest.\n\n\
+         - Each defect is searched for in the profile of its subject.\n\
+         - After {} seeds, variations of the seeds that reached the defect are tried too. They count as seeds.\n\
+         - \"Reached\" counts the seeds in which the code made the defective decision. The others were run once for all defects.\n\
+         - CPU time is that of the search. Shrinking is wall time.\n\
+         - \"Faults\" are those left after shrinking. A certificate is complete if the run passes without any one of them.\n\
+         - A run that also fails without the defect does not count. The broken rule is that of the first campaign.\n",
         search.first_seed,
         search.jobs,
         seconds(wall_ms) / 60.0,
@@ -523,7 +524,7 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
         hunt::EASY
     );
     text.push_str(
-        "| Defect | Profile | Found | Seeds | Came to | CPU s | Broken rule | Faults | Shrinking s | Certificates |\n",
+        "| Defect | Profile | Found | Seeds | Reached | CPU s | Broken rule | Faults | Shrinking s | Certificates |\n",
     );
     text.push_str("|---|---|---|---|---|---|---|---|---|---|\n");
     for defect in defects {

@@ -141,7 +141,7 @@ impl Cause {
             Cause::LastReplicaLostPower | Cause::InSyncReplicaLostPower => "records in page caches (flush.messages)",
             Cause::DiskReplaced => "a replaced disk",
             Cause::UntrustedDisk => "a disk that does not keep its data",
-            Cause::NotHeardOfLoss | Cause::MissedDeposition => "a leader that has not heard of its successor",
+            Cause::NotHeardOfLoss => "a leader that has not heard of its successor",
             Cause::ElrCleared => "a change of min.insync.replicas while nobody led",
             Cause::ElrEnabledLate => "eligible leader replicas switched on while nobody led",
             Cause::EligibleButMoved => "a reassignment below min.insync.replicas",
@@ -170,6 +170,7 @@ impl Cause {
             Cause::NotVerified => "transaction.partition.verification.enable=false",
             Cause::Unregistered => "an unregistered broker",
             Cause::LockedOut
+            | Cause::MissedDeposition
             | Cause::ReturningLeader
             | Cause::RebalanceForgotten
             | Cause::BeganInFuture
