@@ -202,8 +202,8 @@ fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
     assert_eq!(loss.holders.as_deref(), Some(holders.as_slice()), "{place}: who held it");
 }
 
-/// Who holds the record at `offset` of `batch` after the first `until` events, by replaying every log; of a machine without power what it is
-/// going to come back with.
+/// Who holds the record at `offset` of `batch` after the first `until` events, by replaying every log. A machine
+/// without power holds what it will come back with.
 fn holders(trace: &[TraceEvent], until: usize, partition: &str, (batch, offset): (&BatchInfo, i64)) -> Vec<i32> {
     let mut starts: BTreeMap<&str, i64> = BTreeMap::new();
     let mut logs: BTreeMap<&str, BTreeMap<i64, BatchInfo>> = BTreeMap::new();

@@ -122,13 +122,14 @@ fn former_false_alarms_stay_silent() {
 /// In each of these scenarios a defect does harm, and the judge once accepted an unrelated event as the reason.
 #[test]
 fn unrelated_events_excuse_nothing() {
-    for (name, rules) in [
-        ("after-unclean-election", &["lost-write", "unseen"][..]),
-        ("slightly-wrong-clock", &["lost-write", "unseen"]),
-        ("power-loss-after-read", &["aborted-read"]),
-        ("power-loss-after-retry", &["nonmonotonic-send"]),
-    ] {
-        let scenario = load(format!("tests/fixtures/bugs/{name}.toml").as_ref()).expect("fixtures are valid");
+    for file in find_files(&["tests/fixtures/bugs".into()]).expect("fixtures exist") {
+        let scenario = load(&file).expect("fixtures are valid");
+        let name = scenario.name.as_str();
+        let rules: &[&str] = match name {
+            "power-loss-after-read" => &["aborted-read"],
+            "power-loss-after-retry" => &["nonmonotonic-send"],
+            _ => &["lost-write", "unseen"],
+        };
         let failure = examine(&scenario.variants[0], &run_one(&scenario, 0, scenario.seed));
         assert!(failure.is_some_and(|failure| rules.iter().any(|rule| failure.broken.contains_key(*rule))), "{name}");
     }

@@ -158,7 +158,7 @@ impl Facts<'_> {
         all.extend(self.explain_violations());
         all.extend(self.explain_clients());
         all.extend(self.explain_unavailability());
-        // A record whose key has a later value is not lost. Records that were deleted on purpose matter little more.
+        // A record whose key has a later value is not lost. So it comes last, after those that were deleted on purpose.
         let is_compacted = |explanation: &Explanation| explanation.ruling == Some(Ruling::Expected(Cause::Compacted));
         all.sort_by_key(|one| (is_compacted(one), one.ruling == Some(Ruling::Expected(Cause::Expired))));
         for explanation in all.iter_mut().filter(|one| is_compacted(one) && LOSSES.contains(&one.kind.as_str())) {

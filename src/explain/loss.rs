@@ -218,19 +218,11 @@ impl<'a> Facts<'a> {
 
     /// Why a record that the last leader holds was not read back.
     fn unread(&self, partition: &TopicPartition, offset: Offset) -> Unread {
-        let last = |what: &dyn Fn(&TraceKind) -> bool| self.case.trace.iter().rposition(|event| what(&event.what));
-        let leaderless = |at: &usize| {
-            let Some(ControllerEvent::PartitionChanged { leader, .. }) = change(&self.case.trace[*at].what) else {
-                return true;
-            };
-            *leader == BrokerId::NONE
-        };
-        let changed = last(
-            &|what| matches!(change(what), Some(ControllerEvent::PartitionChanged { partition: of, .. } | ControllerEvent::ElrCleared { partition: of }) if of == partition),
-        );
-        let events = self.case.trace.iter().enumerate();
-        let mut of_final_read =
-            events.clone().filter(|(_, event)| self.final_read_at.is_some_and(|from| from <= event.at));
+        let trace = self.case.trace;
+        let events = trace.iter().enumerate();
+        let before_final_read =
+            self.final_read_at.map_or(trace.len(), |from| trace.partition_point(|event| event.at < from));
+        let mut of_final_read = events.clone().skip(before_final_read);
         let failed = of_final_read.find_map(|(at, event)| match &event.what {
             TraceKind::ReadFailed { partition: of, error } if *of == Some(partition.name) => Some((at, error)),
             _ => None,
@@ -242,7 +234,7 @@ impl<'a> Facts<'a> {
             )) if of == partition => Some((at, *offset)),
             _ => None,
         });
-        let (cause, decision, obstacle) = if let Some(at) = changed.filter(leaderless) {
+        let (cause, decision, obstacle) = if let Some(at) = self.left_leaderless(partition) {
             let cause = self.any_moment(&partition.name, at);
             (
                 cause,
@@ -273,6 +265,21 @@ impl<'a> Facts<'a> {
             why = format!("{why} {}", ruled(&self.case.judge.violation(violation), trouble::rule(violation.name)));
         }
         Unread { summary: "The last leader has it. Nobody read it back.", cause, decision, why }
+    }
+
+    /// The controller's last event about the partition, unless that event names a leader.
+    fn left_leaderless(&self, partition: &TopicPartition) -> Option<usize> {
+        for (at, event) in self.case.trace.iter().enumerate().rev() {
+            let TraceKind::Observed(Observation::Controller(event)) = &event.what else { continue };
+            match event {
+                ControllerEvent::PartitionChanged { partition: of, leader, .. } if of == partition => {
+                    return (*leader == BrokerId::NONE).then_some(at);
+                }
+                ControllerEvent::ElrCleared { partition: of } if of == partition => return Some(at),
+                _ => {}
+            }
+        }
+        None
     }
 
     fn time(&self, at: usize) -> String {
@@ -532,10 +539,6 @@ impl<'a> Facts<'a> {
         }
         None
     }
-}
-
-fn change(what: &TraceKind) -> Option<&ControllerEvent> {
-    if let TraceKind::Observed(Observation::Controller(event)) = what { Some(event) } else { None }
 }
 
 /// `NOT_LEADER_OR_FOLLOWER`

@@ -150,11 +150,17 @@ impl Judge<'_> {
         (had_two_owners && self.clients.is_exactly_once(output, value)).then_some(Cause::NotLetGo)
     }
 
-    /// Why the operation `reader` may have got a record that its producer had not committed. `is_in_log`: the record was
-    /// appended, so that `read_uncommitted` shows it.
-    fn excuse_uncommitted_read(&self, key: &str, value: &Json, (reader, is_in_log): (u64, bool)) -> Option<Cause> {
+    /// Why the operation `reader` may have got a record that its producer had not committed. `isolation_counts` says
+    /// whether `read_uncommitted` can excuse this kind of read.
+    fn excuse_uncommitted_read(
+        &self,
+        key: &str,
+        value: &Json,
+        (reader, isolation_counts): (u64, bool),
+    ) -> Option<Cause> {
         let reader = self.history.get(reader as usize)?;
-        let excuse = self.clients.excuse_aborted_read(reader.process).filter(|_| is_in_log && self.has_transactions);
+        let excuse =
+            self.clients.excuse_aborted_read(reader.process).filter(|_| isolation_counts && self.has_transactions);
         let excuse = excuse.or_else(|| self.transactions.excuse_outcome(key, value.as_u64()?));
         // Without the record of its coordinator, a transaction ends with the next one of the same producer.
         excuse.or_else(|| self.excuse_torn_transaction(key, value.as_u64(), Time::from_nanos(reader.time)))

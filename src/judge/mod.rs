@@ -683,8 +683,8 @@ impl<'a> Judge<'a> {
         partition.ack(acknowledged).is_some_and(|ack| partition.is_uncommitted(ack))
     }
 
-    /// When a replica first deleted this offset, and was allowed to. Retention by time deletes no record that is younger than `retention.ms`; retention by size leaves `retention.bytes`
-    /// (`UnifiedLog.deleteRetentionSizeBreachedSegments`).
+    /// When a replica first deleted this offset, and was allowed to. Retention by time deletes no record that is younger than
+    /// `retention.ms`. Retention by size leaves `retention.bytes` (`UnifiedLog.deleteRetentionSizeBreachedSegments`).
     fn expired_at(&self, key: &str, partition: &Partition, offset: Offset, sent_at: Time) -> Option<Time> {
         let rules = self.topics.get(topic_of(key))?;
         let is_old = |expiry: &Expiry| {

@@ -995,7 +995,7 @@ impl Partition {
             return;
         }
         // Its log may have diverged earlier, where compaction has removed the committed records.
-        let from = self.uncommitted_under_compaction(machine, from).filter(|_| is_unclean).unwrap_or(from);
+        let from = if is_unclean { self.uncommitted_under_compaction(machine, from).unwrap_or(from) } else { from };
         let keep = self.committed.partition_point(|batch| batch.last_offset < from);
         // It has what lies above.
         let end = if begins_behind { Offset(leader.begun_anew_at) } else { self.high_watermark };

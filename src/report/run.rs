@@ -248,9 +248,8 @@ impl RunReport {
     }
 
     /// The invariant that this run is about: a bug broke it, the scenario claims that it breaks, or nothing could be sent.
-    /// `None` if records were lost,
-    /// skipped or duplicated, because that matters more. An aborted read always counts, unless its consumer asked for uncommitted
-    /// records.
+    /// `None` if records were lost, skipped or duplicated, because that matters more. An aborted read always counts, unless its
+    /// consumer asked for uncommitted records.
     pub fn broken_rule(&self) -> Option<&judge::Finding> {
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         if self.destroyed() + self.groups.unwrap_or_default().skipped + duplicated > 0 {

@@ -192,7 +192,8 @@ impl Standstill {
     /// A shorter one is not checked.
     pub const SHORTEST: Duration = Duration::from_secs(30);
 
-    /// A consumer gets a committed record soon, unless a fault is in force or has just ended. `waits`: what its settings add.
+    /// Reports a consumer that waited too long for a committed record. The limit is [`Self::SHORTEST`] plus `waits`, the
+    /// consumer's own timeouts. Time during and just after a fault does not count.
     pub fn check(&self, trace: &[TraceEvent], waits: Duration) -> Option<Breach> {
         let Standstill { consumer, partition, position, from, to } = *self;
         let mut committed_at = None;
