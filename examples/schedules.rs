@@ -3,8 +3,8 @@
 //!
 //! `cargo test --release --example schedules`
 
-use faultline::scenario;
-use faultline::strategy::check;
+use faultline_fuzz::check;
+use faultline_scenario as scenario;
 
 const SHOP: &str = r#"# No acknowledged order is lost.
 duration = "12s"
@@ -31,7 +31,8 @@ fn main() {
 
 #[cfg(test)]
 mod tests {
-    use faultline::strategy::{Profile, schedules};
+    use faultline_fuzz::Profile;
+    use faultline_fuzz::generate::schedules;
     use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
 
     use super::*;

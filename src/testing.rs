@@ -17,16 +17,15 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::fuzz::shrink::{fewest_faults, unexpected_in};
-use crate::fuzz::{single, written};
-use crate::judge::{Failure, Signature};
-use crate::lab::outcome::{Contents, RunOutcome};
-use crate::lab::programs::Programs;
-use crate::lab::run::run_with;
-use crate::report::{Detail, Look, RunReport, human};
-use crate::scenario::{Scenario, Workload, load, parse, render};
-
-pub use crate::lab::outcome::Content as Record;
+use faultline_fuzz::shrink::{fewest_faults, unexpected_in};
+use faultline_fuzz::{reparsed, single};
+use faultline_judge::{Failure, Signature};
+use faultline_report::{Detail, Look, RunReport, human};
+use faultline_runner::programs::Programs;
+use faultline_runner::run::run_with;
+use faultline_scenario::{Scenario, Workload, load, parse, render};
+pub use faultline_trace::outcome::Content as Record;
+use faultline_trace::outcome::{Contents, RunOutcome};
 
 /// Runs this seed and no other: what a failing test says.
 const SEED: &str = "FAULTLINE_SEED";
@@ -201,7 +200,7 @@ impl Test {
         let judge = |scenario: &Scenario, outcome: &RunOutcome| self.failure(scenario, 0, outcome);
         // With fewer replicas, for example, the user's check would fail for another reason.
         let (small, failure) = fewest_faults(&run, single, failure, &judge);
-        let small = written(&small).unwrap_or(small);
+        let small = reparsed(&small).unwrap_or(small);
         let report = RunReport::of(&small, 0, &run(&small, small.seed));
         let file = target_dir().join(format!("{}-{seed}.toml", small.name));
         let comment = format!("Shrunk from {}, seed {seed}: {}", scenario.file, failure.signature);

@@ -200,7 +200,7 @@ fn several_scenarios_share_a_report_that_can_be_replayed() {
 
 #[test]
 fn defects_are_listed_with_the_scenarios_that_show_them() {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let here = Path::new(env!("FAULTLINE_ROOT"));
     let output = faultline(&["defects", "--format", "json"], here);
     assert_eq!(code(&output), 0);
     let listed: Value = serde_json::from_slice(&output.stdout).expect("stdout is JSON");

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use faultline::lab::run::run_one;
-use faultline::scenario::{Scenario, find_files, load};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, find_files, load};
 
 /// Twenty with `--release`, and then also alone; unoptimised a run takes ten times as long.
 const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 20 };
@@ -20,7 +20,7 @@ const ONE_IN: usize = if cfg!(debug_assertions) { 25 } else { 1 };
 type Digests = BTreeMap<(String, String, u64), String>;
 
 fn files() -> Vec<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     find_files(&[dir]).expect("scenarios/ holds scenarios").into_iter().step_by(ONE_IN).collect()
 }
 
@@ -98,7 +98,7 @@ fn one_run_repeated_in_a_busy_process_is_the_same_every_time() {
 
 /// What is shipped is as expected under its own seed.
 fn in_another_process(scenarios: &[Scenario]) -> Digests {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    let root = PathBuf::from(env!("FAULTLINE_ROOT"));
     let out = tempfile::tempdir().expect("a directory for the reports");
     let output = Command::new(env!("CARGO_BIN_EXE_faultline"))
         .current_dir(&root)

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const ROOT: &str = env!("FAULTLINE_ROOT");
 
 /// README and everything in docs, with their text.
 fn documents() -> Vec<(PathBuf, String)> {

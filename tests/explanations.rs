@@ -6,20 +6,19 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use faultline::config::MetadataVersion;
-use faultline::defect::{Defect, Defects};
-use faultline::explain::{self, Case, Explanation, Wanted};
-use faultline::fuzz::Profile;
-use faultline::fuzz::campaign;
-use faultline::fuzz::shrink::unexcused;
-use faultline::judge::{Ruling, examine};
-use faultline::lab::outcome::RunOutcome;
-use faultline::lab::run::run_one;
-use faultline::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
-use faultline::protocol::BrokerId;
-use faultline::report::RunReport;
-use faultline::scenario::{Scenario, find_files, load};
-use faultline::trace::{TraceEvent, TraceKind};
+use faultline_config::MetadataVersion;
+use faultline_fuzz::shrink::unexcused;
+use faultline_fuzz::{Profile, campaign};
+use faultline_judge::{Ruling, examine};
+use faultline_protocol::BrokerId;
+use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
+use faultline_report::RunReport;
+use faultline_report::explain::{self, Case, Explanation, Wanted};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, find_files, load};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{TraceEvent, TraceKind};
 
 /// Seeds that every variant of every scenario is run under, beside the scenario's own.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=if cfg!(debug_assertions) { 1 } else { 4 };

@@ -4,17 +4,17 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use faultline::defect::{Defect, Defects};
-use faultline::fuzz::Profile;
-use faultline::fuzz::campaign::{self, try_seed};
-use faultline::fuzz::found::{self, Origin};
-use faultline::fuzz::generate::{scenario, scenarios, variation};
-use faultline::fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
-use faultline::fuzz::table::{self, CampaignResult, Kept, Search};
-use faultline::judge::examine;
-use faultline::lab::run::run_one;
-use faultline::report::{RunReport, Verdict};
-use faultline::scenario::{Scenario, Workload, find_files, load, parse, render};
+use faultline_fuzz::Profile;
+use faultline_fuzz::campaign::{self, try_seed};
+use faultline_fuzz::found::{self, Origin};
+use faultline_fuzz::generate::{scenario, scenarios, variation};
+use faultline_fuzz::shrink::{Budget, Shrunk, shrink, unexcused};
+use faultline_fuzz::table::{self, CampaignResult, Kept, Search};
+use faultline_judge::examine;
+use faultline_protocol::defect::{Defect, Defects};
+use faultline_report::{RunReport, Verdict};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Workload, find_files, load, parse, render};
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
 

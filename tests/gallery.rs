@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const ROOT: &str = env!("FAULTLINE_ROOT");
 
 /// The failures, from the most common one to the rarest: a scenario of `scenarios/guarantees`, and the head of its column.
 const FAILURES: [(&str, &str); 4] = [

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use faultline::lesson::Lesson;
-use faultline::scenario::find_files;
+use faultline_apps::lesson::Lesson;
+use faultline_scenario::find_files;
 
 /// A lesson fits a row of the player without scrolling.
 const RECORDS_MAX: i64 = 24;

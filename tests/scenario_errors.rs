@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use faultline::scenario::{find_files, load};
+use faultline_scenario::{find_files, load};
 
 fn wrong_files() -> Vec<PathBuf> {
     find_files(&[PathBuf::from("tests/fixtures/wrong")]).expect("fixtures exist")

@@ -7,16 +7,16 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use faultline::lab::run::run_one;
-use faultline::report::{Detail, LINES_MAX, Look, RunReport, Verdict, human};
-use faultline::scenario::{Scenario, Shipped, ShippedScenario, Source, find_files, load};
+use faultline_report::{Detail, LINES_MAX, Look, RunReport, Verdict, human};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Shipped, ShippedScenario, Source, find_files, load};
 
 const NAME_LENGTH_MAX: usize = 32;
 const CLAIM_WORDS_MAX: usize = 25;
 
 /// Every scenario in a folder of its own subject. `found/` has what the fuzzer wrote, under the names that it gave.
 fn shipped() -> Vec<ShippedScenario> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let root = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     let leaked = |part: &std::ffi::OsStr| -> &'static str { part.to_string_lossy().into_owned().leak() };
     let read = |file: PathBuf| {
         let folder = file.parent().filter(|folder| **folder != *root).and_then(Path::file_name);
@@ -45,8 +45,7 @@ fn a_scenario_has_a_short_name_and_a_claim_of_one_sentence() {
 
 #[test]
 fn what_the_fuzzer_found_has_a_short_name_too() {
-    let found =
-        find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/found")]).expect("it found something");
+    let found = find_files(&[Path::new(env!("FAULTLINE_ROOT")).join("scenarios/found")]).expect("it found something");
     let is_long = |file: &&PathBuf| file.file_stem().is_some_and(|name| name.len() > NAME_LENGTH_MAX);
     assert_eq!(found.iter().filter(is_long).collect::<Vec<_>>(), Vec::<&PathBuf>::new());
 }
@@ -111,7 +110,7 @@ fn problems(report: &RunReport) -> String {
 fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
     // Unoptimised a run takes ten times as long.
     let seeds = if cfg!(debug_assertions) { 50 } else { 200 };
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+    let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     let scenario = read(&dir.join("acks/leader-power-loss.toml"));
     let (next, losses) = (AtomicU64::new(1), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
@@ -144,7 +143,7 @@ fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
 fn the_output_on_one_scenario_fits_a_screen() {
     const LOOK: Look = Look { color: false, width: 80 };
     let one_in = if cfg!(debug_assertions) { 24 } else { 1 };
-    let files = find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")]).expect("they are there");
+    let files = find_files(&[Path::new(env!("FAULTLINE_ROOT")).join("scenarios")]).expect("they are there");
     for file in files.iter().step_by(one_in) {
         let scenario = read(file);
         let run = |variant| RunReport::of(&scenario, variant, &run_one(&scenario, variant, scenario.seed));

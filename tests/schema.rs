@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use faultline::scenario::{find_files, schema};
+use faultline_scenario::{find_files, schema};
 use serde_json::{Map, Value, json};
 use toml_edit::{DocumentMut, Item};
 

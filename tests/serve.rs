@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use faultline::protocol::wire;
+use faultline_protocol::wire;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -715,7 +715,7 @@ fn a_temporary_server_disappears_with_its_records_when_its_input_closes() {
 
 #[test]
 fn a_test_in_rust_has_a_broker_of_its_own() {
-    let kafka = faultline::Server::start(&["--config", "auto.create.topics.enable=false"]);
+    let kafka = faultline_cli::Server::start(&["--config", "auto.create.topics.enable=false"]);
     ask(kafka.addresses(), &MetadataRequest::default(), 9).unwrap();
     let (address, data_dir) = (kafka.addresses().to_owned(), kafka.data_dir().to_owned());
     assert_eq!(broker(&data_dir, "pause", 1), (0, "broker-1 paused\n".to_owned()));

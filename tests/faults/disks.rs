@@ -1,9 +1,9 @@
 //! Disks: a run with the fault and one without it differ as the reference says.
 
-use faultline::lab::outcome::RunOutcome;
-use faultline::observe::{LogEvent, Observation};
-use faultline::trace::{TraceEvent, TraceKind};
-use faultline::world::Time;
+use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{TraceEvent, TraceKind};
+use faultline_world::Time;
 
 use crate::{run, run_with, slowest_ms};
 

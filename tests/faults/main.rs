@@ -4,12 +4,12 @@
 mod clocks;
 mod disks;
 
-use faultline::lab::outcome::{End, RunOutcome};
-use faultline::lab::run::run_one;
-use faultline::report::RunReport;
-use faultline::scenario::parse;
-use faultline::trace::TraceKind;
-use faultline::world::Time;
+use faultline_report::RunReport;
+use faultline_runner::run::run_one;
+use faultline_scenario::parse;
+use faultline_trace::TraceKind;
+use faultline_trace::outcome::{End, RunOutcome};
+use faultline_world::Time;
 
 /// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these faults. Without idempotence,
 /// so that no record waits for a producer id and every retry shows.
@@ -101,7 +101,7 @@ fn a_delay_loop_slows_only_a_part_of_each_period() {
     let (outcome, _) = run(&format!(
         "[[fault]]\nat = '0.3s'\ndo = 'delay-loop'\n{link}\nby = '50ms'\nperiod = '0.5s'\nduty = '20%'\nfor = '2s'"
     ));
-    let latency = faultline::report::produce_latency(&outcome.history).expect("records were acknowledged");
+    let latency = faultline_report::produce_latency(&outcome.history).expect("records were acknowledged");
     assert!(latency.p50 < 20.0 && latency.p99 >= 50.0, "{} {}", latency.p50, latency.p99);
 }
 
@@ -263,8 +263,8 @@ fn a_plain_consumer_reads_to_the_end_after_its_leader_lost_power() {
     let consumer = "[[workload]]\nkind = 'consume'\ntopic = 'orders'";
     let (outcome, _) =
         run(&format!("{consumer}\n[[fault]]\nat = '1s'\ndo = 'power-loss'\ntarget = 'leader(orders-0)'"));
-    let last_offset = |event: &faultline::history::HistoryEvent| match event.ops() {
-        [faultline::history::MicroOp::Poll { records }] => Some((event.process, records.first()?.1.last()?.0)),
+    let last_offset = |event: &faultline_trace::history::HistoryEvent| match event.ops() {
+        [faultline_trace::history::MicroOp::Poll { records }] => Some((event.process, records.first()?.1.last()?.0)),
         _ => None,
     };
     let ends: std::collections::BTreeMap<_, _> = outcome.history.iter().filter_map(last_offset).collect();

@@ -1,0 +1,532 @@
+//! TCP with length-prefixed frames, on tokio.
+//!
+//! | task | owns | ends |
+//! |---|---|---|
+//! | acceptor | the listener | with the endpoint |
+//! | connector, one per outgoing connection | the attempt | when it is established, fails or is closed |
+//! | conversation, one per connection | both halves of the socket | when either side closes or fails |
+//!
+//! All of them feed the endpoint's one inbox and wait while it is full, so a process that lags behind makes its peers'
+//! sockets fill up. A connection's socket is handed over through the inbox, so nothing of it overtakes its `Accepted`.
+//!
+//! An accepted connection is muted from each of its frames until the process has called [`RealEndpoint::unmute`] and
+//! all that it sent before is written, as in Kafka's `SocketServer`. So a peer has one request and one response in
+//! memory, and one that does not read its responses gets no other request served.
+
+use std::collections::BTreeMap;
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::AbortHandle;
+use tokio_util::task::TaskTracker;
+
+use super::request_limits::{FRAME_BYTES_MAX, RequestLimits, read_frame};
+use crate::{BytesList, ConnId, Event, HostPort, Time};
+
+/// Arrivals that wait for the process. A few per connection of a small cluster.
+const INBOX_LEN_MAX: usize = 256;
+
+/// Frames that wait for one connection's socket. A client has five requests in flight unless told otherwise, so only a
+/// peer that does not read gets there; its connection is closed.
+const OUTBOX_LEN_MAX: usize = 1_024;
+
+/// How long a peer may accept no bytes at all: `connections.max.idle.ms`.
+const WRITE_STALL_MAX: Duration = Duration::from_secs(600);
+
+/// How long the acceptor rests when the operating system refuses to accept, as when file descriptors run out.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// How often the acceptor says that it refuses connections.
+const REFUSAL_NOTE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What is read at once of small frames. A connection keeps a buffer of this size.
+const READ_BYTES: usize = 4 << 10;
+
+/// What the endpoint's tasks report.
+enum Arrival {
+    Accepted(ConnId, TcpStream),
+    Connected(ConnId, TcpStream),
+    Frame(ConnId, BytesList),
+    Closed(ConnId),
+}
+
+/// What a conversation does for the process, in order.
+enum Outgoing {
+    Frame(BytesList),
+    /// Continue reading.
+    Unmute,
+}
+
+/// A connection that is open from the process's point of view.
+struct Conn {
+    outbox: mpsc::Sender<Outgoing>,
+    /// Taken when the connection is established: until then frames wait here.
+    queued: Option<mpsc::Receiver<Outgoing>>,
+    connector: Option<AbortHandle>,
+    /// Of the peer.
+    host: String,
+}
+
+/// A connection that is being made.
+pub type Dialing = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
+
+/// How a process gets to the address of another.
+pub type Dial = Arc<dyn Fn(HostPort) -> Dialing + Send + Sync>;
+
+/// Ends when a frame may pass. An error closes the connection instead.
+pub type Passing<'a> = Pin<Box<dyn Future<Output = io::Result<()>> + Send + 'a>>;
+
+/// Delays or drops the frames of one accepted connection. `None`: the frame passes at once.
+pub trait Gate: Send + Sync {
+    fn request(&self, frame: &[u8]) -> Option<Passing<'_>>;
+    /// The response to the last request has this length.
+    fn response(&self, bytes: usize) -> Option<Passing<'_>>;
+}
+
+/// Makes the gate for a connection from this address.
+pub type Gates = Box<dyn Fn(ConnId, SocketAddr) -> Box<dyn Gate> + Send + Sync>;
+
+/// The real network as one process sees it. Dropping it closes everything; frames already sent are still written as
+/// long as the runtime lives.
+pub struct RealEndpoint {
+    conns: BTreeMap<ConnId, Conn>,
+    arrivals: mpsc::Receiver<Arrival>,
+    inbox: mpsc::Sender<Arrival>,
+    terminate: Arc<Notify>,
+    acceptor: Option<(AbortHandle, SocketAddr)>,
+    intake: Arc<RequestLimits>,
+    gates: Option<Gates>,
+    conversations: TaskTracker,
+    dial: Dial,
+}
+
+/// Asks the process behind an endpoint to stop. Cheap to clone.
+#[derive(Clone)]
+pub struct TerminateHandle {
+    terminate: Arc<Notify>,
+}
+
+impl TerminateHandle {
+    /// Delivers [`Event::Terminate`] ahead of all that waits. Calls before it is delivered count once.
+    pub fn terminate(&self) {
+        self.terminate.notify_one();
+    }
+}
+
+/// Never reused within the operating system's process.
+fn next_id() -> ConnId {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    ConnId(NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+impl RealEndpoint {
+    /// An endpoint that only opens connections.
+    #[expect(clippy::new_without_default, reason = "it belongs to the runtime around it")]
+    pub fn new() -> RealEndpoint {
+        RealEndpoint::with(RequestLimits::default())
+    }
+
+    fn with(intake: RequestLimits) -> RealEndpoint {
+        let (inbox, arrivals) = mpsc::channel(INBOX_LEN_MAX);
+        let (conns, terminate, intake) = (BTreeMap::new(), Arc::default(), Arc::new(intake));
+        let (gates, conversations) = (None, TaskTracker::new());
+        let dial: Dial = Arc::new(|to| Box::pin(async move { TcpStream::connect((to.host.as_str(), to.port)).await }));
+        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, intake, gates, conversations, dial }
+    }
+
+    /// An endpoint that also accepts connections at `listen` (port 0: any free one), and as much from them as `intake`
+    /// allows. An error is that of binding.
+    pub async fn bind(HostPort { host, port }: &HostPort, intake: RequestLimits) -> io::Result<RealEndpoint> {
+        let mut endpoint = RealEndpoint::with(intake);
+        let listener = TcpListener::bind((host.as_str(), *port)).await?;
+        let address = listener.local_addr()?;
+        let acceptor = accept(listener, endpoint.inbox.clone(), endpoint.intake.files_max);
+        endpoint.acceptor = Some((tokio::spawn(acceptor).abort_handle(), address));
+        Ok(endpoint)
+    }
+
+    /// The same, but connections are made like this: machines may have names that only the caller knows.
+    #[must_use]
+    pub fn dialing(mut self, dial: Dial) -> RealEndpoint {
+        self.dial = dial;
+        self
+    }
+
+    /// The same, but every accepted connection passes a gate.
+    #[must_use]
+    pub fn behind(mut self, gates: Gates) -> RealEndpoint {
+        self.gates = Some(gates);
+        self
+    }
+
+    /// Where it listens, if it does.
+    pub fn local_addr(&self) -> Option<SocketAddr> {
+        self.acceptor.as_ref().map(|(_, address)| *address)
+    }
+
+    pub fn terminate_handle(&self) -> TerminateHandle {
+        TerminateHandle { terminate: self.terminate.clone() }
+    }
+
+    /// The conversations: after the endpoint was dropped they end when everything is written.
+    pub fn conversations(&self) -> TaskTracker {
+        self.conversations.clone()
+    }
+
+    /// See [`Endpoint::connect`](super::super::Endpoint::connect).
+    pub fn connect(&mut self, to: &HostPort) -> ConnId {
+        let id = next_id();
+        let dialing = (self.dial)(to.clone());
+        let connector = tokio::spawn(connect(id, dialing, self.inbox.clone())).abort_handle();
+        let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
+        self.conns.insert(id, Conn { outbox, queued: Some(queued), connector: Some(connector), host: to.host.clone() });
+        id
+    }
+
+    /// See [`Endpoint::send`](super::super::Endpoint::send).
+    pub fn send(&mut self, id: ConnId, frame: BytesList) {
+        self.hand_over(id, Outgoing::Frame(frame));
+    }
+
+    /// See [`Endpoint::unmute`](super::super::Endpoint::unmute).
+    pub fn unmute(&mut self, id: ConnId) {
+        self.hand_over(id, Outgoing::Unmute);
+    }
+
+    fn hand_over(&mut self, id: ConnId, outgoing: Outgoing) {
+        let Some(conn) = self.conns.get_mut(&id) else { return };
+        match conn.outbox.try_send(outgoing) {
+            // A closed outbox: the conversation is over and its `Closed` is on its way.
+            Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => {}
+            // Dropping our sender lets the conversation end as soon as its socket takes the rest; the process must
+            // hear of it too, without waiting for a place in the inbox that it alone can empty.
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                let (closed, _) = mpsc::channel(1);
+                conn.outbox = closed;
+                let inbox = self.inbox.clone();
+                tokio::spawn(async move { inbox.send(Arrival::Closed(id)).await });
+            }
+        }
+    }
+
+    /// See [`Endpoint::close`](super::super::Endpoint::close).
+    pub fn close(&mut self, id: ConnId) {
+        if let Some(Conn { connector: Some(connector), .. }) = self.conns.remove(&id) {
+            connector.abort();
+        }
+    }
+
+    /// See [`Endpoint::peer_host`](super::super::Endpoint::peer_host).
+    pub fn peer_host(&self, id: ConnId) -> String {
+        self.conns.get(&id).map_or_else(String::new, |conn| conn.host.clone())
+    }
+
+    /// See [`Endpoint::next`](super::super::Endpoint::next).
+    pub async fn next(&mut self, deadline: Option<Time>) -> Option<Event> {
+        let deadline = deadline.and_then(|at| super::epoch().checked_add(at - Time::ZERO));
+        match deadline {
+            Some(at) => tokio::time::timeout_at(at.into(), self.next_event()).await.ok(),
+            None => Some(self.next_event().await),
+        }
+    }
+
+    async fn next_event(&mut self) -> Event {
+        loop {
+            let arrival = {
+                let terminate = pin!(self.terminate.notified());
+                let arrival = pin!(self.arrivals.recv());
+                match select(terminate, arrival).await {
+                    Either::Left(((), _)) => return Event::Terminate,
+                    Either::Right((arrival, _)) => arrival.expect("the endpoint holds a sender of its inbox"),
+                }
+            };
+            if let Some(event) = self.admit(arrival) {
+                return event;
+            }
+        }
+    }
+
+    /// Takes note of an arrival; none if the process closed the connection meanwhile.
+    fn admit(&mut self, arrival: Arrival) -> Option<Event> {
+        match arrival {
+            Arrival::Accepted(id, stream) => {
+                let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
+                let host = stream.peer_addr().map_or_else(|_| String::new(), |address| address.ip().to_string());
+                self.conns.insert(id, Conn { outbox, queued: None, connector: None, host });
+                self.converse(id, stream, queued, Some(self.intake.clone()));
+                Some(Event::Accepted(id))
+            }
+            Arrival::Connected(id, stream) => {
+                let conn = self.conns.get_mut(&id)?;
+                conn.connector = None;
+                let queued = conn.queued.take().expect("a connection is established once");
+                self.converse(id, stream, queued, None);
+                Some(Event::Connected(id))
+            }
+            Arrival::Frame(id, frame) => self.conns.contains_key(&id).then_some(Event::Frame(id, frame)),
+            Arrival::Closed(id) => self.conns.remove(&id).map(|_| Event::Closed(id)),
+        }
+    }
+
+    fn converse(
+        &self,
+        id: ConnId,
+        stream: TcpStream,
+        outbox: mpsc::Receiver<Outgoing>,
+        intake: Option<Arc<RequestLimits>>,
+    ) {
+        let gates = self.gates.as_ref().filter(|_| intake.is_some());
+        let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(id, peer));
+        self.conversations.spawn(converse(id, stream, outbox, self.inbox.clone(), intake, gate));
+    }
+}
+
+impl Drop for RealEndpoint {
+    fn drop(&mut self) {
+        if let Some((acceptor, _)) = &self.acceptor {
+            acceptor.abort();
+        }
+        for connector in self.conns.values().filter_map(|conn| conn.connector.as_ref()) {
+            connector.abort();
+        }
+    }
+}
+
+/// `files_max`: a connection is refused when so many files are open. The rest is for logs, which must not run out of
+/// them because of idle clients.
+async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: i32) {
+    let mut said_at: Option<tokio::time::Instant> = None;
+    let mut say = |reason: &dyn std::fmt::Display| {
+        if said_at.is_none_or(|at| at.elapsed() >= REFUSAL_NOTE_INTERVAL) {
+            said_at = Some(tokio::time::Instant::now());
+            tracing::warn!("connections are refused: {reason}");
+        }
+    };
+    loop {
+        match listener.accept().await {
+            // The system gives out the lowest free number: all below this one are open.
+            Ok((stream, _)) if stream.as_raw_fd() >= files_max => {
+                say(&format_args!("{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"));
+            }
+            Ok((stream, _)) => {
+                if inbox.send(Arrival::Accepted(next_id(), stream)).await.is_err() {
+                    return;
+                }
+            }
+            Err(error) => {
+                say(&error);
+                tokio::time::sleep(ACCEPT_RETRY).await;
+            }
+        }
+    }
+}
+
+async fn connect(id: ConnId, dialing: Dialing, inbox: mpsc::Sender<Arrival>) {
+    let arrival = match dialing.await {
+        Ok(stream) => Arrival::Connected(id, stream),
+        Err(error) => {
+            tracing::debug!(%error, "cannot connect");
+            Arrival::Closed(id)
+        }
+    };
+    // No receiver: the endpoint was dropped.
+    let _ = inbox.send(arrival).await;
+}
+
+/// Moves frames both ways until the peer closes, either direction fails, or our side has closed and all is written.
+/// `intake`: of an accepted connection.
+async fn converse(
+    id: ConnId,
+    stream: TcpStream,
+    outbox: mpsc::Receiver<Outgoing>,
+    inbox: mpsc::Sender<Arrival>,
+    intake: Option<Arc<RequestLimits>>,
+    gate: Option<Box<dyn Gate>>,
+) {
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "cannot set TCP_NODELAY");
+    }
+    let (reader, writer) = stream.into_split();
+    let turn = Notify::new();
+    let muted = intake.as_deref().map(|intake| (intake, &turn));
+    let is_closed_by_us = {
+        let reading = pin!(read_frames(id, reader, &inbox, muted, gate.as_deref()));
+        let writing = pin!(write_frames(writer, outbox, &turn, gate.as_deref()));
+        match select(reading, writing).await {
+            Either::Left((result, _)) => {
+                if let Err(error) = result {
+                    tracing::debug!(%error, ?id, "cannot read from a connection");
+                }
+                false
+            }
+            Either::Right((Ok(()), _)) => true,
+            Either::Right((Err(error), _)) => {
+                tracing::debug!(%error, ?id, "cannot write to a connection");
+                false
+            }
+        }
+    };
+    if !is_closed_by_us {
+        // No receiver: the endpoint was dropped.
+        let _ = inbox.send(Arrival::Closed(id)).await;
+    }
+}
+
+/// Ends with `Ok` when the peer has closed its side. `muted`: after each frame, wait for the notification.
+async fn read_frames(
+    id: ConnId,
+    reader: impl AsyncRead + Unpin,
+    inbox: &mpsc::Sender<Arrival>,
+    muted: Option<(&RequestLimits, &Notify)>,
+    gate: Option<&dyn Gate>,
+) -> io::Result<()> {
+    let mut reader = BufReader::with_capacity(READ_BYTES, reader);
+    while let Some(frame) = read_frame(&mut reader, muted.map(|(intake, _)| intake)).await? {
+        if let Some(passing) = gate.and_then(|gate| gate.request(&frame)) {
+            passing.await?;
+        }
+        if inbox.send(Arrival::Frame(id, frame.into())).await.is_err() {
+            // The endpoint was dropped: what it sent before is still being written.
+            std::future::pending::<()>().await;
+        }
+        if let Some((_, turn)) = muted {
+            turn.notified().await;
+        }
+    }
+    Ok(())
+}
+
+/// Ends with `Ok` when our side has closed and everything is written. The pieces of a frame go to the socket as they are
+/// (`writev`): those of a file may be mapped, and only the kernel can tell if the file has been cut below them.
+async fn write_frames(
+    mut writer: impl AsyncWrite + Unpin,
+    mut outbox: mpsc::Receiver<Outgoing>,
+    turn: &Notify,
+    gate: Option<&dyn Gate>,
+) -> io::Result<()> {
+    while let Some(outgoing) = outbox.recv().await {
+        let Outgoing::Frame(frame) = outgoing else {
+            turn.notify_one();
+            continue;
+        };
+        if frame.len() > FRAME_BYTES_MAX {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the frame is too long to send"));
+        }
+        if let Some(passing) = gate.and_then(|gate| gate.response(frame.len())) {
+            passing.await?;
+        }
+        let length = u32::try_from(frame.len()).expect("FRAME_BYTES_MAX fits 32 bits").to_be_bytes();
+        write_all(&mut writer, &length, &frame).await?;
+    }
+    bounded(writer.shutdown()).await
+}
+
+/// Linux takes so many pieces at once (`IOV_MAX`).
+const PIECES_MAX: usize = 1_024;
+
+async fn write_all(writer: &mut (impl AsyncWrite + Unpin), length: &[u8], frame: &BytesList) -> io::Result<()> {
+    let mut pieces = std::iter::once(length).chain(frame.pieces().map(|piece| &piece[..]));
+    loop {
+        let mut slices: Vec<IoSlice<'_>> = pieces.by_ref().take(PIECES_MAX).map(IoSlice::new).collect();
+        if slices.is_empty() {
+            return Ok(());
+        }
+        let mut left = &mut slices[..];
+        // Drops what is empty, too.
+        IoSlice::advance_slices(&mut left, 0);
+        while !left.is_empty() {
+            let written = bounded(writer.write_vectored(left)).await?;
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            IoSlice::advance_slices(&mut left, written);
+        }
+    }
+}
+
+/// Fails when the peer takes nothing for [`WRITE_STALL_MAX`].
+async fn bounded<T>(writing: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    match tokio::time::timeout(WRITE_STALL_MAX, writing).await {
+        Ok(result) => result,
+        Err(_elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes no bytes")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use bytes::Bytes;
+
+    use super::*;
+
+    /// A socket that takes a little at a time, and notes where in memory it came from.
+    #[derive(Default)]
+    struct Socket {
+        taken: Vec<u8>,
+        from: Vec<*const u8>,
+    }
+
+    const TAKES: usize = 5_000;
+
+    impl AsyncWrite for Socket {
+        fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+        }
+
+        fn poll_write_vectored(
+            mut self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            slices: &[IoSlice<'_>],
+        ) -> Poll<io::Result<usize>> {
+            assert!(slices.len() <= PIECES_MAX);
+            let mut left = TAKES;
+            for slice in slices {
+                let some = slice.len().min(left);
+                self.taken.extend_from_slice(&slice[..some]);
+                self.from.push(slice.as_ptr());
+                left -= some;
+            }
+            Poll::Ready(Ok(TAKES - left))
+        }
+
+        fn is_write_vectored(&self) -> bool {
+            true
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[tokio::test]
+    async fn the_pieces_of_a_frame_go_to_the_socket_as_they_are() {
+        let pieces: Vec<Bytes> = (0..3_000).map(|n| vec![n as u8; 10 + n % 7].into()).collect();
+        let mut frame = BytesList::new();
+        pieces.iter().for_each(|piece| frame.push(piece.clone()));
+        let (outbox, queued) = mpsc::channel(2);
+        outbox.try_send(Outgoing::Frame(frame.clone())).unwrap();
+        outbox.try_send(Outgoing::Frame(Bytes::from_static(b"small").into())).unwrap();
+        drop(outbox);
+        let mut socket = Socket::default();
+        write_frames(&mut socket, queued, &Notify::new(), None).await.unwrap();
+        let length = |len: usize| (len as u32).to_be_bytes();
+        let expected = [&length(frame.len())[..], &frame.to_bytes(), &length(5), b"small"].concat();
+        assert_eq!(socket.taken, expected);
+        assert!(pieces.iter().all(|piece| socket.from.contains(&piece.as_ptr())), "a piece was copied first");
+    }
+}

@@ -1,0 +1,113 @@
+//! A real directory that fails on purpose, by the rules of the simulated disk. It outlives the processes that use it.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fs, io};
+
+use crate::sim::disk::fault::{Counts, Faults, Operation, Struck, eio, no_space};
+use crate::sim::{DiskFault, DiskScope};
+
+pub struct FaultyDisk {
+    root: PathBuf,
+    /// The directories below the root that belong to this machine.
+    log_dirs: Vec<PathBuf>,
+    condition: Mutex<Condition>,
+}
+
+#[derive(Default)]
+pub(super) struct Condition {
+    pub faults: Faults,
+    /// How many bytes of a file are synced, if not all. The key is the inode, because files are renamed.
+    pub durable_bytes: BTreeMap<u64, u64>,
+    has_failed: bool,
+}
+
+impl FaultyDisk {
+    pub fn new(root: PathBuf, log_dirs: Vec<PathBuf>) -> Arc<FaultyDisk> {
+        Arc::new(FaultyDisk { root, log_dirs, condition: Mutex::default() })
+    }
+
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// Whether [`FaultyDisk::begin`] can do this. The others need a simulated page cache or clock.
+    pub fn supports(fault: &DiskFault) -> bool {
+        !matches!(fault, DiskFault::ReadShort | DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Stall)
+    }
+
+    /// Returns the id for [`FaultyDisk::end`].
+    pub fn begin(&self, fault: DiskFault, scope: DiskScope) -> u64 {
+        let used = self.used_bytes(&|path| scope.matches(path));
+        self.condition().faults.begin(fault, scope, used)
+    }
+
+    pub fn end(&self, id: u64) {
+        self.condition().faults.end(id);
+    }
+
+    pub fn end_all(&self) {
+        self.condition().faults.end_all();
+    }
+
+    /// Whether a fault has made an operation fail.
+    pub fn has_failed(&self) -> bool {
+        self.condition().has_failed
+    }
+
+    /// Truncates every file to what was synced. No process may be using the medium.
+    pub fn lose_power(&self) -> io::Result<()> {
+        let durable_bytes = std::mem::take(&mut self.condition().durable_bytes);
+        for (path, file) in self.files() {
+            if let Some(bytes) = durable_bytes.get(&file.ino()).filter(|bytes| **bytes < file.len()) {
+                fs::File::options().write(true).open(path)?.set_len(*bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn condition(&self) -> MutexGuard<'_, Condition> {
+        self.condition.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Applies the faults to an operation that is about to happen.
+    pub(super) fn strike(&self, operation: Operation, path: &Path) -> io::Result<Struck> {
+        let mut condition = self.condition();
+        if condition.faults.is_empty() {
+            return Ok(Struck::default());
+        }
+        let (faults, path) = (&mut condition.faults, self.name_of(path));
+        let result = faults.strike(super::now(), operation, &path).and_then(|struck| match operation {
+            Operation::Write { bytes } if !faults.has_space(&path, bytes, |counts| self.used_bytes(counts)) => {
+                Err(no_space())
+            }
+            Operation::Sync if struck.sync_failed => Err(eio()),
+            Operation::Read { .. } | Operation::Write { .. } | Operation::Sync => Ok(struck),
+        });
+        condition.has_failed |= result.is_err();
+        result
+    }
+
+    /// A file of faults knows only one log directory, `data`.
+    fn name_of(&self, path: &Path) -> String {
+        let below = self.log_dirs.iter().find_map(|log_dir| path.strip_prefix(log_dir).ok());
+        format!("data/{}", below.unwrap_or(path).display())
+    }
+
+    fn files(&self) -> BTreeMap<PathBuf, fs::Metadata> {
+        self.log_dirs.iter().flat_map(|log_dir| files(log_dir)).collect()
+    }
+
+    fn used_bytes(&self, counts: &Counts<'_>) -> u64 {
+        self.files().iter().filter(|(path, _)| counts(&self.name_of(path))).map(|(_, file)| file.len()).sum()
+    }
+}
+
+/// All files below a directory, except those that are deleted meanwhile.
+fn files(directory: &Path) -> Vec<(PathBuf, fs::Metadata)> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let entries = entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
+    entries.flat_map(|(path, entry)| if entry.is_dir() { files(&path) } else { vec![(path, entry)] }).collect()
+}

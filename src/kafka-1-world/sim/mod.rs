@@ -1,0 +1,502 @@
+//! The simulated world: time, network, disk and randomness as a function of one seed.
+//!
+//! A run is one loop on one thread (`scheduler` has the order in which processes continue). The laboratory turns the world through
+//! [`Simulation`]; processes see it through `World` and `Endpoint` only. Programs of others, whose code reads clocks and
+//! draws numbers as it likes, run on madsim, which answers them (`programs`).
+//!
+//! Equal seeds give equal runs, whatever else the host's process does. Draws are taken from streams named by their use
+//! (a link, a process).
+
+mod digest;
+pub(super) mod disk;
+mod endpoint;
+mod inbox;
+mod latency;
+mod link;
+#[cfg(test)]
+mod link_tests;
+mod model;
+mod net;
+mod pace;
+#[cfg(feature = "programs")]
+mod programs;
+mod scheduler;
+#[cfg(test)]
+mod slowness_tests;
+mod tap;
+#[cfg(test)]
+mod tap_tests;
+#[cfg(test)]
+mod tests;
+mod wall_clock;
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use self::digest::Digest;
+pub use self::disk::{
+    Change, Chooser, DiskFault, DiskScope, FaultId, Numbers, PAGE_BYTES, Pending, SimDisk, SimFile, Survival, Survivors,
+};
+pub use self::endpoint::SimEndpoint;
+pub use self::link::LinkTiming;
+pub use self::model::{
+    Direction, FrameReader, Latency, LinkConditions, LinkModel, Load, MachineModel, MessageEffect, MessageRule, Ppm,
+    SimConfig,
+};
+use self::net::{Incarnation, MachineId, Network, Stop};
+#[cfg(feature = "programs")]
+pub use self::programs::{Life, Tap};
+use self::scheduler::{Clock, Task};
+pub use self::tap::{Hit, RuleId, Tap as MessageTap};
+use self::wall_clock::WallClock;
+use super::{Endpoint, Rng, Time, World, streams};
+
+/// The name under which the supervisor draws, as a machine does under its own.
+const SUPERVISOR: &str = "lab";
+
+/// What all handles to one simulated world share.
+struct Core {
+    seed: u64,
+    clock: Clock,
+    digest: Arc<Digest>,
+    network: RefCell<Network>,
+}
+
+impl Core {
+    fn new(seed: u64, config: &SimConfig) -> Core {
+        let (clock, digest) = (Clock::default(), Arc::<Digest>::default());
+        let network = RefCell::new(Network::new(seed, config, clock.clone(), digest.clone()));
+        Core { seed, clock, digest, network }
+    }
+
+    fn network(&self) -> RefMut<'_, Network> {
+        self.network.borrow_mut()
+    }
+
+    fn rng(&self, machine: &str, incarnation: Incarnation, stream: &str) -> Rng {
+        streams::fork(self.seed, &["process", machine, &incarnation.0.to_string(), stream])
+    }
+}
+
+/// One process incarnation's handle to its machine.
+#[derive(Clone)]
+pub struct SimWorld {
+    core: Rc<Core>,
+    machine: Arc<str>,
+    disk: SimDisk,
+    wall_clock: Rc<WallClock>,
+    incarnation: Incarnation,
+    fresh_streams: Rc<AtomicU64>,
+}
+
+impl SimWorld {
+    pub fn now(&self) -> Time {
+        self.core.clock.now()
+    }
+
+    /// What this machine's wall clock shows; it may be wrong.
+    pub fn wall_clock_ms(&self) -> i64 {
+        self.wall_clock.read_ms(self.now())
+    }
+
+    pub fn rng(&self, stream: &str) -> Rng {
+        self.core.rng(&self.machine, self.incarnation, stream)
+    }
+
+    /// How many calls came before.
+    pub fn fresh_streams(&self) -> u64 {
+        self.fresh_streams.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub fn disk(&self) -> SimDisk {
+        self.disk.clone()
+    }
+}
+
+/// What the lab turns: machines, links and time of one simulated world. Cheap to clone. Machines are named as they
+/// were added; an unknown name is a panic.
+#[derive(Clone)]
+pub struct Simulation {
+    core: Rc<Core>,
+    tasks: Rc<Tasks>,
+}
+
+/// A process's whole life on its machine, from boot to exit. All that it may wait for is its endpoint and the clock.
+pub type ProcessFuture = Pin<Box<dyn Future<Output = ()>>>;
+
+type Boot = Rc<dyn Fn(World, Endpoint) -> ProcessFuture>;
+
+/// What runs in a simulated world.
+struct Tasks {
+    /// Who is running.
+    current: Cell<Task>,
+    /// By machine.
+    programs: RefCell<Vec<Program>>,
+    /// Where programs of others run beside ours.
+    #[cfg(feature = "programs")]
+    beside: RefCell<Option<programs::Beside>>,
+}
+
+struct Program {
+    boot: Boot,
+    /// None while it is being polled, too.
+    process: Option<ProcessFuture>,
+}
+
+/// Drops every process when the simulation is over, however it ends: they hold handles to it.
+struct EndOfAll(Rc<Tasks>);
+
+impl Drop for EndOfAll {
+    fn drop(&mut self) {
+        drop(self.0.programs.take());
+    }
+}
+
+/// Set when the supervisor is to continue at once: something has told it to.
+struct Call(AtomicBool);
+
+impl Wake for Call {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+// The world as a whole.
+impl Simulation {
+    /// Runs `main` (the supervisor: nemesis and judge) in a fresh simulated world to its end; processes that still run
+    /// are then no more. A panic in any process or in `main` unwinds out of this, and so does waiting for what never comes.
+    pub fn block_on<T, F: Future<Output = T>>(seed: u64, config: SimConfig, main: impl FnOnce(Simulation) -> F) -> T {
+        let (simulation, _end) = Simulation::new(seed, &config);
+        simulation.run(main(simulation.clone()))
+    }
+
+    fn new(seed: u64, config: &SimConfig) -> (Simulation, EndOfAll) {
+        let tasks = Rc::new(Tasks {
+            current: Cell::new(Task::Supervisor),
+            programs: RefCell::default(),
+            #[cfg(feature = "programs")]
+            beside: RefCell::default(),
+        });
+        (Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() }, EndOfAll(tasks))
+    }
+
+    /// Continues with the task that is due next, until the supervisor has ended.
+    fn run<T>(&self, main: impl Future<Output = T>) -> T {
+        let mut main = pin!(main);
+        let call = Arc::new(Call(AtomicBool::new(true)));
+        let waker = Waker::from(call.clone());
+        loop {
+            let task = if call.0.load(Ordering::Relaxed) {
+                Task::Supervisor
+            } else {
+                self.core.network().scheduler.advance().expect("somebody waits for something that comes")
+            };
+            if let Poll::Ready(result) = self.step(task, main.as_mut(), &call, &waker) {
+                return result;
+            }
+        }
+    }
+
+    /// Lets whose turn it is run until it waits.
+    #[inline]
+    fn step<T>(&self, task: Task, main: Pin<&mut impl Future<Output = T>>, call: &Call, waker: &Waker) -> Poll<T> {
+        self.tasks.current.set(task);
+        match task {
+            Task::Supervisor => {
+                call.0.store(false, Ordering::Relaxed);
+                return main.poll(&mut Context::from_waker(waker));
+            }
+            Task::Kernels => self.core.network().run_kernels(),
+            Task::Process(machine) => self.poll_machine(machine),
+        }
+        Poll::Pending
+    }
+
+    /// Lets a machine's process run until it waits.
+    fn poll_machine(&self, machine: MachineId) {
+        if !self.core.network().is_going_on(machine) {
+            return;
+        }
+        let process = self.tasks.programs.borrow_mut()[machine.index()].process.take();
+        let Some(mut process) = process else { return };
+        match process.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Pending => self.tasks.programs.borrow_mut()[machine.index()].process = Some(process),
+            Poll::Ready(()) => self.core.network().stop(machine, Stop::Process),
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.core.clock.now()
+    }
+
+    pub async fn sleep_until(&self, deadline: Time) {
+        poll_fn(|_| {
+            if self.now() >= deadline {
+                return Poll::Ready(());
+            }
+            self.wake_by(deadline);
+            Poll::Pending
+        })
+        .await;
+    }
+
+    /// Has the running task polled again at `deadline`, or before.
+    pub fn wake_by(&self, deadline: Time) {
+        self.core.network().scheduler.arm(self.tasks.current.get(), deadline);
+    }
+
+    /// A stream of the supervisor's own, by name.
+    pub fn rng(&self, stream: &str) -> Rng {
+        self.core.rng(SUPERVISOR, Incarnation(0), stream)
+    }
+
+    /// Frames delivered so far.
+    pub fn frames(&self) -> u64 {
+        self.core.network().frames()
+    }
+
+    /// Rolling digest over every delivery, disk change and process start or stop so far.
+    pub fn digest(&self) -> u64 {
+        self.core.digest.value()
+    }
+}
+
+// Machines.
+impl Simulation {
+    /// Adds a machine and boots its process. `boot` is called again at each start. A machine that
+    /// `listens` accepts connections on any port while its process runs.
+    pub fn add_machine(&self, name: &str, listens: bool, boot: impl Fn(World, Endpoint) -> ProcessFuture + 'static) {
+        let machine = self.core.network().add_machine(name, listens);
+        self.tasks.programs.borrow_mut().push(Program { boot: Rc::new(boot), process: None });
+        self.boot(machine);
+    }
+
+    fn boot(&self, machine: MachineId) {
+        self.core.network().start(machine);
+        let boot = self.tasks.programs.borrow()[machine.index()].boot.clone();
+        let (world, endpoint) = self.core.handles(machine);
+        let process = boot(world, endpoint);
+        self.tasks.programs.borrow_mut()[machine.index()].process = Some(process);
+    }
+
+    fn forget_process(&self, machine: MachineId) {
+        let process = self.tasks.programs.borrow_mut()[machine.index()].process.take();
+        // Whatever it holds goes when nothing is borrowed any more.
+        drop(process);
+    }
+
+    /// The process is running (paused counts as running).
+    pub fn is_running(&self, name: &str) -> bool {
+        let network = self.core.network();
+        network.machine(network.find(name)).is_running
+    }
+
+    /// Kills the process; the page cache stays, peers' connections are reset by the machine. No-op if none runs.
+    pub fn kill(&self, name: &str) {
+        let machine = self.find(name);
+        self.core.network().stop(machine, Stop::Process);
+        self.forget_process(machine);
+    }
+
+    /// Cuts the machine's power: what was not synced is dropped; the machine is silent until `start`.
+    pub fn power_off(&self, name: &str) {
+        self.power_off_choosing(name, &mut |pending| vec![false; pending.changes.len()]);
+    }
+
+    /// As [`Simulation::power_off`], but of what was not synced some may have reached the medium: what does is drawn
+    /// from a stream of the machine's.
+    pub fn power_off_leaving(&self, name: &str, survivors: Survivors) {
+        let mut rng = {
+            let network = self.core.network();
+            let machine = network.machine(network.find(name));
+            self.core.rng(&machine.name, machine.incarnation, "power-loss")
+        };
+        self.power_off_choosing(name, &mut |pending| survivors.choose(pending, &mut rng));
+    }
+
+    /// As [`Simulation::power_off`], but `choose` says what survives of the pending changes.
+    pub fn power_off_choosing(&self, name: &str, choose: &mut Chooser<'_>) {
+        let machine = self.find(name);
+        {
+            let mut network = self.core.network();
+            network.lose_power(machine);
+            network.machine(machine).disk.lose_power(choose);
+        }
+        self.forget_process(machine);
+    }
+
+    /// Boots the process again, with power. No-op if it runs.
+    pub fn start(&self, name: &str) {
+        if !self.is_running(name) {
+            self.boot(self.find(name));
+        }
+    }
+
+    /// Freezes the process until `resume`; its machine still accepts connections and receives. No-op if it does not run.
+    pub fn pause(&self, name: &str) {
+        let machine = self.find(name);
+        self.core.network().pause(machine);
+    }
+
+    pub fn resume(&self, name: &str) {
+        let machine = self.find(name);
+        self.core.network().resume(machine);
+    }
+
+    /// Delivers [`Event::Terminate`](super::Event::Terminate) to the process. No-op if it does not run.
+    pub fn terminate(&self, name: &str) {
+        let mut network = self.core.network();
+        let machine = network.find(name);
+        network.terminate(machine);
+    }
+
+    /// Where others find a machine. Its name, which always leads to it, unless the simulation has addresses.
+    pub fn address_of(&self, name: &str) -> String {
+        let network = self.core.network();
+        network.address_of(network.find(name))
+    }
+
+    /// Gives a machine another address. Nobody responds at the last one any more; what is connected stays so.
+    pub fn change_address(&self, name: &str) {
+        let mut network = self.core.network();
+        let machine = network.find(name);
+        network.change_address(machine);
+    }
+
+    /// Every address that a machine ever had leads to it again.
+    pub fn restore_addresses(&self, name: &str) {
+        let mut network = self.core.network();
+        let machine = network.find(name);
+        network.restore_addresses(machine);
+    }
+
+    /// Reads a machine's disk, as its page cache holds it, from outside, for the omniscient observer. Read-only.
+    pub fn disk(&self, name: &str) -> SimDisk {
+        let network = self.core.network();
+        SimDisk { disk: network.machine(network.find(name)).disk.clone(), incarnation: None }
+    }
+
+    fn find(&self, name: &str) -> MachineId {
+        self.core.network().find(name)
+    }
+}
+
+impl Core {
+    /// The handles of the process that is being started on a machine.
+    fn handles(self: &Rc<Core>, machine: MachineId) -> (World, Endpoint) {
+        let network = self.network();
+        let machine_state = network.machine(machine);
+        let incarnation = machine_state.incarnation;
+        let world = SimWorld {
+            core: self.clone(),
+            machine: machine_state.name.clone(),
+            disk: SimDisk { disk: machine_state.disk.clone(), incarnation: Some(incarnation) },
+            wall_clock: machine_state.wall_clock.clone(),
+            incarnation,
+            fresh_streams: Rc::default(),
+        };
+        let endpoint = SimEndpoint { core: self.clone(), machine, incarnation };
+        (World::Sim(world), Endpoint::Sim(endpoint))
+    }
+}
+
+// Links.
+impl Simulation {
+    /// Cuts the directed link: frames on it wait for retransmission until `unblock`.
+    pub fn block(&self, from: &str, to: &str) {
+        let mut network = self.core.network();
+        let (from, to) = (network.find(from), network.find(to));
+        network.block(from, to);
+    }
+
+    pub fn unblock(&self, from: &str, to: &str) {
+        let mut network = self.core.network();
+        let (from, to) = (network.find(from), network.find(to));
+        network.unblock(from, to);
+    }
+
+    /// What faults add to the directed link, for what is sent on it from now on; it replaces what was set before.
+    pub fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
+        let mut network = self.core.network();
+        let (from, to) = (network.find(from), network.find(to));
+        network.set_conditions(from, to, conditions);
+    }
+
+    /// Removes every block, condition and message rule.
+    pub fn heal(&self) {
+        self.core.network().heal();
+    }
+}
+
+// Messages. All of it panics unless the simulation has a [`FrameReader`].
+impl Simulation {
+    /// From now on the rule does what it says to the messages that it names. Of several that fit, the oldest does.
+    pub fn add_rule(&self, rule: MessageRule) -> RuleId {
+        self.tap(|tap| tap.add(rule))
+    }
+
+    /// No-op if the rule is gone.
+    pub fn remove_rule(&self, id: RuleId) {
+        self.tap(|tap| tap.remove(id));
+    }
+
+    /// What rules did since the last call.
+    pub fn take_hits(&self) -> Vec<Hit> {
+        self.tap(tap::Tap::take_hits)
+    }
+
+    /// Has `notify` called at every hit, while the network is locked: it may wake a task, no more.
+    pub fn on_hit(&self, notify: impl Fn() + 'static) {
+        self.tap(|tap| tap.on_hit(Rc::new(notify)));
+    }
+
+    fn tap<T>(&self, act: impl FnOnce(&mut tap::Tap) -> T) -> T {
+        act(self.core.network().tap.as_mut().expect("the simulation has a frame reader"))
+    }
+}
+
+// Processes and wall clocks.
+impl Simulation {
+    /// What faults add to the load of the machine's processes; it replaces what was set before.
+    pub fn set_load(&self, name: &str, load: Load) {
+        let mut network = self.core.network();
+        let machine = network.find(name);
+        network.set_load(machine, load);
+    }
+
+    /// Moves the machine's wall clock forward, or back.
+    pub fn step_clock(&self, name: &str, by_ns: i64) {
+        self.wall_clock(name).step(by_ns);
+    }
+
+    /// Makes the machine's wall clock gain so much more, or lose; what it has gained stays.
+    pub fn add_clock_drift(&self, name: &str, ppm: i64) {
+        self.wall_clock(name).add_drift(ppm, self.now());
+    }
+
+    /// Stops the machine's wall clock. After as many thaws it jumps to where it would be.
+    pub fn freeze_clock(&self, name: &str) {
+        self.wall_clock(name).freeze(self.now());
+    }
+
+    pub fn thaw_clock(&self, name: &str) {
+        self.wall_clock(name).thaw();
+    }
+
+    /// Undoes everything that was done to the machine's wall clock.
+    pub fn reset_clock(&self, name: &str) {
+        let mut network = self.core.network();
+        let machine = network.find(name);
+        network.reset_clock(machine);
+    }
+
+    fn wall_clock(&self, name: &str) -> Rc<WallClock> {
+        let network = self.core.network();
+        network.machine(network.find(name)).wall_clock.clone()
+    }
+}

@@ -1,0 +1,37 @@
+//! Error codes under the names that Kafka gives them.
+
+use std::fmt::{self, Write};
+
+use crate::ErrorCode;
+
+/// Prints an error code under Kafka's name: `NOT_ENOUGH_REPLICAS`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ErrorName(pub ErrorCode);
+
+impl fmt::Display for ErrorName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            ErrorCode::Unknown(code) => write!(f, "UNKNOWN({code})"),
+            known => write!(ScreamingSnake { out: f, first: true }, "{known:?}"),
+        }
+    }
+}
+
+/// Turns `NotEnoughReplicas` into `NOT_ENOUGH_REPLICAS` on its way out.
+struct ScreamingSnake<'a, 'b> {
+    out: &'a mut fmt::Formatter<'b>,
+    first: bool,
+}
+
+impl Write for ScreamingSnake<'_, '_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        for c in text.chars() {
+            if c.is_ascii_uppercase() && !self.first {
+                self.out.write_char('_')?;
+            }
+            self.first = false;
+            self.out.write_char(c.to_ascii_uppercase())?;
+        }
+        Ok(())
+    }
+}

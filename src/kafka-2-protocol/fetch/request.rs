@@ -1,0 +1,318 @@
+//! The Fetch request.
+
+use bytes::{Buf, BufMut, Bytes};
+use kafka_protocol::messages::{ApiKey, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::{FLEXIBLE, FetchedTopic, VERSIONS};
+use crate::fields::{Few, Fields};
+use crate::primitives::{DecodeError, put_fixed, put_unsigned_varint};
+use crate::wire::Ask;
+use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+
+/// What a fetcher asks.
+#[derive(Clone, PartialEq, Debug)]
+pub struct FetchRequest {
+    /// [`BrokerId::NONE`]: a consumer.
+    pub replica: BrokerId,
+    /// From version 15 on (KIP-903).
+    pub replica_epoch: BrokerEpoch,
+    pub max_wait_ms: i32,
+    pub bytes_min: i32,
+    pub bytes_max: i32,
+    pub isolation_level: i8,
+    /// 0: none (KIP-227); from version 7 on.
+    pub session_id: i32,
+    /// 0: a new session, -1: none; from version 7 on.
+    pub session_epoch: i32,
+    pub topics: Few<FetchedTopic>,
+    pub partitions: Few<PartitionRequest>,
+    /// Partitions that leave the session: by topic, name or id.
+    pub forgotten: Vec<(TopicName, Uuid, i32)>,
+    /// A consumer's `client.rack`, empty: none (KIP-392); from version 11 on.
+    pub rack_id: StrBytes,
+}
+
+/// What is asked of one partition. Epochs are [`LeaderEpoch::NONE`] where the fetcher names none.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct PartitionRequest {
+    pub index: i32,
+    /// From version 9 on.
+    pub current_leader_epoch: LeaderEpoch,
+    pub offset: Offset,
+    /// From version 12 on.
+    pub last_fetched_epoch: LeaderEpoch,
+    /// A follower's; from version 5 on.
+    pub log_start: Offset,
+    pub bytes_max: i32,
+}
+
+impl FetchRequest {
+    /// Reads what follows a request's header, from `at` on. What we do not know is passed over.
+    pub fn decode(frame: &Bytes, at: usize, version: i16) -> Result<FetchRequest, DecodeError> {
+        if !VERSIONS.contains(&version) {
+            return Err(DecodeError::Invalid("version"));
+        }
+        let mut fields = Fields::behind(frame, at, version, FLEXIBLE);
+        let mut replica = if version <= 14 { BrokerId(fields.int32()) } else { BrokerId::NONE };
+        let mut read = &fields.fixed::<13>()[..];
+        let (max_wait_ms, bytes_min, bytes_max) = (read.get_i32(), read.get_i32(), read.get_i32());
+        let isolation_level = read.get_i8();
+        let session_id = if version >= 7 { fields.int32() } else { 0 };
+        let session_epoch = if version >= 7 { fields.int32() } else { -1 };
+        let mut partitions = Few::new();
+        let topics = fields
+            .array(|fields| FetchedTopic::decode(fields, |fields| partitions.push(PartitionRequest::decode(fields))));
+        let mut forgotten = Vec::new();
+        if version >= 7 {
+            fields.skip_array(|fields| {
+                let (name, id) = fields.topic();
+                fields.skip_array(|index| forgotten.push((name.clone(), id, index.int32())));
+                fields.skip_tagged_fields();
+            });
+        }
+        let rack_id = if version >= 11 { fields.string() } else { StrBytes::default() };
+        let mut replica_epoch = BrokerEpoch::NONE;
+        fields.tagged_fields(|tag, field| {
+            if tag == 1 && version >= 15 {
+                (replica, replica_epoch) = (BrokerId(field.int32()), BrokerEpoch(field.int64()));
+            }
+        });
+        fields.end(FetchRequest {
+            replica,
+            replica_epoch,
+            max_wait_ms,
+            bytes_min,
+            bytes_max,
+            isolation_level,
+            session_id,
+            session_epoch,
+            topics,
+            partitions,
+            forgotten,
+            rack_id,
+        })
+    }
+}
+
+/// What a follower asks its leader: in version 16, and without a session.
+pub struct FollowerRequest {
+    pub replica: BrokerId,
+    pub replica_epoch: BrokerEpoch,
+    pub max_wait_ms: i32,
+    pub bytes_min: i32,
+    pub bytes_max: i32,
+    /// With their topics' ids, in the order in which they are asked for. So a topic may come several times
+    /// (`FetchRequest.Builder.build`).
+    pub partitions: Few<(Uuid, PartitionRequest)>,
+}
+
+impl Ask for FollowerRequest {
+    const KEY: i16 = ApiKey::Fetch as i16;
+
+    fn version_of_header(_version: i16) -> i16 {
+        2
+    }
+
+    fn write(&self, out: &mut Vec<u8>, version: i16) {
+        assert_eq!(version, 16, "followers ask in no other version");
+        put_fixed::<21>(out, |out| {
+            out.put_i32(self.max_wait_ms);
+            out.put_i32(self.bytes_min);
+            out.put_i32(self.bytes_max);
+            out.put_i8(0); // isolation_level
+            out.put_i32(0); // session_id
+            out.put_i32(-1); // session_epoch
+        });
+        let topics = || self.partitions.chunk_by(|(one, _), (other, _)| one == other);
+        put_unsigned_varint(out, topics().count() as u32 + 1);
+        for topic in topics() {
+            out.extend_from_slice(topic[0].0.as_bytes());
+            put_unsigned_varint(out, topic.len() as u32 + 1);
+            topic.iter().for_each(|(_, partition)| partition.encode_v16(out));
+            out.push(0);
+        }
+        put_fixed::<18>(out, |out| {
+            // No forgotten topics, and no rack.
+            out.put_slice(&[1, 1]);
+            // One tagged field: the replica.
+            out.put_slice(&[1, 1, 13]);
+            out.put_i32(self.replica.0);
+            out.put_i64(self.replica_epoch.0);
+            out.put_u8(0);
+        });
+    }
+}
+
+impl PartitionRequest {
+    fn decode(fields: &mut Fields<'_>) -> PartitionRequest {
+        if fields.version() < FLEXIBLE {
+            return PartitionRequest::decode_old(fields);
+        }
+        let mut read = &fields.fixed::<32>()[..];
+        let request = PartitionRequest {
+            index: read.get_i32(),
+            current_leader_epoch: LeaderEpoch(read.get_i32()),
+            offset: Offset(read.get_i64()),
+            last_fetched_epoch: LeaderEpoch(read.get_i32()),
+            log_start: Offset(read.get_i64()),
+            bytes_max: read.get_i32(),
+        };
+        fields.skip_tagged_fields();
+        request
+    }
+
+    #[inline(never)]
+    fn decode_old(fields: &mut Fields<'_>) -> PartitionRequest {
+        let version = fields.version();
+        let index = fields.int32();
+        let current_leader_epoch = LeaderEpoch(if version >= 9 { fields.int32() } else { -1 });
+        let offset = Offset(fields.int64());
+        let log_start = Offset(if version >= 5 { fields.int64() } else { -1 });
+        let (last_fetched_epoch, bytes_max) = (LeaderEpoch::NONE, fields.int32());
+        PartitionRequest { index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max }
+    }
+
+    fn encode_v16(&self, out: &mut Vec<u8>) {
+        let PartitionRequest { index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max } = self;
+        put_fixed::<33>(out, |out| {
+            out.put_i32(*index);
+            out.put_i32(current_leader_epoch.0);
+            out.put_i64(offset.0);
+            out.put_i32(last_fetched_epoch.0);
+            out.put_i64(log_start.0);
+            out.put_i32(*bytes_max);
+            out.put_u8(0);
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::FetchRequest as LibraryFetchRequest;
+    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+    use kafka_protocol::protocol::Encodable;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn request() -> impl Strategy<Value = FetchRequest> {
+        let epochs = || (-1..5i32).prop_map(LeaderEpoch);
+        let partition = (any::<i32>(), epochs(), any::<i64>(), epochs(), any::<i64>(), any::<i32>()).prop_map(
+            |(index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max)| PartitionRequest {
+                index,
+                current_leader_epoch,
+                offset: Offset(offset),
+                last_fetched_epoch,
+                log_start: Offset(log_start),
+                bytes_max,
+            },
+        );
+        let topic = ("[a-z]{1,200}", any::<u128>(), proptest::collection::vec(partition, 0..3)).prop_map(
+            |(name, id, partitions)| {
+                let (name, id) = (TopicName(StrBytes::from_string(name)), Uuid::from_u128(id));
+                (FetchedTopic { name, id, partitions: partitions.len() }, partitions)
+            },
+        );
+        let numbers = (0..9i32, 0..9i64, any::<i32>(), any::<i32>(), any::<i32>());
+        (numbers, proptest::collection::vec(topic, 0..3)).prop_map(
+            |((replica, epoch, max_wait_ms, bytes_min, bytes_max), topics)| FetchRequest {
+                replica: BrokerId(replica),
+                replica_epoch: BrokerEpoch(epoch),
+                max_wait_ms,
+                bytes_min,
+                bytes_max,
+                isolation_level: 0,
+                session_id: 0,
+                session_epoch: -1,
+                forgotten: Vec::new(),
+                topics: topics.iter().map(|(topic, _)| topic.clone()).collect(),
+                partitions: topics.into_iter().flat_map(|(_, partitions)| partitions).collect(),
+                rack_id: StrBytes::default(),
+            },
+        )
+    }
+
+    /// The same in the library's words.
+    fn in_library(fetch: &FetchRequest, version: i16) -> LibraryFetchRequest {
+        let partition = |p: &PartitionRequest| {
+            FetchPartition::default()
+                .with_partition(p.index)
+                .with_current_leader_epoch(p.current_leader_epoch.0)
+                .with_fetch_offset(p.offset.0)
+                .with_last_fetched_epoch(if version >= 12 { p.last_fetched_epoch.0 } else { -1 })
+                .with_log_start_offset(p.log_start.0)
+                .with_partition_max_bytes(p.bytes_max)
+        };
+        let mut partitions = fetch.partitions.iter().map(partition);
+        let topics = fetch.topics.iter().map(|topic| {
+            FetchTopic::default()
+                .with_topic(topic.name.clone())
+                .with_topic_id(topic.id)
+                .with_partitions(partitions.by_ref().take(topic.partitions).collect())
+        });
+        let request = LibraryFetchRequest::default()
+            .with_max_wait_ms(fetch.max_wait_ms)
+            .with_min_bytes(fetch.bytes_min)
+            .with_max_bytes(fetch.bytes_max)
+            .with_session_epoch(-1)
+            .with_topics(topics.collect())
+            .with_rack_id(fetch.rack_id.clone());
+        let (id, epoch) = (fetch.replica.0.into(), fetch.replica_epoch.0);
+        match version {
+            15.. => request.with_replica_state(ReplicaState::default().with_replica_id(id).with_replica_epoch(epoch)),
+            _ => request.with_replica_id(id),
+        }
+    }
+
+    fn encoded(request: &LibraryFetchRequest, version: i16) -> Bytes {
+        let mut bytes = Vec::new();
+        request.encode(&mut bytes, version).unwrap();
+        bytes.into()
+    }
+
+    proptest! {
+        #[test]
+        fn the_bytes_are_those_of_the_library(mut request in request()) {
+            request.topics.retain(|topic| topic.partitions > 0);
+            let FetchRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, .. } = request;
+            let ids = request.topics.iter().flat_map(|topic| std::iter::repeat_n(topic.id, topic.partitions));
+            let partitions = ids.zip(request.partitions.iter().copied()).collect();
+            let mut bytes = Vec::new();
+            FollowerRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, partitions }.write(&mut bytes, 16);
+            prop_assert_eq!(Bytes::from(bytes), encoded(&in_library(&request, 16), 16));
+        }
+
+        #[test]
+        fn what_the_library_writes_is_read(fetch in request(), version in 4..=18i16) {
+            let mut request = in_library(&fetch, version);
+            if version >= 7 {
+                request.forgotten_topics_data = vec![ForgottenTopic::default().with_partitions(vec![1, 2])];
+            }
+            if version >= 11 {
+                request.rack_id = StrBytes::from_static_str("a");
+            }
+            let bytes = encoded(&request, version);
+            let read = FetchRequest::decode(&bytes, 0, version).unwrap();
+            let known = in_library(&read, version);
+            request.forgotten_topics_data.clear();
+            prop_assert_eq!(encoded(&known, version), encoded(&request, version));
+        }
+
+        #[test]
+        fn what_is_cut_or_garbled_is_refused_or_read_but_never_panics(
+            request in request(), version in 4..=18i16, at: usize, byte: u8, cut: bool,
+        ) {
+            let mut bytes = encoded(&in_library(&request, version), version).to_vec();
+            let at = at % bytes.len();
+            if cut {
+                bytes.truncate(at);
+                prop_assert!(FetchRequest::decode(&bytes.into(), 0, version).is_err());
+            } else {
+                bytes[at] = byte;
+                let _ = FetchRequest::decode(&bytes.into(), 0, version);
+            }
+        }
+    }
+}

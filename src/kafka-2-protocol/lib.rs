@@ -1,0 +1,31 @@
+//! The vocabulary that all parts of a cluster share: ids, error codes and wire frames, over the `kafka-protocol` crate.
+//!
+//! [`observe`] has the facts that a process reports about itself, and [`defect`] the known defects that a scenario can
+//! switch on. This crate knows nothing of brokers or logs.
+
+pub mod coordinators;
+pub mod defect;
+mod error_name;
+pub mod fetch;
+mod fields;
+mod ids;
+mod machines;
+pub mod markers;
+mod millis;
+pub mod newer;
+pub mod observe;
+pub mod primitives;
+pub mod produce;
+mod reset;
+pub mod rpc;
+mod voter;
+pub mod wire;
+
+pub use error_name::ErrorName;
+pub use fields::Few;
+pub use ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicAndIndex, TopicPartition, topic_of};
+pub use kafka_protocol::error::ResponseError as ErrorCode;
+pub use machines::{controller_nodes, machine_of};
+pub use millis::{duration_of, millis_of};
+pub use reset::ResetReason;
+pub use voter::{ReplicaKey, Voter};

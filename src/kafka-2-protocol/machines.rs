@@ -1,0 +1,17 @@
+//! The names of the machines on which brokers and controllers run.
+
+use crate::BrokerId;
+
+/// `broker-2` for broker 2.
+pub fn machine_of(broker: BrokerId) -> String {
+    format!("broker-{broker}")
+}
+
+/// The node ids and machine names of so many controllers: `controller`, or `controller-1` and so on.
+pub fn controller_nodes(count: u32) -> Vec<(BrokerId, String)> {
+    const ONLY: i32 = 3000;
+    match count {
+        1 => vec![(BrokerId(ONLY), "controller".to_owned())],
+        several => (1..).take(several as usize).map(|n| (BrokerId(ONLY + n), format!("controller-{n}"))).collect(),
+    }
+}

@@ -1,0 +1,662 @@
+//! What a process states about its own decisions. It does not know who listens: in the laboratory the trace and the
+//! checkers do, in `serve` nobody.
+//!
+//! Observations come in families. Code that matches on them lists the kinds of the families it cares about and skips the
+//! others as a whole, so that a new kind concerns its own family only. What a kind looks like as text stands here too.
+
+use std::fmt;
+use std::rc::Rc;
+
+use faultline_world::name::Name;
+use faultline_world::{ConnId, Time};
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+use uuid::Uuid;
+
+use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
+
+/// Where observations go: `(when, which machine, what)`.
+pub type Observer = Rc<dyn Fn(Time, Name, Observation)>;
+
+/// Where a broker reports on its clients: `(client id, what)`. Only `faultline serve` needs it, so traces do not have it.
+pub type ClientObserver = Box<dyn Fn(&str, ClientActivity<'_>)>;
+
+/// What a broker knows about one client.
+pub enum ClientActivity<'a> {
+    /// It sent a join, a heartbeat or a commit for this group.
+    InGroup(&'a str),
+    /// The records in [from, to) were sent to it.
+    Fetched { partition: TopicPartition, from: Offset, to: Offset },
+    /// The next response on this connection acknowledges these records.
+    Acknowledged { broker: BrokerId, conn: ConnId, batches: Vec<(TopicPartition, std::ops::Range<Offset>)> },
+}
+
+/// One stored batch, as much as tells it from every other. Saved as `[base, last, epoch, crc]`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(into = "(Offset, Offset, LeaderEpoch, u32)", from = "(Offset, Offset, LeaderEpoch, u32)")]
+pub struct BatchInfo {
+    pub base_offset: Offset,
+    pub last_offset: Offset,
+    pub leader_epoch: LeaderEpoch,
+    /// CRC-32C from the batch header: stands for the content.
+    pub crc: u32,
+}
+
+impl From<BatchInfo> for (Offset, Offset, LeaderEpoch, u32) {
+    fn from(BatchInfo { base_offset, last_offset, leader_epoch, crc }: BatchInfo) -> Self {
+        (base_offset, last_offset, leader_epoch, crc)
+    }
+}
+
+impl From<(Offset, Offset, LeaderEpoch, u32)> for BatchInfo {
+    fn from((base_offset, last_offset, leader_epoch, crc): (Offset, Offset, LeaderEpoch, u32)) -> Self {
+        BatchInfo { base_offset, last_offset, leader_epoch, crc }
+    }
+}
+
+/// What was appended at once: mostly one batch.
+pub type Batches = SmallVec<[BatchInfo; 1]>;
+
+/// What a batch says of its idempotent producer. Saved as `[producer id, epoch, first, last]`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(into = "(i64, i16, i32, i32)", from = "(i64, i16, i32, i32)")]
+pub struct Sequences {
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    /// Of its first record.
+    pub first: i32,
+    /// Of its last record.
+    pub last: i32,
+}
+
+impl From<Sequences> for (i64, i16, i32, i32) {
+    fn from(Sequences { producer_id, producer_epoch, first, last }: Sequences) -> Self {
+        (producer_id, producer_epoch, first, last)
+    }
+}
+
+impl From<(i64, i16, i32, i32)> for Sequences {
+    fn from((producer_id, producer_epoch, first, last): (i64, i16, i32, i32)) -> Self {
+        Sequences { producer_id, producer_epoch, first, last }
+    }
+}
+
+/// Why a replica's log was cut.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TruncationReason {
+    /// The leader's log diverges from ours at the end of an epoch (KIP-101, KIP-279, KIP-595 truncation on fetch).
+    DivergingEpoch,
+    /// Our log end is beyond or before the leader's whole log (OFFSET_OUT_OF_RANGE).
+    OutOfRange,
+    /// Historic rule before KIP-101: to our own high watermark.
+    HighWatermark,
+}
+
+/// Why a log begins later than before (Kafka's `LogStartOffsetIncrementReason`, the first kind told apart).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+pub enum LogStartReason {
+    /// A segment older than `retention.ms` was deleted.
+    RetentionTime,
+    /// The log was larger than `retention.bytes`.
+    RetentionSize,
+    /// A client asked for it (DeleteRecords).
+    DeleteRecords,
+    /// The leader's log begins there.
+    Leader,
+}
+
+/// A fact about one process, stated at the moment it became true.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Observation {
+    /// A broker changed the log of one of its replicas.
+    Log(TopicPartition, LogEvent),
+    /// A broker's replica changed its role or its view of the partition.
+    Replica(TopicPartition, ReplicaEvent),
+    /// A broker decided how to respond to a client.
+    Response(TopicPartition, ResponseEvent),
+    /// The controller committed metadata.
+    Controller(ControllerEvent),
+    /// One of several controllers was elected, or changed its copy of the metadata log.
+    Quorum(QuorumEvent),
+    /// A group coordinator decided something about the group of this name.
+    Group(String, GroupEvent),
+    /// A transaction coordinator decided something about the transactional id of this name.
+    Transaction(String, TransactionEvent),
+    /// A broker changed its own state.
+    Broker(BrokerEvent),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogEvent {
+    /// The log was loaded at start. `batches` is all of it; recovery dropped `dropped_bytes` from its end.
+    Loaded {
+        log_start: Offset,
+        log_end: Offset,
+        high_watermark: Offset,
+        batches: Vec<BatchInfo>,
+        dropped_bytes: u64,
+        clean: bool,
+    },
+    /// The log that was just loaded or created belongs to the topic with this id.
+    OfTopic {
+        #[serde(skip)]
+        topic_id: Uuid,
+    },
+    /// Batches were appended, by a leader from a producer, or by a follower from its leader.
+    Appended {
+        as_leader: bool,
+        leader_epoch: LeaderEpoch,
+        batches: Batches,
+        /// Of the one batch that a leader appends, if its producer is idempotent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sequences: Option<Sequences>,
+    },
+    /// The log was truncated, so that its log end is `to`.
+    Truncated { from: Offset, to: Offset, reason: TruncationReason },
+    /// Compaction removed records from the segments between `from` and `to` (exclusive). They now hold `batches`: some
+    /// of the batches before, unchanged or with fewer records.
+    Compacted {
+        from: Offset,
+        to: Offset,
+        batches: Vec<BatchInfo>,
+        /// `delete.retention.ms`: how long a tombstone is kept after the cleaner first sees it.
+        delete_retention_ms: i64,
+        /// Removed tombstones that were the latest records of their keys.
+        tombstones: Vec<Offset>,
+    },
+    /// The log now begins at `to`. Records below it are not served any more, and `log_bytes` are left.
+    StartMoved { from: Offset, to: Offset, reason: LogStartReason, log_bytes: u64 },
+    /// Everything below `offset` is durable.
+    Flushed { offset: Offset },
+    /// The leader appended a marker at `offset`, which commits or aborts the producer's transaction in this partition.
+    TransactionEnded { offset: Offset, producer_id: i64, is_commit: bool },
+    /// These producers have been silent for `producer.id.expiration.ms`, so the log forgets them.
+    ProducersExpired { producer_ids: Vec<i64> },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReplicaEvent {
+    /// This replica's view of the high watermark.
+    HighWatermark {
+        offset: Offset,
+        as_leader: bool,
+        /// Whose fetch moved it, on a leader: the last follower that the records had to wait for.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        follower: Option<BrokerId>,
+    },
+    BecameLeader {
+        leader_epoch: LeaderEpoch,
+        log_end: Offset,
+        isr: Vec<BrokerId>,
+    },
+    BecameFollower {
+        leader_epoch: LeaderEpoch,
+        leader: BrokerId,
+        log_end: Offset,
+    },
+    /// The leader learnt of another ISR, or asked for one. `pending`: sent to the controller, not confirmed. `refused`: the
+    /// controller has just rejected what it had asked for.
+    IsrView {
+        isr: Vec<BrokerId>,
+        maximal_isr: Vec<BrokerId>,
+        pending: bool,
+        refused: bool,
+    },
+    /// A follower stops fetching, because its leader sent more than a segment may hold.
+    BeyondSegment,
+    /// A follower stops fetching, because what its leader sent begins before the follower's log end.
+    BeforeLogEnd,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ResponseEvent {
+    /// As many replicas as `required_acks` asks for have what was appended. The producer hears of it once this is settled
+    /// for all partitions of its request; with `required_acks` 0 never.
+    Acknowledged { required_acks: i16, base_offset: Offset, last_offset: Offset },
+    /// A produce request, or an append by the group coordinator, was refused with a Kafka error code.
+    Refused { error_code: i16 },
+    /// The leader refused a producer's batch with OUT_OF_ORDER_SEQUENCE_NUMBER.
+    OutOfSequence {
+        /// CRC-32C from its header.
+        crc: u32,
+    },
+    /// The records in [from, to) were sent to a consumer.
+    Served { from: Offset, to: Offset },
+    /// The leader told a consumer at `offset` to fetch from `replica` (KIP-392).
+    ReferredTo { offset: Offset, replica: BrokerId },
+    /// A follower's fetch waited until its timeout, although the partition had got enough records for it.
+    NotWoken,
+    /// A client learned that the partition ends there (ListOffsets -1).
+    LatestOffset { offset: Offset },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ControllerEvent {
+    /// The state of a partition changed. `leader` is [`BrokerId::NONE`] if there is none.
+    PartitionChanged {
+        partition: TopicPartition,
+        leader: BrokerId,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: PartitionEpoch,
+        isr: Vec<BrokerId>,
+        replicas: Vec<BrokerId>,
+        /// Eligible leader replicas (KIP-966).
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        elr: Vec<BrokerId>,
+        /// Who led last, while nobody leads and eligible leader replicas are on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        last_known_leader: Option<BrokerId>,
+        /// The new leader was neither in the ISR nor eligible, nor the last one to lead.
+        unclean: bool,
+    },
+    /// `min.insync.replicas` changed, so the controller forgot which replicas outside the ISR may lead: the eligible ones, and
+    /// the last leader (`ReplicationControlManager.replayClearTopicElrs`).
+    ElrCleared { partition: TopicPartition },
+    /// The topic with this id was deleted, and this partition with it.
+    PartitionDeleted {
+        partition: TopicPartition,
+        #[serde(skip)]
+        topic_id: Uuid,
+    },
+    /// A broker was fenced or unfenced, or another incarnation of it registered, which begins fenced.
+    Fenced { broker: BrokerId, broker_epoch: BrokerEpoch, fenced: bool },
+    /// An operator removed its registration.
+    Unregistered { broker: BrokerId },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum QuorumEvent {
+    /// It leads. `log_end` and `last_epoch`: where its log ended when it was elected, and the epoch of the last record.
+    Elected { leader_epoch: LeaderEpoch, log_end: Offset, last_epoch: LeaderEpoch },
+    /// It leads no longer.
+    Deposed { leader_epoch: LeaderEpoch },
+    /// Its log is on disk and ends at `log_end`, with a record of `last_epoch`.
+    Stored { log_end: Offset, last_epoch: LeaderEpoch },
+    /// It knows that the record at `offset` is committed. The changes that it states next are those of this record.
+    Committed { offset: Offset, leader_epoch: LeaderEpoch, as_leader: bool },
+    /// It has a snapshot that stands for the log before `offset`, whose last record is of `last_epoch`. `crc`: of what it says.
+    Snapshot { offset: Offset, last_epoch: LeaderEpoch, crc: u32 },
+    /// It leads, and its log names these voters (`kraft.version` 1).
+    Voters { machines: Vec<String> },
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum GroupEvent {
+    /// The coordinator deleted the group. The next member founds a new one, whose generations begin again.
+    Deleted,
+    /// The first SyncGroup of a classic member arrived after the coordinator had stopped waiting for it.
+    UnawaitedSync,
+    /// A joining member of a consumer group was refused with FENCED_MEMBER_EPOCH, which only tells it to join.
+    RefusedJoin,
+    /// A member's session ended less than a session timeout after the coordinator had accepted its heartbeat.
+    ExpiredEarly,
+    /// The last member that spoke the consumer protocol (KIP-848) has left, so the group becomes a classic group of this
+    /// generation, whose members are to join again. The stored record does not say that they are.
+    Downgraded { generation: i32 },
+    /// The coordinator's wall clock is behind the time of the last target assignment (KIP-848). No new assignment is made
+    /// until the clock has caught up (`GroupMetadataManager.canComputeNextTargetAssignment`).
+    AssignmentAwaitsClock,
+    /// The coordinator removed a commit that is older than `offsets.retention.minutes` (KIP-211). `is_rebalancing`: the
+    /// members of the classic group are joining, or wait for their assignments.
+    OffsetExpired { partition: TopicPartition, offset: Offset, is_rebalancing: bool },
+    /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner confirmed giving it up.
+    Unclaimed { partition: TopicPartition },
+}
+
+/// Each is stated once its record is committed.
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TransactionEvent {
+    /// A producer with this transactional id got its producer id and epoch.
+    Initialized { producer_id: i64, producer_epoch: i16 },
+    /// The transaction has these partitions too. `begins`: they are its first.
+    Added { producer_id: i64, producer_epoch: i16, partitions: Vec<TopicPartition>, begins: bool },
+    /// Its coordinator's clock was set back to before it began, so its timeout comes later.
+    AwaitsClock { partitions: Vec<TopicPartition> },
+    /// The outcome is certain, and markers are being written.
+    Decided { is_commit: bool, by: EndedBy },
+    /// The leaders of these partitions have written the marker.
+    Marked { partitions: Vec<TopicPartition> },
+    /// The producer can begin its next transaction.
+    Completed,
+}
+
+/// Who ended a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EndedBy {
+    Producer,
+    /// Another producer that began with the same transactional id.
+    Successor,
+    /// `transaction.timeout.ms`
+    Timeout,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BrokerEvent {
+    /// Registered with the controller under a new epoch.
+    Registered { broker_epoch: BrokerEpoch },
+    /// A log directory failed, and all partitions in it.
+    LogDirFailed { log_dir: String },
+    /// The process shut down in an orderly way.
+    CleanShutdown,
+}
+
+impl Observation {
+    /// The partition that it is about, if it is about one.
+    pub fn partition(&self) -> Option<TopicPartition> {
+        match self {
+            Observation::Log(partition, _)
+            | Observation::Replica(partition, _)
+            | Observation::Response(partition, _)
+            | Observation::Controller(
+                ControllerEvent::PartitionChanged { partition, .. }
+                | ControllerEvent::PartitionDeleted { partition, .. }
+                | ControllerEvent::ElrCleared { partition },
+            )
+            | Observation::Group(
+                _,
+                GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
+            ) => Some(*partition),
+            Observation::Controller(ControllerEvent::Fenced { .. } | ControllerEvent::Unregistered { .. })
+            | Observation::Group(..)
+            | Observation::Transaction(..)
+            | Observation::Broker(_)
+            | Observation::Quorum(_) => None,
+        }
+    }
+}
+
+/// One sentence whose subject is the process that states it.
+impl fmt::Display for Observation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Observation::Log(partition, event) => event.describe(partition, f),
+            Observation::Replica(partition, event) => event.describe(partition, f),
+            Observation::Response(partition, event) => event.describe(partition, f),
+            Observation::Controller(event) => event.fmt(f),
+            Observation::Group(group, event) => event.describe(group, f),
+            Observation::Transaction(id, event) => event.describe(id, f),
+            Observation::Broker(event) => event.fmt(f),
+            Observation::Quorum(event) => event.fmt(f),
+        }
+    }
+}
+
+impl LogEvent {
+    fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LogEvent::Loaded { log_start, log_end, high_watermark, batches, dropped_bytes, clean } => {
+                let stop = if *clean { "clean" } else { "unclean" };
+                let batches = Range(batches);
+                write!(f, "loaded {partition} [{log_start}, {log_end}) high watermark {high_watermark}, {batches}")?;
+                write!(f, ", {dropped_bytes} bytes dropped, after {stop} shutdown")
+            }
+            LogEvent::OfTopic { topic_id: _ } => write!(f, "found the topic of {partition}"),
+            LogEvent::Appended { as_leader, leader_epoch, batches, sequences } => {
+                let role = role(*as_leader);
+                write!(f, "appended to {partition} as {role} in epoch {leader_epoch}: {}", Range(batches))?;
+                match sequences {
+                    Some(Sequences { producer_id, producer_epoch, first, last }) => {
+                        write!(f, ", sequences {first} to {last} of producer {producer_id}, epoch {producer_epoch}")
+                    }
+                    None => Ok(()),
+                }
+            }
+            LogEvent::Truncated { from, to, reason } => {
+                write!(f, "truncated {partition} from {from} to {to} ({reason})")
+            }
+            LogEvent::Compacted { from, to, batches, .. } => {
+                write!(f, "compacted {partition} from {from} to {to}, {} batches are left", batches.len())
+            }
+            LogEvent::StartMoved { from, to, reason, log_bytes: _ } => {
+                write!(f, "moved the log start of {partition} from {from} to {to} ({reason})")
+            }
+            LogEvent::Flushed { offset } => write!(f, "flushed {partition} below {offset}"),
+            LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
+                let verb = if *is_commit { "committed" } else { "aborted" };
+                write!(f, "{verb} the transaction of producer {producer_id} in {partition} with the marker at {offset}")
+            }
+            LogEvent::ProducersExpired { producer_ids } => {
+                write!(f, "forgot the producers {producer_ids:?} of {partition} after producer.id.expiration.ms")
+            }
+        }
+    }
+}
+
+impl ReplicaEvent {
+    fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ReplicaEvent::HighWatermark { offset, as_leader, .. } => {
+                write!(f, "moved the high watermark of {partition} to {offset} as {}", role(*as_leader))
+            }
+            ReplicaEvent::BecameLeader { leader_epoch, log_end, isr } => {
+                write!(f, "leads {partition} in epoch {leader_epoch} from log end {log_end}, ISR {isr:?}")
+            }
+            ReplicaEvent::BecameFollower { leader_epoch, leader, log_end } => {
+                let leader = if *leader == BrokerId::NONE { "nobody".to_owned() } else { format!("broker-{leader}") };
+                write!(f, "follows {leader} for {partition} in epoch {leader_epoch} from log end {log_end}")
+            }
+            ReplicaEvent::IsrView { isr, maximal_isr, pending, refused: _ } => {
+                let verb = if *pending { "asked for" } else { "knows" };
+                write!(f, "{verb} ISR {isr:?} of {partition} (maximal {maximal_isr:?})")
+            }
+            ReplicaEvent::BeyondSegment => {
+                write!(f, "stopped fetching {partition}: its leader sent more than segment.bytes")
+            }
+            ReplicaEvent::BeforeLogEnd => {
+                write!(f, "stopped fetching {partition}: its leader sent records from before its own log end")
+            }
+        }
+    }
+}
+
+impl ResponseEvent {
+    fn describe(&self, partition: &TopicPartition, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ResponseEvent::Acknowledged { required_acks, base_offset, last_offset } => {
+                write!(f, "acknowledged {partition} {base_offset} to {last_offset} (acks={required_acks})")
+            }
+            ResponseEvent::Refused { error_code } => write!(f, "refused to append to {partition}: error {error_code}"),
+            ResponseEvent::OutOfSequence { crc } => {
+                write!(f, "refused batch {crc:08x} for {partition}: it is out of sequence")
+            }
+            ResponseEvent::Served { from, to } => write!(f, "served {partition} [{from}, {to})"),
+            ResponseEvent::ReferredTo { offset, replica } => {
+                write!(f, "sent a consumer at offset {offset} of {partition} to broker-{replica}")
+            }
+            ResponseEvent::NotWoken => write!(f, "let a fetch of {partition} wait although there were records"),
+            ResponseEvent::LatestOffset { offset } => write!(f, "said that {partition} ends at {offset}"),
+        }
+    }
+}
+
+impl fmt::Display for ControllerEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                partition_epoch,
+                isr,
+                replicas,
+                elr,
+                last_known_leader: _,
+                unclean,
+            } => {
+                match *leader {
+                    BrokerId::NONE => write!(f, "committed {partition}: no leader")?,
+                    leader => write!(f, "committed {partition}: leader broker-{leader}")?,
+                }
+                let unclean = if *unclean { ", unclean" } else { "" };
+                write!(f, " in epoch {leader_epoch}, ISR {isr:?} of {replicas:?}")?;
+                if !elr.is_empty() {
+                    write!(f, ", ELR {elr:?}")?;
+                }
+                write!(f, ", partition epoch {partition_epoch}{unclean}")
+            }
+            ControllerEvent::ElrCleared { partition } => {
+                write!(f, "forgot who is eligible to lead {partition}, because min.insync.replicas changed")
+            }
+            ControllerEvent::PartitionDeleted { partition, .. } => write!(f, "deleted {partition} with its topic"),
+            ControllerEvent::Unregistered { broker } => write!(f, "unregistered broker-{broker}"),
+            ControllerEvent::Fenced { broker, broker_epoch, fenced } => {
+                let verb = if *fenced { "fenced" } else { "unfenced" };
+                write!(f, "{verb} broker-{broker} (broker epoch {broker_epoch})")
+            }
+        }
+    }
+}
+
+impl fmt::Display for QuorumEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            QuorumEvent::Elected { leader_epoch, log_end, last_epoch: _ } => {
+                write!(f, "became the active controller in epoch {leader_epoch}, with log end {log_end}")
+            }
+            QuorumEvent::Deposed { leader_epoch } => {
+                write!(f, "is no longer the active controller of epoch {leader_epoch}")
+            }
+            QuorumEvent::Voters { machines } => write!(f, "has the voters {}", machines.join(", ")),
+            QuorumEvent::Stored { log_end, last_epoch: _ } => write!(f, "has the metadata log up to {log_end} on disk"),
+            QuorumEvent::Committed { offset, .. } => write!(f, "committed the metadata record at {offset}"),
+            QuorumEvent::Snapshot { offset, .. } => write!(f, "has a snapshot of the metadata before {offset}"),
+        }
+    }
+}
+
+impl GroupEvent {
+    fn describe(&self, group: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            GroupEvent::Deleted => write!(f, "deleted group {group}"),
+            GroupEvent::UnawaitedSync => {
+                write!(f, "got a SyncGroup of group {group} after it had stopped waiting for it")
+            }
+            GroupEvent::RefusedJoin => write!(f, "refused a joining member of group {group} by telling it to join"),
+            GroupEvent::ExpiredEarly => {
+                write!(f, "ended the session of a member of group {group} that sent heartbeats")
+            }
+            GroupEvent::AssignmentAwaitsClock => {
+                write!(f, "postponed a new assignment of group {group}, because its clock is behind the last one")
+            }
+            GroupEvent::Downgraded { generation } => {
+                write!(f, "made {group} a classic group in generation {generation}, whose members are to join again")
+            }
+            GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
+                let rebalancing = if *is_rebalancing { " during a rebalance" } else { "" };
+                write!(f, "removed the expired commit {offset} of group {group} in {partition}{rebalancing}")
+            }
+            GroupEvent::Unclaimed { partition } => {
+                write!(f, "reassigned {partition} in group {group} before its old owner confirmed giving it up")
+            }
+        }
+    }
+}
+
+impl TransactionEvent {
+    fn describe(&self, id: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TransactionEvent::Initialized { producer_id, producer_epoch } => {
+                write!(f, "gave {id} producer id {producer_id}, epoch {producer_epoch}")
+            }
+            TransactionEvent::Added { partitions, begins, .. } => {
+                let verb = if *begins { "began" } else { "extended" };
+                write!(f, "{verb} the transaction of {id} with {}", Names(partitions))
+            }
+            TransactionEvent::AwaitsClock { .. } => {
+                write!(
+                    f,
+                    "waits with the timeout of {id}, because its clock is behind the beginning of the transaction"
+                )
+            }
+            TransactionEvent::Decided { is_commit, by } => {
+                let verb = if *is_commit { "commit" } else { "abort" };
+                write!(f, "decided to {verb} the transaction of {id}, because {by}")
+            }
+            TransactionEvent::Marked { partitions } => {
+                write!(f, "knows that the marker of {id} is written in {}", Names(partitions))
+            }
+            TransactionEvent::Completed => write!(f, "completed the transaction of {id}"),
+        }
+    }
+}
+
+impl fmt::Display for EndedBy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            EndedBy::Producer => "its producer asked for it",
+            EndedBy::Successor => "another producer began with the same transactional.id",
+            EndedBy::Timeout => "it was open for longer than transaction.timeout.ms",
+        })
+    }
+}
+
+/// `orders-0, orders-1`
+struct Names<'a>(&'a [TopicPartition]);
+
+impl fmt::Display for Names<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<&str> = self.0.iter().map(|partition| partition.name.as_str()).collect();
+        f.write_str(&names.join(", "))
+    }
+}
+
+impl fmt::Display for BrokerEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BrokerEvent::Registered { broker_epoch } => write!(f, "registered with broker epoch {broker_epoch}"),
+            BrokerEvent::LogDirFailed { log_dir } => write!(f, "log directory {log_dir} failed"),
+            BrokerEvent::CleanShutdown => f.write_str("shut down cleanly"),
+        }
+    }
+}
+
+fn role(as_leader: bool) -> &'static str {
+    if as_leader { "leader" } else { "follower" }
+}
+
+impl fmt::Display for TruncationReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            TruncationReason::DivergingEpoch => "diverging epoch",
+            TruncationReason::OutOfRange => "out of the leader's range",
+            TruncationReason::HighWatermark => "to the high watermark",
+        })
+    }
+}
+
+impl fmt::Display for LogStartReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            LogStartReason::RetentionTime => "retention.ms",
+            LogStartReason::RetentionSize => "retention.bytes",
+            LogStartReason::DeleteRecords => "DeleteRecords",
+            LogStartReason::Leader => "its leader's log begins there",
+        })
+    }
+}
+
+/// Batches in short: the range of their offsets, and the CRC of one or the number of several.
+struct Range<'a>(&'a [BatchInfo]);
+
+impl fmt::Display for Range<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            [] => f.write_str("no batch"),
+            [one] => write!(f, "{} to {} (crc {:08x})", one.base_offset, one.last_offset, one.crc),
+            [first, .., last] => {
+                write!(f, "{} to {} in {} batches", first.base_offset, last.last_offset, self.0.len())
+            }
+        }
+    }
+}

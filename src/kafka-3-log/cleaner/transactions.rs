@@ -1,0 +1,65 @@
+//! Which transactions a cleaning has met on its way (Kafka's `CleanedTransactionMetadata`): records of aborted ones go, and a
+//! marker goes some time after the last record that it concerned.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_protocol::Offset;
+
+use crate::batch::Header;
+use crate::transactions::{AbortedTransaction, EndMarker};
+
+#[derive(Default)]
+pub(super) struct CleanedTransactions {
+    /// Aborted transactions that begin further on, by their first offsets.
+    ahead: BTreeMap<Offset, AbortedTransaction>,
+    /// Those that were begun, by producer, and whether a batch of theirs is left.
+    aborted: BTreeMap<i64, (AbortedTransaction, bool)>,
+    /// Producers with batches whose marker is still to come, and says commit.
+    committed: BTreeSet<i64>,
+    /// Aborted transactions of which something is left: for the index of the segment that is written.
+    pub indexed: Vec<AbortedTransaction>,
+}
+
+impl CleanedTransactions {
+    /// Aborted transactions of what is read next.
+    pub fn expect(&mut self, aborted: impl IntoIterator<Item = AbortedTransaction>) {
+        self.ahead.extend(aborted.into_iter().map(|transaction| (transaction.first_offset, transaction)));
+    }
+
+    fn begin_up_to(&mut self, offset: Offset) {
+        while let Some(next) = self.ahead.first_entry().filter(|next| *next.key() <= offset) {
+            let transaction = next.remove();
+            self.aborted.entry(transaction.producer_id).or_insert((transaction, false));
+        }
+    }
+
+    /// Whether a control batch has served its purpose: nothing is left of its transaction.
+    pub fn is_marker_idle(&mut self, header: &Header, marker: Option<EndMarker>) -> bool {
+        self.begin_up_to(header.last_offset());
+        match marker {
+            Some(EndMarker { is_commit: true, .. }) => !self.committed.remove(&header.producer_id),
+            Some(EndMarker { is_commit: false, .. }) => match self.aborted.remove(&header.producer_id) {
+                Some((transaction, true)) => {
+                    self.indexed.push(transaction);
+                    false
+                }
+                Some((_, false)) | None => true,
+            },
+            None => header.records_count == 0,
+        }
+    }
+
+    /// Whether a data batch belongs to an aborted transaction.
+    pub fn is_aborted(&mut self, header: &Header) -> bool {
+        self.begin_up_to(header.last_offset());
+        if !header.is_transactional() {
+            return false;
+        }
+        if let Some((_, has_batches)) = self.aborted.get_mut(&header.producer_id) {
+            *has_batches = true;
+            return true;
+        }
+        self.committed.insert(header.producer_id);
+        false
+    }
+}

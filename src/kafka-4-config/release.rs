@@ -1,0 +1,74 @@
+//! The defaults that Apache Kafka had before a release changed them, as its `ConfigDef`s have them.
+
+use faultline_protocol::defect::Release;
+
+use super::{BrokerConfig, ConfigError, ConsumerConfig, ProducerConfig, Scope};
+
+/// (the first release with the present default, whose, key, the default before)
+const BEFORE: &[(Release, Scope, &str, &str)] = &[
+    (Release(4, 3), Scope::Broker, "group.consumer.assignment.interval.ms", "0"),
+    // New clusters only; it can be switched on since 4.0.
+    (Release(4, 1), Scope::Broker, "eligible.leader.replicas.version", "0"),
+    (Release(4, 0), Scope::Broker, "log.message.timestamp.after.max.ms", "9223372036854775807"),
+    (Release(4, 0), Scope::Producer, "linger.ms", "0"),
+    (Release(4, 0), Scope::Producer, "metadata.recovery.strategy", "none"),
+    (Release(4, 0), Scope::Consumer, "metadata.recovery.strategy", "none"),
+    (Release(3, 4), Scope::Broker, "producer.id.expiration.ms", "604800000"),
+    (Release(3, 0), Scope::Producer, "acks", "1"),
+    (Release(3, 0), Scope::Producer, "enable.idempotence", "false"),
+    (Release(3, 0), Scope::Consumer, "session.timeout.ms", "10000"),
+    (Release(2, 5), Scope::Broker, "replica.lag.time.max.ms", "10000"),
+    (Release(2, 1), Scope::Producer, "retries", "0"),
+    (Release(2, 0), Scope::Broker, "offsets.retention.minutes", "1440"),
+];
+
+/// Sets what was another default in a release.
+fn apply(release: Release, scope: Scope, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
+    for (changed, of, key, value) in BEFORE {
+        if *of == scope && release < *changed {
+            set(key, value).expect("Kafka's own default is legal");
+        }
+    }
+}
+
+impl BrokerConfig {
+    /// Kafka's defaults in a release.
+    pub fn of_release(release: Release) -> BrokerConfig {
+        let mut config = BrokerConfig::default();
+        apply(release, Scope::Broker, |key, value| config.set(key, value));
+        config
+    }
+}
+
+impl ProducerConfig {
+    /// Kafka's defaults in a release.
+    pub fn of_release(release: Release) -> ProducerConfig {
+        let mut config = ProducerConfig::default();
+        apply(release, Scope::Producer, |key, value| config.set(key, value));
+        config
+    }
+}
+
+impl ConsumerConfig {
+    /// Kafka's defaults in a release.
+    pub fn of_release(release: Release) -> ConsumerConfig {
+        let mut config = ConsumerConfig::default();
+        apply(release, Scope::Consumer, |key, value| config.set(key, value));
+        config
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Acks;
+
+    #[test]
+    fn the_newest_release_has_the_present_defaults_and_old_ones_their_own() {
+        assert_eq!(BrokerConfig::of_release(Release(4, 4)), BrokerConfig::default());
+        assert_eq!(ProducerConfig::of_release(Release(2, 8)).acks, Acks::One);
+        assert_eq!(ProducerConfig::of_release(Release(3, 9)).acks, Acks::All);
+        assert_eq!(ConsumerConfig::of_release(Release(2, 8)).session_timeout.as_secs(), 10);
+        assert_eq!(BrokerConfig::of_release(Release(4, 0)).eligible_leader_replicas_version, 0);
+    }
+}

@@ -1,0 +1,661 @@
+//! A small admin client (`KafkaAdminClient`): create, delete and configure topics, elect leaders, describe the cluster.
+//! Any broker will do as destination: KRaft brokers forward to the controller.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::vec;
+
+use faultline_protocol::rpc::{Completion, PeerId, Reply, RpcClient, RpcConfig, RpcError};
+use faultline_protocol::{BrokerId, ErrorCode, ErrorName, Offset, TopicAndIndex, TopicPartition};
+use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse, TopicName, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
+};
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt;
+
+use super::backoff::ExponentialBackoff;
+use super::delete_records::{CallProgress, RecordsToDelete};
+use super::error::ClientError;
+use super::metadata::{METADATA_VERSION, NodeChoice, choose_node};
+use super::voters::VoterToChange;
+
+const CREATE_TOPICS_VERSION: i16 = 7;
+const DELETE_TOPICS_VERSION: i16 = 6;
+const CREATE_PARTITIONS_VERSION: i16 = 3;
+const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+const ALTER_CONFIGS_VERSION: i16 = 1;
+const ELECT_LEADERS_VERSION: i16 = 2;
+const REASSIGN_VERSION: i16 = 1;
+const DELETE_RECORDS_VERSION: i16 = 2;
+/// `ConfigResource.Type`
+const TOPIC_RESOURCE: i8 = 2;
+const BROKER_RESOURCE: i8 = 4;
+/// `request.timeout.ms`, `default.api.timeout.ms`, `retry.backoff.ms` and its maximum, and the connection
+/// settings: Kafka's `AdminClientConfig` defaults.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const API_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
+const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(1);
+const CONNECTION_SETUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A topic to create. `configs`: Kafka property name -> value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NewTopic {
+    pub name: String,
+    pub partitions: i32,
+    pub replication_factor: i16,
+    /// The replicas of each partition, in place of the two numbers. If it is empty, the controller places them.
+    pub assignments: Vec<Vec<BrokerId>>,
+    pub configs: BTreeMap<String, String>,
+}
+
+/// Names one call of an [`Admin`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct AdminRequestId(pub u64);
+
+/// The end of one call; exactly one per call.
+#[derive(Clone, Debug)]
+pub struct AdminResult {
+    pub id: AdminRequestId,
+    pub outcome: Result<AdminOutcome, ClientError>,
+}
+
+#[derive(Clone, Debug)]
+pub enum AdminOutcome {
+    /// A call that succeeds or fails as a whole has succeeded.
+    Done,
+    /// Such a call has failed. The message may be empty.
+    Rejected(ErrorCode, String),
+    /// Per topic: none if created, else why not.
+    TopicsCreated(Vec<(TopicName, Option<ErrorCode>)>),
+    /// Per topic: none if deleted, else why not.
+    TopicsDeleted(Vec<(TopicName, Option<ErrorCode>)>),
+    /// Per topic: none if it has as many partitions now, else why not.
+    PartitionsCreated(Vec<(TopicName, Option<ErrorCode>)>),
+    /// Per resource, a topic or a broker (empty: all brokers): none if its configuration changed, else why not.
+    ConfigsAltered(Vec<(TopicName, Option<ErrorCode>)>),
+    /// Per partition: none if it is on its way to its new replicas, or back, else why not.
+    Reassigned(Vec<(TopicPartition, Option<ErrorCode>)>),
+    /// The broker's response as it is: each topic's properties, and whether the topic or the broker has set them.
+    ConfigsDescribed(DescribeConfigsResponse),
+    /// Per partition: its low watermark, below which no live replica has records; or why not.
+    RecordsDeleted(Vec<(TopicPartition, Result<Offset, ErrorCode>)>),
+    /// Per partition: none if a leader was elected. ELECTION_NOT_NEEDED if it leads already.
+    LeadersElected(Vec<(TopicPartition, Option<ErrorCode>)>),
+    /// The broker's response as it is: brokers, topics with ids, leaders, epochs, replicas and in-sync replicas.
+    Described(MetadataResponse),
+}
+
+impl AdminOutcome {
+    /// The first refusal among the responses, if there is one.
+    pub fn check(&self) -> Result<(), String> {
+        let refused = match self {
+            AdminOutcome::Rejected(error, message) if message.is_empty() => Some(ErrorName(*error).to_string()),
+            AdminOutcome::Rejected(error, message) => Some(format!("{}: {message}", ErrorName(*error))),
+            AdminOutcome::TopicsCreated(topics) => {
+                // A request that is sent again finds what its first attempt has created.
+                first_refused(topics, Some(ErrorCode::TopicAlreadyExists))
+            }
+            // The same: it has as many partitions already.
+            AdminOutcome::PartitionsCreated(topics) => first_refused(topics, Some(ErrorCode::InvalidPartitions)),
+            AdminOutcome::ConfigsAltered(resources) => first_refused(resources, None),
+            AdminOutcome::LeadersElected(partitions) => {
+                // Where the preferred replica leads there is nothing to do: for some it is no refusal, for all of them it is.
+                let errors = || partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)));
+                let mut refused = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
+                let none_needed = || errors().next().filter(|_| errors().count() == partitions.len());
+                let refused = refused.next().or_else(none_needed);
+                refused.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
+            }
+            AdminOutcome::Reassigned(partitions) => {
+                partitions.iter().find_map(|(partition, error)| error.map(|e| format!("{partition}: {}", ErrorName(e))))
+            }
+            AdminOutcome::RecordsDeleted(partitions) => partitions
+                .iter()
+                .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
+            AdminOutcome::TopicsDeleted(topics) => first_refused(topics, Some(ErrorCode::UnknownTopicOrPartition)),
+            AdminOutcome::Done | AdminOutcome::Described(_) | AdminOutcome::ConfigsDescribed(_) => None,
+        };
+        refused.map_or(Ok(()), Err)
+    }
+}
+
+/// The first topic with another error than `done`, which says that there is nothing left to do.
+fn first_refused(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
+    topics.iter().find_map(|(topic, error)| {
+        error.filter(|e| Some(*e) != done).map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
+    })
+}
+
+enum Call {
+    CreateTopics(CreateTopicsRequest),
+    DeleteTopics(DeleteTopicsRequest),
+    CreatePartitions(CreatePartitionsRequest),
+    DescribeConfigs(DescribeConfigsRequest),
+    AlterConfigs(IncrementalAlterConfigsRequest),
+    Reassign(AlterPartitionReassignmentsRequest),
+    ElectLeaders(ElectLeadersRequest),
+    DeleteRecords(RecordsToDelete),
+    Describe(MetadataRequest),
+    ChangeVoter(VoterToChange),
+    UpdateFeatures(UpdateFeaturesRequest),
+    Unregister(UnregisterBrokerRequest),
+    MoveReplicas(HostPort, AlterReplicaLogDirsRequest),
+}
+
+struct Pending {
+    id: AdminRequestId,
+    call: Call,
+    deadline: Time,
+    retry_at: Time,
+    attempts: u32,
+    is_in_flight: bool,
+}
+
+pub struct Admin {
+    world: World,
+    rpc: RpcClient<AdminRequestId>,
+    rng: Rng,
+    retry_backoff: ExponentialBackoff,
+    bootstrap: Vec<PeerId>,
+    pending: Vec<Pending>,
+    next_id: u64,
+    results: Vec<AdminResult>,
+    wake_at: Option<Time>,
+}
+
+impl Admin {
+    /// `bootstrap` must not be empty; only these brokers are asked.
+    pub fn new(world: &World, client_id: &str, bootstrap: Vec<HostPort>) -> Admin {
+        assert!(!bootstrap.is_empty(), "a client needs bootstrap servers");
+        let rpc_config = RpcConfig {
+            client_id: StrBytes::from_string(client_id.to_owned()),
+            reconnect_backoff: RECONNECT_BACKOFF,
+            reconnect_backoff_max: RECONNECT_BACKOFF_MAX,
+            connection_setup_timeout: CONNECTION_SETUP_TIMEOUT,
+            connection_setup_timeout_max: CONNECTION_SETUP_TIMEOUT,
+            discover_versions: true,
+        };
+        let mut rpc = RpcClient::new(rpc_config, world.rng("admin-rpc"));
+        Admin {
+            bootstrap: bootstrap.iter().map(|address| rpc.peer(address)).collect(),
+            world: world.clone(),
+            rpc,
+            rng: world.rng("admin"),
+            retry_backoff: ExponentialBackoff::new(RETRY_BACKOFF, RETRY_BACKOFF_MAX),
+            pending: Vec::new(),
+            next_id: 0,
+            results: Vec::new(),
+            wake_at: None,
+        }
+    }
+
+    pub fn create_topics(&mut self, now: Time, topics: &[NewTopic], net: &mut Endpoint) -> AdminRequestId {
+        let config = |(name, value): (&String, &String)| {
+            CreatableTopicConfig::default()
+                .with_name(StrBytes::from_string(name.clone()))
+                .with_value(Some(StrBytes::from_string(value.clone())))
+        };
+        let topic = |topic: &NewTopic| {
+            let assignment = |(index, replicas): (i32, &Vec<BrokerId>)| {
+                let brokers = replicas.iter().map(|broker| broker.0.into()).collect();
+                CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(brokers)
+            };
+            let (partitions, replicas) =
+                if topic.assignments.is_empty() { (topic.partitions, topic.replication_factor) } else { (-1, -1) };
+            CreatableTopic::default()
+                .with_assignments((0..).zip(&topic.assignments).map(assignment).collect())
+                .with_name(TopicName(StrBytes::from_string(topic.name.clone())))
+                .with_num_partitions(partitions)
+                .with_replication_factor(replicas)
+                .with_configs(topic.configs.iter().map(config).collect())
+        };
+        let request = CreateTopicsRequest::default()
+            .with_topics(topics.iter().map(topic).collect())
+            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
+        self.call(now, Call::CreateTopics(request), net)
+    }
+
+    pub fn delete_topics(&mut self, now: Time, topics: &[TopicName], net: &mut Endpoint) -> AdminRequestId {
+        let topic = |name: &TopicName| DeleteTopicState::default().with_name(Some(name.clone()));
+        let request = DeleteTopicsRequest::default()
+            .with_topics(topics.iter().map(topic).collect())
+            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
+        self.call(now, Call::DeleteTopics(request), net)
+    }
+
+    /// Grows topics to so many partitions (KIP-195).
+    pub fn create_partitions(
+        &mut self,
+        now: Time,
+        counts: &BTreeMap<TopicName, i32>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let topic = |(name, count): (&TopicName, &i32)| {
+            CreatePartitionsTopic::default().with_name(name.clone()).with_count(*count).with_assignments(None)
+        };
+        let request = CreatePartitionsRequest::default()
+            .with_topics(counts.iter().map(topic).collect())
+            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
+        self.call(now, Call::CreatePartitions(request), net)
+    }
+
+    /// Sets properties of a topic, or without one of all brokers (KIP-339). A property without a value goes back to its
+    /// default.
+    pub fn alter_configs(
+        &mut self,
+        now: Time,
+        topic: Option<&TopicName>,
+        configs: &BTreeMap<String, Option<String>>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        /// `AlterConfigOp.OpType`
+        const SET: i8 = 0;
+        const DELETE: i8 = 1;
+        let config = |(name, value): (&String, &Option<String>)| {
+            AlterableConfig::default()
+                .with_name(StrBytes::from_string(name.clone()))
+                .with_config_operation(if value.is_some() { SET } else { DELETE })
+                .with_value(value.clone().map(StrBytes::from_string))
+        };
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(if topic.is_some() { TOPIC_RESOURCE } else { BROKER_RESOURCE })
+            .with_resource_name(topic.map(|name| name.0.clone()).unwrap_or_default())
+            .with_configs(configs.iter().map(config).collect());
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        self.call(now, Call::AlterConfigs(request), net)
+    }
+
+    /// Asks for the properties of topics.
+    pub fn describe_configs(&mut self, now: Time, topics: &[TopicName], net: &mut Endpoint) -> AdminRequestId {
+        let resource = |name: &TopicName| {
+            DescribeConfigsResource::default()
+                .with_resource_type(TOPIC_RESOURCE)
+                .with_resource_name(name.0.clone())
+                .with_configuration_keys(None)
+        };
+        let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
+        self.call(now, Call::DescribeConfigs(request), net)
+    }
+
+    /// Moves partitions to `replicas` (KIP-455), or without any takes a move back.
+    pub fn reassign(
+        &mut self,
+        now: Time,
+        partitions: &[TopicPartition],
+        replicas: Option<&[BrokerId]>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let replicas: Option<Vec<_>> = replicas.map(|replicas| replicas.iter().map(|id| id.0.into()).collect());
+        let partition =
+            |index| ReassignablePartition::default().with_partition_index(index).with_replicas(replicas.clone());
+        let topic = |topic: TopicPartitions| {
+            let partitions = topic.partitions.into_iter().map(partition).collect();
+            ReassignableTopic::default().with_name(topic.topic).with_partitions(partitions)
+        };
+        let request = AlterPartitionReassignmentsRequest::default()
+            .with_topics(by_topic(partitions).into_iter().map(topic).collect())
+            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
+        self.call(now, Call::Reassign(request), net)
+    }
+
+    /// Elects the preferred replicas, or with `is_unclean` any live one. `partitions`: all if none is given.
+    pub fn elect_leaders(
+        &mut self,
+        now: Time,
+        is_unclean: bool,
+        partitions: Option<&[TopicPartition]>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let request = ElectLeadersRequest::default()
+            .with_election_type(i8::from(is_unclean))
+            .with_topic_partitions(partitions.map(by_topic))
+            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
+        self.call(now, Call::ElectLeaders(request), net)
+    }
+
+    /// Deletes what lies before an offset ([`HIGH_WATERMARK`]: before that) from partitions (`DeleteRecordsHandler`): asks
+    /// where their leaders are, then one leader after another. A leader answers when all live replicas have followed.
+    pub fn delete_records(
+        &mut self,
+        now: Time,
+        offsets: BTreeMap<TopicPartition, Offset>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        self.call(now, Call::DeleteRecords(RecordsToDelete::new(offsets)), net)
+    }
+
+    /// Describes the cluster and `topics` (all if none is given), without creating any.
+    pub fn describe(&mut self, now: Time, topics: Option<&[TopicName]>, net: &mut Endpoint) -> AdminRequestId {
+        let topic = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
+        let request = MetadataRequest::default()
+            .with_topics(topics.map(|names| names.iter().map(topic).collect()))
+            .with_allow_auto_topic_creation(false);
+        self.call(now, Call::Describe(request), net)
+    }
+
+    /// Makes the controller at `endpoint` a voter, as soon as it is an observer. Without an endpoint it removes the voter.
+    pub fn change_voter(
+        &mut self,
+        now: Time,
+        id: BrokerId,
+        endpoint: Option<HostPort>,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        self.call(now, Call::ChangeVoter(VoterToChange { id, endpoint, directory: None }), net)
+    }
+
+    /// Changes the levels of features (KIP-584). A downgrade is rejected if it could lose metadata.
+    pub fn update_features(
+        &mut self,
+        now: Time,
+        levels: &[(String, i16)],
+        is_downgrade: bool,
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        /// `FeatureUpdate.UpgradeType`
+        const UPGRADE: i8 = 1;
+        const SAFE_DOWNGRADE: i8 = 2;
+        let update = |(name, level): &(String, i16)| {
+            FeatureUpdateKey::default()
+                .with_feature(StrBytes::from_string(name.clone()))
+                .with_max_version_level(*level)
+                .with_upgrade_type(if is_downgrade { SAFE_DOWNGRADE } else { UPGRADE })
+        };
+        let request = UpdateFeaturesRequest::default().with_feature_updates(levels.iter().map(update).collect());
+        self.call(now, Call::UpdateFeatures(request), net)
+    }
+
+    pub fn unregister_broker(&mut self, now: Time, id: BrokerId, net: &mut Endpoint) -> AdminRequestId {
+        self.call(now, Call::Unregister(UnregisterBrokerRequest::default().with_broker_id(id.0.into())), net)
+    }
+
+    /// Moves a broker's replicas to another of its log directories (KIP-113).
+    pub fn move_replicas(
+        &mut self,
+        now: Time,
+        (broker, log_dir): (HostPort, String),
+        partitions: &[TopicPartition],
+        net: &mut Endpoint,
+    ) -> AdminRequestId {
+        let topic =
+            |of: TopicPartitions| AlterReplicaLogDirTopic::default().with_name(of.topic).with_partitions(of.partitions);
+        let dir = AlterReplicaLogDir::default()
+            .with_path(StrBytes::from_string(log_dir))
+            .with_topics(by_topic(partitions).into_iter().map(topic).collect());
+        self.call(now, Call::MoveReplicas(broker, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])), net)
+    }
+
+    /// The calls that ended since the last one.
+    pub fn take_results(&mut self) -> vec::Drain<'_, AdminResult> {
+        self.results.drain(..)
+    }
+
+    /// Calls without a result.
+    pub fn pending(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// False if the event is not ours.
+    pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
+        let now = self.world.now();
+        let mut completions = Vec::new();
+        let is_ours = self.rpc.on_event(now, event, net, &mut completions);
+        if is_ours {
+            self.complete(now, completions);
+            self.run_once(now, net);
+        }
+        is_ours
+    }
+
+    pub fn on_timer(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        let mut completions = Vec::new();
+        self.rpc.on_timer(now, net, &mut completions);
+        self.complete(now, completions);
+        self.run_once(now, net);
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.wake_at, self.rpc.deadline()])
+    }
+
+    fn call(&mut self, now: Time, call: Call, net: &mut Endpoint) -> AdminRequestId {
+        let id = AdminRequestId(self.next_id);
+        self.next_id += 1;
+        let deadline = now + API_TIMEOUT;
+        self.pending.push(Pending { id, call, deadline, retry_at: now, attempts: 0, is_in_flight: false });
+        self.run_once(now, net);
+        id
+    }
+
+    fn run_once(&mut self, now: Time, net: &mut Endpoint) {
+        let results = &mut self.results;
+        self.pending.retain(|p| {
+            let is_live = p.deadline > now;
+            if !is_live {
+                results.push(AdminResult { id: p.id, outcome: Err(ClientError::Timeout) });
+            }
+            is_live
+        });
+        self.wake_at = self.pending.iter().map(|p| p.deadline).min();
+        for index in 0..self.pending.len() {
+            let Pending { retry_at, is_in_flight, .. } = self.pending[index];
+            if is_in_flight {
+                continue;
+            }
+            let wake_at = if retry_at > now { Some(retry_at) } else { self.send(now, index, net) };
+            self.wake_at = Time::earliest([self.wake_at, wake_at]);
+        }
+    }
+
+    /// Sends a call, or returns when to try again if no broker can be reached now.
+    fn send(&mut self, now: Time, index: usize, net: &mut Endpoint) -> Option<Time> {
+        let start = self.rng.random_range(0..=u32::MAX) as usize;
+        let leader = match &self.pending[index].call {
+            Call::DeleteRecords(records) => records.next_leader().map(|address| self.rpc.peer(address)),
+            Call::CreateTopics(_)
+            | Call::DeleteTopics(_)
+            | Call::CreatePartitions(_)
+            | Call::DescribeConfigs(_)
+            | Call::AlterConfigs(_)
+            | Call::Reassign(_)
+            | Call::ElectLeaders(_)
+            | Call::ChangeVoter(_)
+            | Call::UpdateFeatures(_)
+            | Call::Unregister(_)
+            | Call::Describe(_) => None,
+            Call::MoveReplicas(broker, _) => Some(self.rpc.peer(broker)),
+        };
+        let nodes = leader.as_ref().map_or(&self.bootstrap[..], std::slice::from_ref);
+        let peer = match choose_node(now, nodes, start, &self.rpc) {
+            NodeChoice::Ready(peer) => peer,
+            NodeChoice::Connecting => return None,
+            NodeChoice::Connect(peer) => {
+                self.rpc.connect(now, peer, net);
+                return None;
+            }
+            NodeChoice::Blocked { until } => return Some(until),
+        };
+        let pending = &mut self.pending[index];
+        pending.is_in_flight = true;
+        let (rpc, id) = (&mut self.rpc, pending.id);
+        match &pending.call {
+            Call::CreateTopics(body) => rpc.send(now, peer, CREATE_TOPICS_VERSION, body, REQUEST_TIMEOUT, id, net),
+            Call::DeleteTopics(body) => rpc.send(now, peer, DELETE_TOPICS_VERSION, body, REQUEST_TIMEOUT, id, net),
+            Call::CreatePartitions(body) => {
+                rpc.send(now, peer, CREATE_PARTITIONS_VERSION, body, REQUEST_TIMEOUT, id, net);
+            }
+            Call::DescribeConfigs(body) => {
+                rpc.send(now, peer, DESCRIBE_CONFIGS_VERSION, body, REQUEST_TIMEOUT, id, net);
+            }
+            Call::AlterConfigs(body) => rpc.send(now, peer, ALTER_CONFIGS_VERSION, body, REQUEST_TIMEOUT, id, net),
+            Call::Reassign(body) => rpc.send(now, peer, REASSIGN_VERSION, body, REQUEST_TIMEOUT, id, net),
+            Call::ElectLeaders(body) => rpc.send(now, peer, ELECT_LEADERS_VERSION, body, REQUEST_TIMEOUT, id, net),
+            Call::DeleteRecords(records) => match records.next_request() {
+                Some(body) => rpc.send(now, peer, DELETE_RECORDS_VERSION, &body, REQUEST_TIMEOUT, id, net),
+                None => rpc.send(now, peer, METADATA_VERSION, &records.lookup(), REQUEST_TIMEOUT, id, net),
+            },
+            Call::ChangeVoter(voter) => voter.send(now, rpc, peer, id, net),
+            Call::UpdateFeatures(body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
+            Call::Unregister(body) => rpc.send(now, peer, 0, body, REQUEST_TIMEOUT, id, net),
+            Call::MoveReplicas(_, body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
+            Call::Describe(body) => rpc.send(now, peer, METADATA_VERSION, body, REQUEST_TIMEOUT, id, net),
+        }
+        None
+    }
+
+    fn complete(&mut self, now: Time, completions: Vec<Completion<AdminRequestId>>) {
+        for completion in completions {
+            let Some(index) = self.pending.iter().position(|p| p.id == completion.tag) else { continue };
+            let pending = &mut self.pending[index];
+            pending.is_in_flight = false;
+            let step = match (&mut pending.call, completion.result) {
+                (Call::DeleteRecords(records), result) => records.take_response(result),
+                (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(CallProgress::Again),
+                (call, result) => judge(call, result).map_or(CallProgress::Again, CallProgress::End),
+            };
+            match step {
+                CallProgress::Next => {}
+                CallProgress::End(outcome) => {
+                    let id = self.pending.remove(index).id;
+                    self.results.push(AdminResult { id, outcome });
+                }
+                CallProgress::Again => {
+                    pending.retry_at = now + self.retry_backoff.after(pending.attempts, &mut self.rng);
+                    pending.attempts += 1;
+                }
+            }
+        }
+    }
+}
+
+/// The outcome of a call with a single error code; none if the call is to be tried again.
+pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<Result<AdminOutcome, ClientError>> {
+    match ErrorCode::try_from_code(error) {
+        None => Some(Ok(AdminOutcome::Done)),
+        Some(error) if error.is_retriable() => None,
+        Some(error) => Some(Ok(AdminOutcome::Rejected(error, message.unwrap_or_default().to_string()))),
+    }
+}
+
+/// The outcome that a response gives a call; none if the call is to be tried again.
+fn judge(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOutcome, ClientError>> {
+    let reply = match result {
+        Ok(reply) => reply,
+        Err(RpcError::UnsupportedVersion) => return Some(Err(ClientError::Broker(ErrorCode::UnsupportedVersion))),
+        Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => return None,
+    };
+    let code = ErrorCode::try_from_code;
+    match call {
+        Call::CreateTopics(_) => {
+            let response = reply.decode::<CreateTopicsRequest>().ok()?;
+            let topics = response.topics.into_iter().map(|t| (t.name, code(t.error_code)));
+            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::TopicsCreated(topics)))
+        }
+        Call::DeleteTopics(_) => {
+            let response = reply.decode::<DeleteTopicsRequest>().ok()?;
+            let deleted = response.responses.into_iter();
+            let topics = deleted.filter_map(|t| Some((t.name?, code(t.error_code))));
+            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::TopicsDeleted(topics)))
+        }
+        Call::CreatePartitions(_) => {
+            let response = reply.decode::<CreatePartitionsRequest>().ok()?;
+            let topics = response.results.into_iter().map(|t| (t.name, code(t.error_code)));
+            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::PartitionsCreated(topics)))
+        }
+        Call::AlterConfigs(_) => {
+            let response = reply.decode::<IncrementalAlterConfigsRequest>().ok()?;
+            let resources = response.responses.into_iter().map(|r| (TopicName(r.resource_name), code(r.error_code)));
+            unless_moved(resources.collect()).map(|resources| Ok(AdminOutcome::ConfigsAltered(resources)))
+        }
+        Call::DescribeConfigs(_) => {
+            let response = reply.decode::<DescribeConfigsRequest>().ok()?;
+            Some(Ok(AdminOutcome::ConfigsDescribed(response)))
+        }
+        Call::Reassign(_) => {
+            let response = reply.decode::<AlterPartitionReassignmentsRequest>().ok()?;
+            if let Some(error) = code(response.error_code) {
+                return (!error.is_retriable()).then_some(Err(ClientError::Broker(error)));
+            }
+            let partitions = response.responses.into_iter().flat_map(|topic| {
+                let of_topic = topic.partitions.into_iter();
+                of_topic.map(move |p| (TopicPartition::new(&topic.name, p.partition_index), code(p.error_code)))
+            });
+            Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
+        }
+        Call::ElectLeaders(_) => {
+            let response = reply.decode::<ElectLeadersRequest>().ok()?;
+            if let Some(error) = code(response.error_code) {
+                return (!error.is_retriable()).then_some(Err(ClientError::Broker(error)));
+            }
+            let mut elected = Vec::new();
+            for topic in response.replica_election_results {
+                for result in topic.partition_result {
+                    let partition = TopicPartition::new(&topic.topic, result.partition_id);
+                    elected.push((partition, code(result.error_code)));
+                }
+            }
+            Some(Ok(AdminOutcome::LeadersElected(elected)))
+        }
+        Call::Describe(_) => {
+            let response = reply.decode::<MetadataRequest>().ok()?;
+            Some(Ok(AdminOutcome::Described(response)))
+        }
+        Call::UpdateFeatures(_) => {
+            let response = reply.decode::<UpdateFeaturesRequest>().ok()?;
+            done(response.error_code, response.error_message)
+        }
+        Call::Unregister(_) => {
+            let response = reply.decode::<UnregisterBrokerRequest>().ok()?;
+            done(response.error_code, response.error_message)
+        }
+        Call::MoveReplicas(..) => {
+            let response = reply.decode::<AlterReplicaLogDirsRequest>().ok()?;
+            let partitions = response.results.iter().flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|p| (TopicPartition::new(&topic.topic_name, p.partition_index), code(p.error_code)))
+            });
+            Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
+        }
+        Call::DeleteRecords(_) | Call::ChangeVoter(_) => unreachable!("its answers are taken step by step"),
+    }
+}
+
+type OfTopics = Vec<(TopicName, Option<ErrorCode>)>;
+
+/// What became of topics; none if the controller was another one, so that the call is to be tried again.
+fn unless_moved(topics: OfTopics) -> Option<OfTopics> {
+    topics.iter().all(|(_, error)| *error != Some(ErrorCode::NotController)).then_some(topics)
+}
+
+fn by_topic(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
+    let mut topics: Vec<TopicPartitions> = Vec::new();
+    for TopicAndIndex { topic, partition, .. } in partitions.iter().map(|partition| &**partition) {
+        match topics.iter_mut().find(|t| t.topic == *topic) {
+            Some(of_topic) => of_topic.partitions.push(*partition),
+            None => topics.push(TopicPartitions::default().with_topic(topic.clone()).with_partitions(vec![*partition])),
+        }
+    }
+    topics
+}

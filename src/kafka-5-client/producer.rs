@@ -1,0 +1,934 @@
+//! Kafka's producer, idempotent or not (`KafkaProducer`, `Sender`): batches records, sends them to the partitions'
+//! leaders, retries, and reports each record's outcome exactly once.
+//!
+//! `send` never blocks. Where Kafka's would (no metadata yet, `buffer.memory` full) the record waits in order,
+//! for `max.block.ms` at most, as if one application thread sent everything.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::vec;
+
+use faultline_config::{Acks, Partitioner, ProducerConfig};
+use faultline_protocol::defect::Defect;
+use faultline_protocol::produce::{
+    PartitionData, PartitionResponse, ProduceRequest, ProduceResponse, TopicData, TopicResponse,
+};
+use faultline_protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError};
+use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, millis_of};
+use faultline_world::{Endpoint, Event, HostPort, Time, World};
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::accumulator::{Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max};
+use super::backoff::ExponentialBackoff;
+use super::delivery::{Attempt, DeliveryReport, Outcome, ProducerRecord, RecordId, may_have_appended};
+use super::error::{ClientError, is_invalid_metadata};
+use super::metadata::{Metadata, MetadataConfig};
+use super::partitioner::partition_for_key;
+use super::transaction_manager::{ProducerState, Reassigned, TransactionManager};
+use super::transactions::{Call, ConsumerGroupMetadata, TransactionState, Transactions};
+
+/// Produce v13 has the ids of topics (KIP-516).
+const PRODUCE_VERSION: i16 = 13;
+/// From the version after this one on, the leader adds the partition to the transaction (KIP-890): a producer whose cluster
+/// does not do that stays here (`ProduceRequest.builder`).
+const PRODUCE_VERSION_OF_TRANSACTION_VERSION_1: i16 = 11;
+
+enum Tag {
+    Metadata,
+    /// Key in `in_flight`.
+    Produce(u64),
+    InitProducerId,
+    Transaction(Call),
+}
+
+struct Waiting {
+    id: RecordId,
+    record: ProducerRecord,
+    /// `max.block.ms` after the send.
+    deadline: Time,
+}
+
+/// Why a record cannot be placed yet.
+enum Blocked {
+    NoMetadata,
+    OutOfMemory,
+}
+
+struct InFlightBatch {
+    topic: usize,
+    /// As the request has it; nil if it was not known.
+    topic_id: Uuid,
+    partition: i32,
+    /// CRC-32C of what was sent: the batch may say something else of its producer since.
+    crc: u32,
+    batch: Sent,
+}
+
+enum Sent {
+    Pending(ProducerBatch),
+    /// Given up and reported (`delivery.timeout.ms`), although the response is still out. Of an idempotent producer:
+    /// what it said, and its records.
+    GivenUp(Option<(ProducerState, usize)>),
+}
+
+pub struct Producer {
+    config: ProducerConfig,
+    world: World,
+    rpc: RpcClient<Tag>,
+    metadata: Metadata,
+    accumulator: RecordAccumulator,
+    /// `None`: not idempotent.
+    transactions: Option<TransactionManager>,
+    /// With `transactional.id`.
+    coordination: Option<Box<Transactions>>,
+    waiting: VecDeque<Waiting>,
+    /// Produce requests without their response, oldest first.
+    in_flight: VecDeque<(u64, Few<InFlightBatch>)>,
+    /// Where the last request for each broker went.
+    used_peers: BTreeMap<BrokerId, PeerId>,
+    next_request: u64,
+    next_record: u64,
+    /// Records without a report.
+    pending: usize,
+    reports: Vec<DeliveryReport>,
+    assigned: Vec<(RecordId, TopicPartition)>,
+    attempts: Vec<Attempt>,
+    is_flushing: bool,
+    is_closed: bool,
+    /// The first waiting record needs more of `buffer.memory`.
+    waits_for_memory: bool,
+    /// Where to start filling the next request to a broker, after one was cut at `max.request.size`.
+    drain_from: BTreeMap<BrokerId, (usize, i32)>,
+    next_check_at: Option<Time>,
+    /// No batch expires before it.
+    next_expiry_at: Option<Time>,
+    completions: Vec<Completion<Tag>>,
+    candidates: Vec<Candidate>,
+}
+
+impl Producer {
+    /// `bootstrap` must not be empty.
+    pub fn new(world: &World, config: ProducerConfig, bootstrap: Vec<HostPort>) -> Producer {
+        let rpc_config = RpcConfig {
+            client_id: StrBytes::from_string(config.client_id.clone()),
+            reconnect_backoff: config.reconnect_backoff,
+            reconnect_backoff_max: config.reconnect_backoff_max,
+            connection_setup_timeout: config.socket_connection_setup_timeout,
+            connection_setup_timeout_max: config.socket_connection_setup_timeout_max,
+            discover_versions: true,
+        };
+        let mut rpc = RpcClient::new(rpc_config, world.rng("producer-rpc"));
+        let bootstrap = bootstrap.iter().map(|address| rpc.peer(address)).collect();
+        let is_transactional = !config.transactional_id.is_empty();
+        let retry_backoff = ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max);
+        let metadata_config = MetadataConfig {
+            retry_backoff,
+            max_age: config.metadata_max_age,
+            request_timeout: config.request_timeout,
+            recovery: (config.metadata_recovery_strategy, config.metadata_recovery_rebootstrap_trigger),
+            allow_auto_topic_creation: true,
+        };
+        Producer {
+            rpc,
+            metadata: Metadata::new(metadata_config, bootstrap, world.rng("producer-metadata")),
+            accumulator: RecordAccumulator::new(
+                (config.compression, is_transactional),
+                config.batch_size,
+                config.linger,
+                retry_backoff,
+                config.buffer_memory,
+                world.rng("producer-accumulator"),
+                config.defects,
+            ),
+            transactions: config.enable_idempotence.then(|| {
+                let (backoff, timeout) = (config.retry_backoff, config.request_timeout);
+                TransactionManager::new(is_transactional, backoff, timeout, world.rng("producer-id"), config.defects)
+            }),
+            coordination: is_transactional.then(|| {
+                let (id, rng) = (&config.transactional_id, world.rng("producer-transactions"));
+                let timeouts = (config.transaction_timeout, config.request_timeout);
+                Box::new(Transactions::new(id, timeouts.0, timeouts.1, config.retry_backoff, rng))
+            }),
+            world: world.clone(),
+            config,
+            waiting: VecDeque::new(),
+            in_flight: VecDeque::new(),
+            used_peers: BTreeMap::new(),
+            next_request: 0,
+            next_record: 0,
+            pending: 0,
+            reports: Vec::new(),
+            assigned: Vec::new(),
+            attempts: Vec::new(),
+            is_flushing: false,
+            is_closed: false,
+            waits_for_memory: false,
+            drain_from: BTreeMap::new(),
+            next_check_at: None,
+            next_expiry_at: None,
+            completions: Vec::new(),
+            candidates: Vec::new(),
+        }
+    }
+
+    /// How it stands with its transactions; `None` without a `transactional.id`.
+    pub fn transaction(&self) -> Option<TransactionState> {
+        let coordination = self.coordination.as_ref()?;
+        Some(self.fatal_error().map_or_else(|| coordination.state(), TransactionState::FatalError))
+    }
+
+    /// `initTransactions`: begins to look for the coordinator, and for an id from it.
+    pub fn init_transactions(&mut self, now: Time, net: &mut Endpoint) {
+        self.run_once(now, net);
+    }
+
+    /// Whether the last transaction may have been committed although its end is an error.
+    pub fn may_have_committed(&self) -> bool {
+        self.coordination.as_ref().is_some_and(|coordination| coordination.may_have_committed())
+    }
+
+    /// `beginTransaction`, when it is [`TransactionState::Ready`].
+    pub fn begin_transaction(&mut self) {
+        let version = self.rpc.transaction_version();
+        self.coordination.as_mut().expect("it has a transactional.id").begin(version);
+    }
+
+    /// `sendOffsetsToTransaction`, within a transaction.
+    pub fn send_offsets_to_transaction(
+        &mut self,
+        now: Time,
+        group: ConsumerGroupMetadata,
+        offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>,
+        net: &mut Endpoint,
+    ) {
+        self.coordination.as_mut().expect("it has a transactional.id").send_offsets(group, offsets);
+        self.run_once(now, net);
+    }
+
+    /// `commitTransaction` or `abortTransaction`. Its end shows in [`Producer::transaction`].
+    pub fn end_transaction(&mut self, now: Time, is_commit: bool, net: &mut Endpoint) {
+        let version = self.rpc.transaction_version();
+        self.coordination.as_mut().expect("it has a transactional.id").end(is_commit, version);
+        self.run_once(now, net);
+    }
+
+    /// Takes a record; its report comes later, its partition through [`Producer::take_assigned`] at once if
+    /// metadata and memory are there.
+    pub fn send(&mut self, now: Time, record: ProducerRecord, net: &mut Endpoint) -> RecordId {
+        let id = RecordId(self.next_record);
+        self.next_record += 1;
+        self.pending += 1;
+        let refused = if self.is_closed { Some(ClientError::Closed) } else { self.fatal_error() };
+        if let Some(error) = refused {
+            self.report(id, None, Outcome::Failed { error });
+            return id;
+        }
+        let mut waiting = Waiting { id, record, deadline: now + self.config.max_block };
+        if let Some(last) = self.waiting.back() {
+            assert!(last.deadline <= waiting.deadline, "only the first one's deadline is watched");
+            self.waiting.push_back(waiting);
+            return id;
+        }
+        match self.place(now, &mut waiting) {
+            Ok(wakes_sender) if wakes_sender => self.run_once(now, net),
+            Ok(_) => {}
+            Err(Blocked::NoMetadata | Blocked::OutOfMemory) => {
+                self.waiting.push_back(waiting);
+                self.run_once(now, net);
+            }
+        }
+        id
+    }
+
+    /// False if the event is not ours.
+    pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
+        let now = self.world.now();
+        let mut completions = std::mem::take(&mut self.completions);
+        let is_ours = self.rpc.on_event(now, event, net, &mut completions);
+        if is_ours {
+            self.complete(now, &mut completions);
+            self.run_once(now, net);
+        }
+        self.completions = completions;
+        is_ours
+    }
+
+    /// Does what is due; nothing before [`Producer::deadline`].
+    pub fn on_timer(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        if self.deadline().is_none_or(|deadline| now < deadline) {
+            return;
+        }
+        let mut completions = std::mem::take(&mut self.completions);
+        self.rpc.on_timer(now, net, &mut completions);
+        self.metadata.maybe_rebootstrap(now, &mut self.rpc, net, &mut completions);
+        self.complete(now, &mut completions);
+        self.completions = completions;
+        self.run_once(now, net);
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        let waiting = self.waiting.front().map(|w| w.deadline);
+        let producer_id = self.transactions.as_ref().and_then(TransactionManager::deadline);
+        let request = self.coordination.as_ref().and_then(|of| of.deadline(self.pending == 0));
+        let own = Time::earliest([self.next_check_at, self.next_expiry_at, waiting, producer_id, request]);
+        Time::earliest([own, self.metadata.deadline(), self.rpc.deadline()])
+    }
+
+    /// The reports since the last call, in the order in which the sends ended.
+    pub fn take_reports(&mut self) -> vec::Drain<'_, DeliveryReport> {
+        self.reports.drain(..)
+    }
+
+    /// The partitions chosen since the last call, in the order of `send`. A record that fails before that has none.
+    pub fn take_assigned(&mut self) -> vec::Drain<'_, (RecordId, TopicPartition)> {
+        self.assigned.drain(..)
+    }
+
+    /// The attempts begun or failed since the last call.
+    pub fn take_attempts(&mut self) -> vec::Drain<'_, Attempt> {
+        self.attempts.drain(..)
+    }
+
+    /// Records without a report.
+    pub fn pending(&self) -> usize {
+        self.pending
+    }
+
+    /// Stops lingering until nothing is pending.
+    pub fn flush(&mut self, now: Time, net: &mut Endpoint) {
+        self.is_flushing = true;
+        self.run_once(now, net);
+    }
+
+    /// Takes no more records and stops lingering (`Sender.initiateClose`). Done when nothing is pending.
+    pub fn close(&mut self, net: &mut Endpoint) {
+        self.is_closed = true;
+        self.fail_waiting(ClientError::Closed);
+        self.run_once(self.world.now(), net);
+    }
+
+    /// Fails everything at once (`close(timeout = 0)`): what is in flight is unknown.
+    pub fn abort(&mut self) {
+        self.is_closed = true;
+        self.abort_batches(ClientError::Closed);
+        self.fail_waiting(ClientError::Closed);
+    }
+
+    /// Fails every batch (`RecordAccumulator.abortBatches`).
+    fn abort_batches(&mut self, error: ClientError) {
+        for in_flight in std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches) {
+            if let Sent::Pending(mut batch) = in_flight.batch {
+                batch.maybe_appended = true;
+                self.give_up(batch, error);
+            }
+        }
+        for batch in self.accumulator.take_all() {
+            self.give_up(batch, error);
+        }
+    }
+
+    fn fail_waiting(&mut self, error: ClientError) {
+        for waiting in std::mem::take(&mut self.waiting) {
+            self.report(waiting.id, None, Outcome::Failed { error });
+        }
+    }
+
+    fn fatal_error(&self) -> Option<ClientError> {
+        self.transactions.as_ref().and_then(TransactionManager::fatal_error)
+    }
+
+    /// One round of the sender (`Sender.runOnce`): everything that can be done without waiting.
+    fn run_once(&mut self, now: Time, net: &mut Endpoint) {
+        self.is_flushing &= self.pending > 0;
+        self.expire(now);
+        self.keep_sequences(now, net);
+        self.coordinate(now, net);
+        loop {
+            if self.admit_waiting(now) {
+                // Their partitions may be new to the transaction.
+                self.coordinate(now, net);
+            }
+            if self.is_coordinating() {
+                // The response is an event.
+                self.next_check_at = None;
+                break;
+            }
+            if !self.send_ready(now, net) {
+                break;
+            }
+        }
+        self.metadata.maybe_update(now, &mut self.rpc, Tag::Metadata, net);
+    }
+
+    /// What comes before sending in an idempotent producer: an id, a new epoch, or the end. It waits for no response, so
+    /// that batches expire meanwhile; Kafka's sender does nothing else until it has an id.
+    fn keep_sequences(&mut self, now: Time, net: &mut Endpoint) {
+        if self.transactions.as_ref().is_some_and(|transactions| !transactions.is_settled()) {
+            self.settle_sequences(now, net);
+        }
+    }
+
+    #[inline(never)]
+    fn settle_sequences(&mut self, now: Time, net: &mut Endpoint) {
+        let Some(transactions) = &mut self.transactions else { return };
+        if let Some(error) = transactions.fatal_error() {
+            if self.pending > 0 {
+                self.abort_batches(error);
+                self.fail_waiting(error);
+            }
+            return;
+        }
+        transactions.resolve_sequences();
+        for ((topic, partition), reassigned) in transactions.maybe_bump_epoch() {
+            self.reassign(topic, partition, &reassigned);
+        }
+        if let Some(transactions) = &mut self.transactions {
+            transactions.maybe_init(now, &self.metadata, &mut self.rpc, Tag::InitProducerId, net);
+        }
+    }
+
+    fn is_coordinating(&self) -> bool {
+        self.coordination.as_ref().is_some_and(|coordination| coordination.is_in_flight())
+    }
+
+    /// Asks the coordinators of a transaction for what is next (`maybeSendAndPollTransactionalRequest`).
+    fn coordinate(&mut self, now: Time, net: &mut Endpoint) {
+        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &mut self.transactions) else { return };
+        if transactions.fatal_error().is_some() {
+            return;
+        }
+        if transactions.take_doubt() {
+            coordination.fail(ClientError::Timeout, true);
+        }
+        if coordination.drops_unsent() && self.pending > 0 {
+            let error = match coordination.state() {
+                TransactionState::AbortableError(error) => error,
+                _ => ClientError::TransactionAborted,
+            };
+            for batch in self.accumulator.take_unsent() {
+                self.give_up(batch, error);
+            }
+            self.fail_waiting(error);
+        }
+        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &self.transactions) else { return };
+        let is_idle = self.pending == 0;
+        // `commitTransaction` does not linger.
+        self.is_flushing |= !is_idle && coordination.state() == TransactionState::Ending;
+        coordination.drive(now, is_idle, transactions, &self.metadata, &mut self.rpc, Tag::Transaction, net);
+    }
+
+    fn on_transaction_response(&mut self, now: Time, call: Call, result: Result<Reply, RpcError>) {
+        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &mut self.transactions) else { return };
+        if let Some(error) = coordination.on_response(now, call, result, transactions, &mut self.rpc) {
+            transactions.end(error);
+            self.abort_batches(error);
+            self.fail_waiting(error);
+        }
+    }
+
+    /// A record or a batch has failed for good, and so has its transaction (`maybeTransitionToErrorState`).
+    fn fail_transaction(&mut self, error: ClientError) {
+        if let Some(coordination) = &mut self.coordination {
+            coordination.fail(error, true);
+        }
+    }
+
+    /// Rewrites the batches of a partition that were sent, on their way or waiting to be sent again.
+    fn reassign(&mut self, topic: usize, partition: i32, reassigned: &[Reassigned]) {
+        let in_flight = self.in_flight.iter_mut().flat_map(|(_, batches)| batches);
+        let sent = in_flight.filter_map(|in_flight| match &mut in_flight.batch {
+            Sent::Pending(batch) if (in_flight.topic, in_flight.partition) == (topic, partition) => Some(batch),
+            Sent::Pending(_) | Sent::GivenUp(_) => None,
+        });
+        for batch in sent.chain(self.accumulator.queued_mut(topic, partition)) {
+            let change = reassigned.iter().find(|change| batch.producer == Some(change.from));
+            if let Some(change) = change.filter(|change| change.from != change.to) {
+                batch.reassign(change.to);
+            }
+        }
+    }
+
+    /// Places waiting records, in order, as far as metadata and memory allow. True if it placed any.
+    fn admit_waiting(&mut self, now: Time) -> bool {
+        self.waits_for_memory = false;
+        let mut has_placed = false;
+        while let Some(mut waiting) = self.waiting.pop_front() {
+            let (error, waits_for_memory) = match self.place(now, &mut waiting) {
+                Ok(_) => {
+                    has_placed = true;
+                    continue;
+                }
+                Err(Blocked::NoMetadata) => (ClientError::Timeout, false),
+                Err(Blocked::OutOfMemory) => (ClientError::BufferExhausted, true),
+            };
+            if waiting.deadline > now {
+                self.waits_for_memory = waits_for_memory;
+                self.waiting.push_front(waiting);
+                break;
+            }
+            self.fail_transaction(error);
+            self.report(waiting.id, None, Outcome::Failed { error });
+        }
+        has_placed
+    }
+
+    /// Chooses a record's partition and appends it to the accumulator, or reports why it never can be
+    /// (`KafkaProducer.doSend`). `Ok(true)`: the sender has something to do.
+    fn place(&mut self, now: Time, waiting: &mut Waiting) -> Result<bool, Blocked> {
+        let Waiting { id, record, .. } = waiting;
+        let Some(metadata) = self.metadata.topic(&record.topic) else {
+            self.metadata.add_topic(&record.topic);
+            return Err(Blocked::NoMetadata);
+        };
+        let fatal = match metadata.error {
+            Some(e @ (ErrorCode::InvalidTopicException | ErrorCode::TopicAuthorizationFailed)) => {
+                Some(ClientError::Broker(e))
+            }
+            Some(_) | None => None,
+        };
+        let bytes_max = batch_bytes_max(record);
+        let is_too_large = bytes_max > self.config.max_request_size || bytes_max > self.config.buffer_memory;
+        if let Some(error) = fatal.or(is_too_large.then_some(ClientError::RecordTooLarge)) {
+            let id = *id;
+            self.fail_transaction(error);
+            self.report(id, None, Outcome::Failed { error });
+            return Ok(false);
+        }
+        let count = metadata.partitions.len();
+        if count == 0 || record.partition.is_some_and(|p| p < 0 || p as usize >= count) {
+            self.metadata.request_update();
+            return Err(Blocked::NoMetadata);
+        }
+        let topic = self.accumulator.topic_index(&record.topic);
+        let placement = match (record.partition, &record.key, self.config.partitioner) {
+            (Some(partition), _, _) => Placement::Partition(partition),
+            (None, _, Partitioner::RoundRobin) => {
+                // Fixed here, so that waiting for memory does not take another turn.
+                let partition = self.accumulator.round_robin(topic, metadata);
+                record.partition = Some(partition);
+                Placement::Partition(partition)
+            }
+            (None, Some(key), Partitioner::Default) => Placement::Partition(partition_for_key(key, count)),
+            (None, None, Partitioner::Default) => Placement::Sticky,
+        };
+        let timestamp = record.timestamp_ms.unwrap_or_else(|| self.world.wall_clock_ms());
+        let appended = self
+            .accumulator
+            .append(now, topic, placement, *id, timestamp, record, metadata)
+            .map_err(|_| Blocked::OutOfMemory)?;
+        let partition = self.accumulator.topic_partition(topic, appended.partition);
+        if let Some(coordination) = &mut self.coordination {
+            coordination.add_partition(&partition);
+        }
+        self.assigned.push((*id, partition));
+        if self.next_expiry_at.is_none() {
+            self.next_expiry_at = Some(now + self.config.delivery_timeout);
+        }
+        Ok(appended.wakes_sender)
+    }
+
+    /// Sends one request to every broker that has something ready and can take it (`Sender.sendProducerData`).
+    /// True if anything was sent.
+    fn send_ready(&mut self, now: Time, net: &mut Endpoint) -> bool {
+        if self.accumulator.is_empty() {
+            self.next_check_at = None;
+            return false;
+        }
+        let send_all = self.is_flushing || self.is_closed || self.waits_for_memory;
+        let mut candidates = std::mem::take(&mut self.candidates);
+        let check = self.accumulator.ready(now, &self.metadata, send_all, &mut candidates);
+        self.next_check_at = check.next_check_at;
+        if check.has_unknown_leader {
+            self.metadata.request_update();
+        }
+        let mut has_sent = false;
+        for of_leader in candidates.chunk_by(|a, b| a.leader == b.leader) {
+            if of_leader.iter().any(|c| c.is_sendable) {
+                has_sent |= self.send_to_leader(now, of_leader, net);
+            }
+        }
+        self.candidates = candidates;
+        has_sent
+    }
+
+    fn send_to_leader(&mut self, now: Time, candidates: &[Candidate], net: &mut Endpoint) -> bool {
+        let leader = candidates[0].leader;
+        let Some(peer) = self.metadata.peer(leader) else {
+            self.metadata.request_update();
+            return false;
+        };
+        match self.rpc.link_state(peer) {
+            LinkState::Ready => {}
+            LinkState::Connecting => return false,
+            LinkState::Down { retry_at } if retry_at <= now => {
+                self.rpc.connect(now, peer, net);
+                return false;
+            }
+            LinkState::Down { retry_at } => {
+                self.next_check_at = Some(self.next_check_at.map_or(retry_at, |at| at.min(retry_at)));
+                return false;
+            }
+        }
+        // Kafka's client has one connection to a broker. If the broker's address changes, no request may overtake those on the old one.
+        let used = self.used_peers.entry(leader).or_insert(peer);
+        if *used != peer && self.rpc.in_flight(*used) > 0 {
+            return false;
+        }
+        *used = peer;
+        if self.rpc.in_flight(peer) >= self.config.max_in_flight_requests_per_connection {
+            return false;
+        }
+        let (request, batches) = self.drain(candidates);
+        if batches.is_empty() {
+            return false;
+        }
+        let tag = self.next_request;
+        self.next_request += 1;
+        self.in_flight.push_back((tag, batches));
+        let timeout = self.config.request_timeout;
+        let is_version_1 = self.coordination.as_ref().is_some_and(|coordination| !coordination.is_version_2());
+        let version = if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
+        // Kafka 4.0 knows topics by name only.
+        let version = self.rpc.usable_version::<ProduceRequest>(peer, version);
+        match self.config.acks {
+            Acks::One | Acks::All => {
+                self.rpc.send(now, peer, version, &request, timeout, Tag::Produce(tag), net);
+                // As under acks=0, where it is what was asked for.
+                if self.config.defects.has(Defect::AckBeforeAppend) {
+                    let batches = self.take_in_flight(tag).unwrap_or_default();
+                    batches.into_iter().for_each(|batch| self.complete_batch(batch, None));
+                }
+            }
+            Acks::Zero => {
+                let mut completed = Vec::new();
+                let tag = Tag::Produce(tag);
+                self.rpc.send_oneway(now, peer, version, &request, timeout, tag, net, &mut completed);
+                self.complete(now, &mut completed);
+            }
+        }
+        true
+    }
+
+    /// One batch per partition, up to `max.request.size` but at least one (`drainBatchesForOneNode`).
+    fn drain(&mut self, candidates: &[Candidate]) -> (ProduceRequest, Few<InFlightBatch>) {
+        let leader = candidates[0].leader;
+        let first = self
+            .drain_from
+            .remove(&leader)
+            .map_or(0, |from| candidates.iter().position(|c| (c.topic, c.partition) >= from).unwrap_or(0));
+        let keeps_order = self.config.max_in_flight_requests_per_connection == 1;
+        let mut topics: Few<TopicData> = Few::new();
+        let mut batches = Few::with_capacity(candidates.len());
+        let mut bytes = 0;
+        for &candidate in candidates[first..].iter().chain(&candidates[..first]) {
+            let key = (candidate.topic, candidate.partition);
+            if let Some(coordination) = &self.coordination {
+                let partition = self.accumulator.topic_partition(candidate.topic, candidate.partition);
+                if !coordination.may_send_to(&partition) {
+                    continue;
+                }
+            }
+            let first = self.accumulator.first_batch(candidate);
+            if self.transactions.as_ref().is_some_and(|transactions| !transactions.may_drain(key, first.producer)) {
+                continue;
+            }
+            bytes += first.bytes();
+            if bytes > self.config.max_request_size && !batches.is_empty() {
+                self.drain_from.insert(leader, key);
+                break;
+            }
+            let is_first_time = first.producer.is_none();
+            let count = first.ids.len();
+            let transactions = self.transactions.as_mut().filter(|_| is_first_time);
+            let producer = transactions.map(|transactions| transactions.assign(key, count));
+            let (mut batch, records) = self.accumulator.drain(candidate, keeps_order, producer);
+            let restated = std::mem::take(&mut batch.was_reassigned) && batch.attempts > 0;
+            let data = PartitionData { index: batch.partition, records: Some(records) };
+            let id = self.metadata.topic_id(self.accumulator.topic_name(batch.topic));
+            self.attempts.push(Attempt::Sent {
+                partition: self.accumulator.topic_partition(batch.topic, batch.partition),
+                topic_id: id,
+                crc: batch.crc(),
+                ids: batch.ids.clone(),
+                number: batch.attempts + 1,
+                broker: leader,
+                maybe_appended: batch.maybe_appended,
+                restated,
+            });
+            let name = self.accumulator.topic_name(batch.topic);
+            match topics.iter_mut().find(|t| t.topic == *name) {
+                Some(topic) => topic.partitions.push(data),
+                None => {
+                    let partitions = Few::from_buf([data]);
+                    topics.push(TopicData { topic: name.clone(), id, partitions });
+                }
+            }
+            let (topic, partition, crc) = (batch.topic, batch.partition, batch.crc());
+            batches.push(InFlightBatch { topic, topic_id: id, partition, crc, batch: Sent::Pending(batch) });
+        }
+        let timeout_ms = millis_of(self.config.request_timeout);
+        let transactional_id = self.coordination.as_ref().map(|coordination| coordination.id());
+        (ProduceRequest { transactional_id, acks: self.config.acks.code(), timeout_ms, topics }, batches)
+    }
+
+    fn complete(&mut self, now: Time, completions: &mut Vec<Completion<Tag>>) {
+        self.metadata.note_disconnects(now, &self.rpc);
+        for completion in completions.drain(..) {
+            match completion.tag {
+                Tag::Metadata => self.metadata.on_response(now, completion.result, &mut self.rpc),
+                Tag::Produce(request) => self.on_produce_response(now, request, completion.result),
+                Tag::InitProducerId => self.on_init_response(now, completion.result),
+                Tag::Transaction(call) => self.on_transaction_response(now, call, completion.result),
+            }
+        }
+    }
+
+    fn on_init_response(&mut self, now: Time, result: Result<Reply, RpcError>) {
+        let Some(transactions) = &mut self.transactions else { return };
+        if let Some(error) = transactions.on_init_response(now, result) {
+            self.abort_batches(error);
+            self.fail_waiting(error);
+        }
+    }
+
+    fn take_in_flight(&mut self, request: u64) -> Option<Few<InFlightBatch>> {
+        let at = self.in_flight.iter().position(|(number, _)| *number == request)?;
+        self.in_flight.remove(at).map(|(_, batches)| batches)
+    }
+
+    fn on_produce_response(&mut self, now: Time, request: u64, result: Result<Reply, RpcError>) {
+        let Some(batches) = self.take_in_flight(request) else { return };
+        let reply = match result {
+            Ok(_) if self.config.acks == Acks::Zero => {
+                batches.into_iter().for_each(|b| self.complete_batch(b, None));
+                return;
+            }
+            Ok(reply) => reply.decode_produce().map_err(|_| RpcError::Disconnected { sent: true }),
+            Err(error) => Err(error),
+        };
+        match reply {
+            Ok(response) => self.on_produced(now, batches, &response),
+            Err(error) => {
+                let code = match error {
+                    RpcError::TimedOut { .. } => ErrorCode::RequestTimedOut,
+                    RpcError::Disconnected { .. } => ErrorCode::NetworkException,
+                    RpcError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
+                };
+                for batch in batches {
+                    self.refuse_batch(
+                        now,
+                        batch,
+                        Refusal { code, maybe_appended: error.maybe_processed(), log_start: -1 },
+                    );
+                }
+            }
+        }
+    }
+
+    fn on_produced(&mut self, now: Time, batches: Few<InFlightBatch>, response: &ProduceResponse) {
+        for in_flight in batches {
+            let topic = in_flight.topic;
+            let of_partition = response_for(response, self.accumulator.topic_name(topic), &in_flight);
+            match of_partition.map(|a| (a.error, a)) {
+                Some((None, of_partition)) => self.complete_batch(in_flight, Some(of_partition.base_offset)),
+                Some((Some(code), of_partition)) => {
+                    self.learn_leader(topic, of_partition, response);
+                    let maybe_appended = may_have_appended(code, self.config.acks);
+                    let refusal = Refusal { code, maybe_appended, log_start: of_partition.log_start.0 };
+                    self.refuse_batch(now, in_flight, refusal);
+                }
+                // The broker answered something else than what was asked: nothing is known.
+                None => {
+                    let code = ErrorCode::UnknownServerError;
+                    self.refuse_batch(now, in_flight, Refusal { code, maybe_appended: true, log_start: -1 });
+                }
+            }
+        }
+    }
+
+    /// Takes over the current leader named in an error (KIP-951).
+    fn learn_leader(&mut self, topic: usize, of_partition: &PartitionResponse, response: &ProduceResponse) {
+        let (leader, epoch) = of_partition.current_leader.unwrap_or((BrokerId::NONE, LeaderEpoch::NONE));
+        let endpoint = response.node_endpoints.iter().find(|e| e.node_id.0 == leader.0);
+        let address = endpoint.and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
+        self.metadata.update_leadership(
+            self.accumulator.topic_name(topic),
+            of_partition.index,
+            leader,
+            epoch,
+            address,
+            &mut self.rpc,
+        );
+    }
+
+    /// Reports every record of an acknowledged batch. `base_offset`: none under acks=0, and of a duplicate that the
+    /// broker recognized by its sequence only.
+    fn complete_batch(&mut self, in_flight: InFlightBatch, base_offset: Option<Offset>) {
+        let InFlightBatch { topic, topic_id: _, partition, crc: _, batch } = in_flight;
+        self.accumulator.unmute(topic, partition);
+        let stated = match &batch {
+            Sent::Pending(batch) => batch.producer.map(|producer| (producer, batch.ids.len())),
+            // Kafka counts it as acknowledged all the same.
+            Sent::GivenUp(stated) => *stated,
+        };
+        if let (Some(transactions), Some((producer, records))) = (&mut self.transactions, stated) {
+            transactions.complete((topic, partition), producer, records);
+        }
+        let Sent::Pending(batch) = batch else { return };
+        let mut offset = base_offset.filter(|&o| o >= Offset::ZERO);
+        self.accumulator.deallocate(&batch);
+        self.report_batch(&batch, |_| {
+            let outcome = Outcome::Ok { offset };
+            offset = offset.map(|o| o + 1);
+            outcome
+        });
+    }
+
+    /// Retries a batch or gives it up (`Sender.completeBatch`, `canRetry`).
+    fn refuse_batch(&mut self, now: Time, in_flight: InFlightBatch, refusal: Refusal) {
+        let InFlightBatch { topic, topic_id, partition, crc, batch } = in_flight;
+        let Refusal { code, maybe_appended, log_start } = refusal;
+        self.accumulator.unmute(topic, partition);
+        if is_invalid_metadata(code) {
+            self.metadata.request_update();
+        }
+        let Sent::Pending(mut batch) = batch else { return };
+        batch.maybe_appended |= maybe_appended;
+        // The last response is about the last attempt alone.
+        if batch.maybe_appended != maybe_appended && self.config.defects.has(Defect::RetryForgetsAttempts) {
+            batch.maybe_appended = maybe_appended;
+        }
+        if code == ErrorCode::MessageTooLarge && batch.ids.len() > 1 {
+            self.note_failed_attempt(&batch, crc, code);
+            return self.split(&batch);
+        }
+        let has_attempts = batch.attempts < self.config.retries;
+        let may_retry = has_attempts && !batch.is_expired(now, self.config.delivery_timeout);
+        let key = (topic, partition);
+        let can_retry = may_retry
+            && match (&mut self.transactions, batch.producer) {
+                (Some(transactions), Some(producer)) => {
+                    transactions.can_retry(key, producer, batch.was_reassigned, code, log_start >= 0)
+                }
+                (None | Some(_), _) => code.is_retriable(),
+            };
+        if can_retry {
+            self.note_failed_attempt(&batch, crc, code);
+            return self.accumulator.reenqueue(now, batch);
+        }
+        if code == ErrorCode::DuplicateSequenceNumber {
+            // It is in the log, so long ago that the broker does not know where.
+            let batch = Sent::Pending(batch);
+            return self.complete_batch(InFlightBatch { topic, topic_id, partition, crc, batch }, None);
+        }
+        if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
+            transactions.fail_batch(key, producer, Some(code), has_attempts);
+        }
+        self.fail_transaction(ClientError::Broker(code));
+        self.give_up(batch, ClientError::Broker(code));
+    }
+
+    fn note_failed_attempt(&mut self, batch: &ProducerBatch, crc: u32, code: ErrorCode) {
+        self.attempts.push(Attempt::Failed {
+            partition: self.accumulator.topic_partition(batch.topic, batch.partition),
+            crc,
+            number: batch.attempts + 1,
+            error: ClientError::Broker(code),
+        });
+    }
+
+    /// Sends the records of a batch that was too large in smaller ones, however often it was tried (KIP-126,
+    /// `Sender.completeBatch`).
+    fn split(&mut self, batch: &ProducerBatch) {
+        let parts = self.accumulator.split(batch);
+        if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
+            transactions.split((batch.topic, batch.partition), producer, &parts);
+        }
+        self.accumulator.deallocate(batch);
+    }
+
+    /// Fails batches older than `delivery.timeout.ms`, in flight or not. One that is in flight may be appended.
+    fn expire(&mut self, now: Time) {
+        if self.next_expiry_at.is_none_or(|at| at > now) {
+            return;
+        }
+        let timeout = self.config.delivery_timeout;
+        let mut expired = Vec::new();
+        let mut next: Option<Time> = None;
+        for in_flight in self.in_flight.iter_mut().flat_map(|(_, batches)| batches) {
+            let Sent::Pending(batch) = &in_flight.batch else { continue };
+            if !batch.is_expired(now, timeout) {
+                let at = batch.created + timeout;
+                next = Some(next.map_or(at, |n| n.min(at)));
+                continue;
+            }
+            let stated = batch.producer.map(|producer| (producer, batch.ids.len()));
+            if let Sent::Pending(mut batch) = std::mem::replace(&mut in_flight.batch, Sent::GivenUp(stated)) {
+                batch.maybe_appended = true;
+                expired.push(batch);
+            }
+        }
+        let queued = self.accumulator.expired(now, timeout, &mut expired);
+        self.next_expiry_at = Time::earliest([next, queued]);
+        assert!(self.next_expiry_at.is_none_or(|at| at > now), "what is due has expired");
+        for batch in expired {
+            if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
+                let key = (batch.topic, batch.partition);
+                transactions.fail_batch(key, producer, None, false);
+                if batch.attempts > 0 {
+                    transactions.mark_unresolved(key, producer, batch.ids.len());
+                }
+            }
+            self.fail_transaction(ClientError::Timeout);
+            self.give_up(batch, ClientError::Timeout);
+        }
+    }
+
+    fn give_up(&mut self, batch: ProducerBatch, error: ClientError) {
+        self.accumulator.deallocate(&batch);
+        let outcome = Outcome::given_up(error, batch.maybe_appended);
+        self.report_batch(&batch, |_| outcome);
+    }
+
+    fn report_batch(&mut self, batch: &ProducerBatch, mut outcome: impl FnMut(RecordId) -> Outcome) {
+        let partition = self.accumulator.topic_partition(batch.topic, batch.partition);
+        assert!(self.pending >= batch.ids.len(), "each record is reported once");
+        self.pending -= batch.ids.len();
+        self.reports.extend(batch.ids.iter().map(|&id| DeliveryReport {
+            id,
+            partition: Some(partition),
+            outcome: outcome(id),
+        }));
+    }
+
+    fn report(&mut self, id: RecordId, partition: Option<TopicPartition>, outcome: Outcome) {
+        assert!(self.pending > 0, "each record is reported once");
+        self.pending -= 1;
+        self.reports.push(DeliveryReport { id, partition, outcome });
+    }
+}
+
+/// What came back for a batch that was not acknowledged.
+#[derive(Clone, Copy)]
+struct Refusal {
+    code: ErrorCode,
+    /// The attempt may be in the log.
+    maybe_appended: bool,
+    /// The partition's log start offset, if the response names it; -1 otherwise.
+    log_start: i64,
+}
+
+/// The response has the ids of topics or their names, as the request had.
+fn response_for<'a>(
+    response: &'a ProduceResponse,
+    name: &TopicName,
+    batch: &InFlightBatch,
+) -> Option<&'a PartitionResponse> {
+    let is_it = |topic: &&TopicResponse| match topic.id.is_nil() {
+        true => topic.topic == *name,
+        false => topic.id == batch.topic_id,
+    };
+    response.topics.iter().find(is_it)?.partitions.iter().find(|p| p.index == batch.partition)
+}

@@ -1,0 +1,601 @@
+//! A producer's transactions (KIP-98, KIP-360, KIP-447, KIP-890): the requests to its coordinators, and their order. The part of Kafka's
+//! `TransactionManager` that is not about sequences; those are in [`TransactionManager`].
+//!
+//! One request is in flight at a time. Errors fall into the classes of KIP-1050: some are retried here, some can only be
+//! followed by an abort of the transaction, and the others end the producer.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use faultline_protocol::rpc::{PeerId, Reply, RpcClient, RpcError};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of};
+use faultline_world::{Endpoint, HostPort, Rng, Time};
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, GroupId,
+    InitProducerIdRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
+};
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt;
+
+use super::error::ClientError;
+use super::metadata::{Metadata, NodeChoice};
+use super::transaction_manager::{ProducerIdAndEpoch, TransactionManager};
+
+const FIND_COORDINATOR_VERSION: i16 = 4;
+const INIT_PRODUCER_ID_VERSION: i16 = 4;
+/// The last version for clients; later ones are for brokers.
+const ADD_PARTITIONS_VERSION: i16 = 3;
+const ADD_OFFSETS_VERSION: i16 = 3;
+/// Before and since `transaction.version` 2.
+const TXN_OFFSET_COMMIT_VERSIONS: (i16, i16) = (4, 5);
+const END_TXN_VERSIONS: (i16, i16) = (4, 5);
+/// `FindCoordinatorRequest.CoordinatorType`
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+/// `ADD_PARTITIONS_RETRY_BACKOFF_MS`: the end of the last transaction is a matter of milliseconds.
+const ADD_PARTITIONS_BACKOFF: Duration = Duration::from_millis(20);
+
+/// How a producer stands with its transactions, for the application.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TransactionState {
+    /// `initTransactions` continues.
+    Initializing,
+    /// No transaction is open.
+    Ready,
+    /// Records and offsets can be added.
+    Open,
+    /// `sendOffsetsToTransaction` continues.
+    SendingOffsets,
+    /// `commitTransaction` or `abortTransaction` continues.
+    Ending,
+    /// The transaction can only be aborted.
+    AbortableError(ClientError),
+    /// The producer can only be closed: mostly, another one with its id has taken over.
+    FatalError(ClientError),
+}
+
+/// `ConsumerGroupMetadata`: the group member whose offsets a transaction commits. With its id and generation, the coordinator
+/// can reject a member that is no longer in the group (KIP-447).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConsumerGroupMetadata {
+    pub group_id: String,
+    pub generation_id: i32,
+    pub member_id: String,
+    pub group_instance_id: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum TransactionPhase {
+    Initializing,
+    Ready,
+    InTransaction,
+    Committing,
+    Aborting,
+    AbortableError(ClientError),
+}
+
+/// A request to a coordinator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Call {
+    FindCoordinator { key_type: i8 },
+    InitProducerId,
+    AddPartitions,
+    AddOffsets,
+    CommitOffsets,
+    End { is_commit: bool },
+}
+
+impl Call {
+    fn is_for_group_coordinator(self) -> bool {
+        self == Call::CommitOffsets
+    }
+}
+
+struct Offsets {
+    group: ConsumerGroupMetadata,
+    /// Those that the group's coordinator has not taken yet.
+    pending: Vec<(TopicPartition, Offset, LeaderEpoch)>,
+    /// The transaction's coordinator knows of the group; always under `transaction.version` 2.
+    is_added: bool,
+}
+
+pub(super) struct Transactions {
+    id: StrBytes,
+    timeout: Duration,
+    request_timeout: Duration,
+    retry_backoff: Duration,
+    state: TransactionPhase,
+    /// `transaction.version` 2: brokers add partitions, and every transaction has an epoch of its own.
+    is_version_2: bool,
+    /// The same for the next transaction; `None` before the first one.
+    is_next_version_2: Option<bool>,
+    coordinator: Option<PeerId>,
+    group_coordinator: Option<PeerId>,
+    /// Written to, and not yet known to the coordinator.
+    new_partitions: BTreeSet<(StrBytes, i32)>,
+    /// Named in the request under way (`pendingPartitionsInTransaction`).
+    pending_partitions: BTreeSet<(StrBytes, i32)>,
+    partitions: BTreeSet<(StrBytes, i32)>,
+    offsets: Option<Offsets>,
+    /// The coordinator has heard of the transaction, or will from a broker.
+    is_started: bool,
+    /// The end of the transaction brings a new epoch (`epochBumpRequired`).
+    needs_epoch: bool,
+    /// A request to commit was sent: only its response tells what became of the transaction.
+    has_asked_to_commit: bool,
+    is_in_flight: bool,
+    retry_at: Time,
+    rng: Rng,
+}
+
+impl Transactions {
+    pub fn new(id: &str, timeout: Duration, request_timeout: Duration, retry_backoff: Duration, rng: Rng) -> Self {
+        Transactions {
+            id: StrBytes::from_string(id.to_owned()),
+            timeout,
+            request_timeout,
+            retry_backoff,
+            state: TransactionPhase::Initializing,
+            is_version_2: false,
+            is_next_version_2: None,
+            coordinator: None,
+            group_coordinator: None,
+            new_partitions: BTreeSet::new(),
+            pending_partitions: BTreeSet::new(),
+            partitions: BTreeSet::new(),
+            offsets: None,
+            is_started: false,
+            needs_epoch: false,
+            has_asked_to_commit: false,
+            is_in_flight: false,
+            retry_at: Time::ZERO,
+            rng,
+        }
+    }
+
+    pub fn id(&self) -> StrBytes {
+        self.id.clone()
+    }
+
+    pub fn is_version_2(&self) -> bool {
+        self.is_version_2
+    }
+
+    /// While a request is in flight Kafka's sender sends no records (`maybeSendAndPollTransactionalRequest`).
+    pub fn is_in_flight(&self) -> bool {
+        self.is_in_flight
+    }
+
+    pub fn state(&self) -> TransactionState {
+        match self.state {
+            TransactionPhase::Initializing => TransactionState::Initializing,
+            TransactionPhase::Ready => TransactionState::Ready,
+            TransactionPhase::InTransaction if self.offsets.is_some() => TransactionState::SendingOffsets,
+            TransactionPhase::InTransaction => TransactionState::Open,
+            TransactionPhase::Committing | TransactionPhase::Aborting => TransactionState::Ending,
+            TransactionPhase::AbortableError(error) => TransactionState::AbortableError(error),
+        }
+    }
+
+    pub fn may_have_committed(&self) -> bool {
+        self.has_asked_to_commit
+    }
+
+    /// `beginTransaction`. `version`: `transaction.version` of the cluster.
+    pub fn begin(&mut self, version: i16) {
+        assert!(self.state == TransactionPhase::Ready, "a transaction begins when the last one has ended");
+        self.state = TransactionPhase::InTransaction;
+        self.is_version_2 = self.is_next_version_2.unwrap_or(version >= 2);
+        self.has_asked_to_commit = false;
+    }
+
+    /// `commitTransaction` and `abortTransaction`, without waiting for them. If the cluster has been upgraded to `version` 2, the
+    /// next transaction uses it, with a new epoch that fences late requests (`maybeUpdateTransactionV2Enabled`).
+    pub fn end(&mut self, is_commit: bool, version: i16) {
+        self.needs_epoch |= !self.is_version_2 && version >= 2;
+        self.is_next_version_2 = Some(self.is_version_2 || version >= 2);
+        match self.state {
+            TransactionPhase::InTransaction if is_commit => self.state = TransactionPhase::Committing,
+            TransactionPhase::InTransaction | TransactionPhase::AbortableError(_) if !is_commit => {
+                self.state = TransactionPhase::Aborting;
+                self.new_partitions.clear();
+                self.offsets = None;
+            }
+            state => panic!("a transaction cannot be ended in state {state:?}"),
+        }
+    }
+
+    /// `sendOffsetsToTransaction`
+    pub fn send_offsets(&mut self, group: ConsumerGroupMetadata, offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>) {
+        assert!(self.state == TransactionPhase::InTransaction, "offsets are sent within a transaction");
+        self.is_started |= self.is_version_2;
+        self.offsets = Some(Offsets { group, pending: offsets, is_added: self.is_version_2 });
+    }
+
+    /// `maybeAddPartition`: a record was given to this partition.
+    pub fn add_partition(&mut self, partition: &TopicPartition) {
+        let TopicAndIndex { topic, partition, .. } = &**partition;
+        let key = (topic.0.clone(), *partition);
+        if self.is_version_2 {
+            self.partitions.insert(key);
+            self.is_started = true;
+        } else if !self.partitions.contains(&key) && !self.pending_partitions.contains(&key) {
+            self.new_partitions.insert(key);
+        }
+    }
+
+    /// `isSendToPartitionAllowed`
+    pub fn may_send_to(&self, partition: &TopicPartition) -> bool {
+        let TopicAndIndex { topic, partition, .. } = &**partition;
+        self.partitions.contains(&(topic.0.clone(), *partition))
+    }
+
+    /// What was not sent yet is not sent any more.
+    pub fn drops_unsent(&self) -> bool {
+        matches!(self.state, TransactionPhase::Aborting | TransactionPhase::AbortableError(_))
+    }
+
+    /// The transaction can only be aborted (`transitionToAbortableError`); `bumps_epoch`: it leaves sequences in doubt.
+    pub fn fail(&mut self, error: ClientError, bumps_epoch: bool) {
+        self.needs_epoch |= bumps_epoch
+            && !self.is_version_2
+            && !matches!(self.state, TransactionPhase::Committing | TransactionPhase::Aborting);
+        match self.state {
+            TransactionPhase::Initializing | TransactionPhase::InTransaction | TransactionPhase::Committing => {
+                self.state = TransactionPhase::AbortableError(error);
+                self.offsets = None;
+            }
+            // An abort continues.
+            TransactionPhase::Aborting | TransactionPhase::AbortableError(_) | TransactionPhase::Ready => {}
+        }
+    }
+
+    /// When to try again; nothing while a request is in flight.
+    pub fn deadline(&self, is_idle: bool) -> Option<Time> {
+        let waits = !self.is_in_flight && self.retry_at > Time::ZERO && self.next(is_idle).is_some();
+        waits.then_some(self.retry_at)
+    }
+
+    /// The next request (`nextRequest`, in the order of `Priority`). `is_idle`: no record waits for its outcome.
+    fn next(&self, is_idle: bool) -> Option<Call> {
+        match self.state {
+            TransactionPhase::Initializing => return Some(Call::InitProducerId),
+            TransactionPhase::Ready | TransactionPhase::AbortableError(_) => return None,
+            TransactionPhase::InTransaction | TransactionPhase::Committing | TransactionPhase::Aborting => {}
+        }
+        if !self.new_partitions.is_empty() {
+            return Some(Call::AddPartitions);
+        }
+        if let Some(offsets) = &self.offsets {
+            return Some(if offsets.is_added { Call::CommitOffsets } else { Call::AddOffsets });
+        }
+        match self.state {
+            TransactionPhase::Committing if is_idle => Some(Call::End { is_commit: true }),
+            TransactionPhase::Aborting if is_idle => Some(Call::End { is_commit: false }),
+            _ => None,
+        }
+    }
+
+    /// Sends the next request if there is one to send now.
+    #[allow(clippy::too_many_arguments)] // what a sender needs
+    pub fn drive<T>(
+        &mut self,
+        now: Time,
+        is_idle: bool,
+        manager: &TransactionManager,
+        metadata: &Metadata,
+        rpc: &mut RpcClient<T>,
+        tag: impl Fn(Call) -> T,
+        net: &mut Endpoint,
+    ) {
+        if self.is_in_flight || self.retry_at > now {
+            return;
+        }
+        // What is waited for from here on is an event.
+        self.retry_at = Time::ZERO;
+        let Some(call) = self.next(is_idle) else { return };
+        if matches!(call, Call::End { .. }) && !self.is_started {
+            // Nothing was added: the coordinator knows of no transaction. The producer may need a new epoch now.
+            self.complete();
+            return self.drive(now, is_idle, manager, metadata, rpc, tag, net);
+        }
+        let is_for_group = call.is_for_group_coordinator();
+        match if is_for_group { self.group_coordinator } else { self.coordinator } {
+            Some(peer) => {
+                self.send(now, call, peer, manager, rpc, tag(call), net);
+                rpc.await_ready(peer, self.request_timeout);
+                self.is_in_flight = true;
+            }
+            None => self.find_coordinator(now, is_for_group, metadata, rpc, tag, net),
+        }
+    }
+
+    fn find_coordinator<T>(
+        &mut self,
+        now: Time,
+        is_for_group: bool,
+        metadata: &Metadata,
+        rpc: &mut RpcClient<T>,
+        tag: impl Fn(Call) -> T,
+        net: &mut Endpoint,
+    ) {
+        let start = self.rng.random_range(0..=u32::MAX) as usize;
+        match metadata.choose_node(now, start, rpc) {
+            NodeChoice::Ready(peer) => {
+                let group = self.offsets.as_ref().map(|offsets| offsets.group.group_id.clone()).unwrap_or_default();
+                let (key_type, key) =
+                    if is_for_group { (GROUP, StrBytes::from_string(group)) } else { (TRANSACTION, self.id.clone()) };
+                let request =
+                    FindCoordinatorRequest::default().with_key_type(key_type).with_coordinator_keys(vec![key]);
+                let tag = tag(Call::FindCoordinator { key_type });
+                rpc.send(now, peer, FIND_COORDINATOR_VERSION, &request, self.request_timeout, tag, net);
+                self.is_in_flight = true;
+            }
+            // Its outcome is an event.
+            NodeChoice::Connecting => {}
+            NodeChoice::Connect(peer) => rpc.connect(now, peer, net),
+            NodeChoice::Blocked { until } => self.retry_at = until,
+        }
+    }
+
+    #[allow(clippy::too_many_arguments)] // what a request is made of
+    fn send<T>(
+        &mut self,
+        now: Time,
+        call: Call,
+        peer: PeerId,
+        manager: &TransactionManager,
+        rpc: &mut RpcClient<T>,
+        tag: T,
+        net: &mut Endpoint,
+    ) {
+        let ProducerIdAndEpoch { producer_id, epoch } = manager.producer();
+        let (id, producer_id) = (TransactionalId(self.id.clone()), ProducerId(producer_id));
+        let timeout = self.request_timeout;
+        let in_version = |(before, since)| if self.is_version_2 { since } else { before };
+        match call {
+            Call::FindCoordinator { .. } => unreachable!("sent by find_coordinator"),
+            Call::InitProducerId => {
+                let request = InitProducerIdRequest::default()
+                    .with_transactional_id(Some(id))
+                    .with_transaction_timeout_ms(millis_of(self.timeout))
+                    .with_producer_id(producer_id)
+                    .with_producer_epoch(epoch);
+                rpc.send(now, peer, INIT_PRODUCER_ID_VERSION, &request, timeout, tag, net);
+            }
+            Call::AddPartitions => {
+                self.pending_partitions = std::mem::take(&mut self.new_partitions);
+                let partitions: Vec<_> = self.pending_partitions.iter().cloned().collect();
+                let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|of_topic| {
+                    let indexes = of_topic.iter().map(|(_, index)| *index).collect();
+                    AddPartitionsToTxnTopic::default().with_name(of_topic[0].0.clone().into()).with_partitions(indexes)
+                });
+                let request = AddPartitionsToTxnRequest::default()
+                    .with_v3_and_below_transactional_id(id)
+                    .with_v3_and_below_producer_id(producer_id)
+                    .with_v3_and_below_producer_epoch(epoch)
+                    .with_v3_and_below_topics(topics.collect());
+                rpc.send(now, peer, ADD_PARTITIONS_VERSION, &request, timeout, tag, net);
+            }
+            Call::AddOffsets => {
+                let offsets = self.offsets.as_ref().expect("there are offsets to add");
+                let request = AddOffsetsToTxnRequest::default()
+                    .with_transactional_id(id)
+                    .with_producer_id(producer_id)
+                    .with_producer_epoch(epoch)
+                    .with_group_id(GroupId(StrBytes::from_string(offsets.group.group_id.clone())));
+                rpc.send(now, peer, ADD_OFFSETS_VERSION, &request, timeout, tag, net);
+            }
+            Call::CommitOffsets => {
+                let Offsets { group, pending, .. } = self.offsets.as_ref().expect("there are offsets to commit");
+                let mut topics: Vec<TxnOffsetCommitRequestTopic> = Vec::new();
+                for (of, offset, leader_epoch) in pending {
+                    let TopicAndIndex { topic, partition, .. } = &**of;
+                    let entry = TxnOffsetCommitRequestPartition::default()
+                        .with_partition_index(*partition)
+                        .with_committed_offset(offset.0)
+                        .with_committed_leader_epoch(leader_epoch.0)
+                        .with_committed_metadata(Some(StrBytes::default()));
+                    match topics.iter_mut().find(|of_topic| of_topic.name == *topic) {
+                        Some(of_topic) => of_topic.partitions.push(entry),
+                        None => topics.push(
+                            TxnOffsetCommitRequestTopic::default()
+                                .with_name(topic.clone())
+                                .with_partitions(vec![entry]),
+                        ),
+                    }
+                }
+                let request = TxnOffsetCommitRequest::default()
+                    .with_transactional_id(id)
+                    .with_group_id(GroupId(StrBytes::from_string(group.group_id.clone())))
+                    .with_producer_id(producer_id)
+                    .with_producer_epoch(epoch)
+                    .with_generation_id(group.generation_id)
+                    .with_member_id(StrBytes::from_string(group.member_id.clone()))
+                    .with_group_instance_id(group.group_instance_id.clone().map(StrBytes::from_string))
+                    .with_topics(topics);
+                rpc.send(now, peer, in_version(TXN_OFFSET_COMMIT_VERSIONS), &request, timeout, tag, net);
+            }
+            Call::End { is_commit } => {
+                self.has_asked_to_commit |= is_commit;
+                let request = EndTxnRequest::default()
+                    .with_transactional_id(id)
+                    .with_producer_id(producer_id)
+                    .with_producer_epoch(epoch)
+                    .with_committed(is_commit);
+                rpc.send(now, peer, in_version(END_TXN_VERSIONS), &request, timeout, tag, net);
+            }
+        }
+    }
+
+    /// Takes a response. An error that is returned ends the producer.
+    pub fn on_response<T>(
+        &mut self,
+        now: Time,
+        call: Call,
+        result: Result<Reply, RpcError>,
+        manager: &mut TransactionManager,
+        rpc: &mut RpcClient<T>,
+    ) -> Option<ClientError> {
+        assert!(self.is_in_flight, "a response answers a request");
+        self.is_in_flight = false;
+        let pending = std::mem::take(&mut self.pending_partitions);
+        self.retry_at = Time::ZERO;
+        let error = match result {
+            Err(RpcError::UnsupportedVersion) => return Some(ClientError::Broker(ErrorCode::UnsupportedVersion)),
+            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => Some(ErrorCode::NetworkException),
+            Ok(reply) => match call {
+                Call::FindCoordinator { key_type } => self.on_coordinator(key_type, &reply, rpc),
+                Call::InitProducerId => self.on_producer_id(&reply, manager),
+                Call::AddPartitions => self.on_partitions_added(&reply, &pending),
+                Call::AddOffsets => {
+                    let error = reply.decode::<AddOffsetsToTxnRequest>().ok().map(|response| response.error_code);
+                    let error = error_of(error);
+                    if error.is_none() {
+                        self.is_started = true;
+                        self.offsets.iter_mut().for_each(|offsets| offsets.is_added = true);
+                    }
+                    error
+                }
+                Call::CommitOffsets => self.on_offsets_committed(&reply),
+                Call::End { .. } => self.on_ended(&reply, manager),
+            },
+        };
+        if error.is_some() && !self.drops_unsent() {
+            self.new_partitions.extend(pending);
+        }
+        error.and_then(|error| self.on_error(now, call, error))
+    }
+
+    fn on_coordinator<T>(&mut self, key_type: i8, reply: &Reply, rpc: &mut RpcClient<T>) -> Option<ErrorCode> {
+        let response = reply.decode::<FindCoordinatorRequest>().ok();
+        let found = response.and_then(|response| response.coordinators.into_iter().next());
+        let error = error_of(found.as_ref().map(|found| found.error_code));
+        if let (Some(found), None) = (found, error) {
+            let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
+            let coordinator = if key_type == GROUP { &mut self.group_coordinator } else { &mut self.coordinator };
+            *coordinator = Some(rpc.peer(&address));
+        }
+        error
+    }
+
+    fn on_producer_id(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Option<ErrorCode> {
+        let response = reply.decode::<InitProducerIdRequest>().ok();
+        let error = error_of(response.as_ref().map(|response| response.error_code));
+        if let (Some(response), None) = (response, error) {
+            manager.begin_epoch(response.producer_id.0, response.producer_epoch);
+            self.needs_epoch = false;
+            self.state = TransactionPhase::Ready;
+        }
+        error
+    }
+
+    fn on_partitions_added(&mut self, reply: &Reply, pending: &BTreeSet<(StrBytes, i32)>) -> Option<ErrorCode> {
+        let response = reply.decode::<AddPartitionsToTxnRequest>().ok();
+        let topics = response.map(|response| response.results_by_topic_v3_and_below);
+        let partitions = topics.iter().flatten().flat_map(|topic| &topic.results_by_partition);
+        let errors = partitions.filter_map(|partition| ErrorCode::try_from_code(partition.partition_error_code));
+        // Where one is refused the others are not attempted.
+        let error = errors.max_by_key(|error| *error != ErrorCode::OperationNotAttempted);
+        if topics.is_none() {
+            return Some(ErrorCode::NetworkException);
+        }
+        if error.is_none() {
+            self.partitions.extend(pending.iter().cloned());
+            self.is_started = true;
+        }
+        error
+    }
+
+    fn on_offsets_committed(&mut self, reply: &Reply) -> Option<ErrorCode> {
+        let Ok(response) = reply.decode::<TxnOffsetCommitRequest>() else { return Some(ErrorCode::NetworkException) };
+        let Some(offsets) = &mut self.offsets else { return None };
+        let error_for = |partition: &TopicPartition| {
+            let topic = response.topics.iter().find(|topic| topic.name == partition.topic)?;
+            topic.partitions.iter().find(|of| of.partition_index == partition.partition).map(|of| of.error_code)
+        };
+        offsets.pending.retain(|(partition, ..)| error_for(partition) != Some(0));
+        let error = offsets.pending.iter().find_map(|(partition, ..)| error_of(error_for(partition)));
+        if offsets.pending.is_empty() {
+            self.offsets = None;
+        }
+        error
+    }
+
+    fn on_ended(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Option<ErrorCode> {
+        let response = reply.decode::<EndTxnRequest>().ok();
+        let error = error_of(response.as_ref().map(|response| response.error_code));
+        if let (Some(response), None) = (response, error) {
+            if response.producer_id.0 >= 0 {
+                manager.begin_epoch(response.producer_id.0, response.producer_epoch);
+            }
+            self.complete();
+        }
+        error
+    }
+
+    /// `completeTransaction`
+    fn complete(&mut self) {
+        self.state = if self.needs_epoch { TransactionPhase::Initializing } else { TransactionPhase::Ready };
+        self.is_started = false;
+        self.new_partitions.clear();
+        self.partitions.clear();
+        self.offsets = None;
+    }
+
+    /// What an error means: another try, the end of the transaction, or that of the producer, which is returned.
+    fn on_error(&mut self, now: Time, call: Call, error: ErrorCode) -> Option<ClientError> {
+        let fatal = |error| Some(ClientError::Broker(error));
+        let is_lost = matches!(
+            error,
+            ErrorCode::NetworkException | ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable
+        );
+        match error {
+            _ if is_lost || (error == ErrorCode::RequestTimedOut && call == Call::CommitOffsets) => {
+                match call {
+                    Call::FindCoordinator { .. } => {}
+                    Call::CommitOffsets => self.group_coordinator = None,
+                    _ => self.coordinator = None,
+                }
+                self.retry_at = now + self.retry_backoff;
+            }
+            ErrorCode::ConcurrentTransactions if call == Call::AddPartitions && self.partitions.is_empty() => {
+                self.retry_at = now + self.retry_backoff.min(ADD_PARTITIONS_BACKOFF);
+            }
+            _ if error.is_retriable() || error == ErrorCode::ConcurrentTransactions => {
+                self.retry_at = now + self.retry_backoff;
+            }
+            ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => return fatal(ErrorCode::ProducerFenced),
+            ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerIdMapping if call != Call::InitProducerId => {
+                self.fail(ClientError::Broker(error), true);
+                if self.state == TransactionPhase::Aborting {
+                    // The coordinator has forgotten the producer, and the transaction with it.
+                    self.needs_epoch = true;
+                    self.complete();
+                }
+            }
+            ErrorCode::TransactionAbortable
+            | ErrorCode::FencedInstanceId
+            | ErrorCode::UnknownMemberId
+            | ErrorCode::IllegalGeneration
+            | ErrorCode::GroupAuthorizationFailed
+            | ErrorCode::TopicAuthorizationFailed => self.fail(ClientError::Broker(error), false),
+            // Of partitions that do not exist, or not any more.
+            _ if call == Call::AddPartitions && error != ErrorCode::InvalidTxnState => {
+                self.new_partitions.clear();
+                self.fail(ClientError::Broker(error), false);
+            }
+            _ => return fatal(error),
+        }
+        None
+    }
+}
+
+/// An error code of a response; one that cannot be read counts as a lost connection.
+fn error_of(code: Option<i16>) -> Option<ErrorCode> {
+    code.map_or(Some(ErrorCode::NetworkException), ErrorCode::try_from_code)
+}

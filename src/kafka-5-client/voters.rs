@@ -1,0 +1,104 @@
+//! Adds a controller to the voters, or removes it (KIP-853). An operator reads the directory id from
+//! `kafka-metadata-quorum describe` first, and so does this call.
+
+use faultline_protocol::rpc::{PeerId, Reply, RpcClient};
+use faultline_protocol::{BrokerId, ErrorCode, Voter};
+use faultline_world::{Endpoint, HostPort, Time};
+use kafka_protocol::messages::add_raft_voter_request::Listener;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::admin::{AdminOutcome, AdminRequestId, REQUEST_TIMEOUT, done};
+use super::delete_records::CallProgress;
+
+pub(super) struct VoterToChange {
+    pub id: BrokerId,
+    /// Where the new voter listens. `None`: the voter is removed.
+    pub endpoint: Option<HostPort>,
+    /// Known after the first response.
+    pub directory: Option<Uuid>,
+}
+
+pub fn describe_quorum_request() -> DescribeQuorumRequest {
+    let topic = TopicData::default().with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")));
+    DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])])
+}
+
+impl VoterToChange {
+    pub fn send(
+        &self,
+        now: Time,
+        rpc: &mut RpcClient<AdminRequestId>,
+        peer: PeerId,
+        tag: AdminRequestId,
+        net: &mut Endpoint,
+    ) {
+        match (self.directory, &self.endpoint) {
+            (None, _) => rpc.send(now, peer, 2, &describe_quorum_request(), REQUEST_TIMEOUT, tag, net),
+            (Some(directory), Some(HostPort { host, port })) => {
+                let listener = Listener::default()
+                    .with_name(StrBytes::from_static_str(Voter::LISTENER))
+                    .with_host(StrBytes::from_string(host.clone()))
+                    .with_port(*port);
+                let request = AddRaftVoterRequest::default()
+                    .with_cluster_id(None)
+                    .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32)
+                    .with_voter_id(self.id.0)
+                    .with_voter_directory_id(directory)
+                    .with_listeners(vec![listener]);
+                rpc.send(now, peer, 0, &request, REQUEST_TIMEOUT, tag, net);
+            }
+            (Some(directory), None) => {
+                let request = RemoveRaftVoterRequest::default()
+                    .with_cluster_id(None)
+                    .with_voter_id(self.id.0)
+                    .with_voter_directory_id(directory);
+                rpc.send(now, peer, 0, &request, REQUEST_TIMEOUT, tag, net);
+            }
+        }
+    }
+
+    /// `None`: the request is to be sent again.
+    pub fn take_response(&mut self, reply: &Reply) -> Option<CallProgress> {
+        let error = match (self.directory, &self.endpoint) {
+            (None, _) => return self.find_directory(reply),
+            (Some(_), Some(_)) => reply.decode::<AddRaftVoterRequest>().ok()?.error_code,
+            (Some(_), None) => reply.decode::<RemoveRaftVoterRequest>().ok()?.error_code,
+        };
+        match ErrorCode::try_from_code(error) {
+            // That was not so when we looked, so an earlier attempt has succeeded.
+            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => {
+                Some(CallProgress::End(Ok(AdminOutcome::Done)))
+            }
+            _ => done(error, None).map(CallProgress::End),
+        }
+    }
+
+    fn find_directory(&mut self, reply: &Reply) -> Option<CallProgress> {
+        let response = reply.decode::<DescribeQuorumRequest>().ok()?;
+        let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
+        let voters = &quorum.current_voters;
+        let rejected = |error, why: &str| Some(CallProgress::End(Ok(AdminOutcome::Rejected(error, why.to_owned()))));
+        if voters.iter().any(|voter| voter.replica_directory_id.is_nil()) {
+            return rejected(ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
+        }
+        let replica = match (voters.iter().find(|voter| voter.replica_id.0 == self.id.0), &self.endpoint) {
+            (Some(_), Some(_)) => return rejected(ErrorCode::DuplicateVoter, "A voter has this id already."),
+            (None, None) => return rejected(ErrorCode::VoterNotFound, "No voter has this id."),
+            (Some(_), None) if voters.len() == 1 => {
+                return rejected(ErrorCode::VoterNotFound, "The last voter cannot be removed.");
+            }
+            (Some(voter), None) => voter,
+            // The leader remembers a replaced disk for some minutes.
+            (None, Some(_)) => {
+                let own =
+                    quorum.observers.iter().filter(|o| o.replica_id.0 == self.id.0 && !o.replica_directory_id.is_nil());
+                own.max_by_key(|observer| observer.last_fetch_timestamp)?
+            }
+        };
+        self.directory = Some(replica.replica_directory_id);
+        Some(CallProgress::Next)
+    }
+}

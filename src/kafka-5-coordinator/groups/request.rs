@@ -1,0 +1,249 @@
+//! What is asked of a group coordinator, and what it answers, each as Kafka's message.
+
+use faultline_log::VerificationGuard;
+use faultline_protocol::ErrorCode;
+use faultline_protocol::wire::error_message;
+use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
+use kafka_protocol::messages::describe_groups_response::DescribedGroup;
+use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use kafka_protocol::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, HeartbeatRequest, HeartbeatResponse,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse, SyncGroupRequest, SyncGroupResponse,
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::response_error;
+
+/// Who asks.
+#[derive(Clone, Debug)]
+pub struct RequestContext {
+    pub api_version: i16,
+    pub client_id: StrBytes,
+    /// As Kafka prints an address: `/127.0.0.1`.
+    pub client_host: StrBytes,
+}
+
+/// A request that concerns the groups of one partition of `__consumer_offsets`.
+#[derive(Clone, Debug)]
+pub enum GroupRequest {
+    Join(JoinGroupRequest),
+    Sync(SyncGroupRequest),
+    Heartbeat(HeartbeatRequest),
+    /// Of a member of a consumer group (KIP-848).
+    ConsumerHeartbeat(ConsumerGroupHeartbeatRequest),
+    /// In the form of version 3 and later: members in `members`.
+    Leave(LeaveGroupRequest),
+    /// Of partitions that exist.
+    Commit(OffsetCommitRequest),
+    /// Of partitions that exist, in a transaction that the guard says is open.
+    TransactionalCommit(TxnOffsetCommitRequest, Option<VerificationGuard>),
+    Fetch {
+        group: OffsetFetchRequestGroup,
+        require_stable: bool,
+    },
+    OffsetDelete(OffsetDeleteRequest),
+    /// All of one partition.
+    Describe(Vec<GroupId>),
+    /// Consumer groups only, all of one partition.
+    ConsumerDescribe(Vec<GroupId>),
+    Delete(Vec<GroupId>),
+}
+
+/// The response to the [`GroupRequest`] of the same name.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Response {
+    Join(JoinGroupResponse),
+    Sync(SyncGroupResponse),
+    Heartbeat(HeartbeatResponse),
+    ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
+    Leave(LeaveGroupResponse),
+    Commit(OffsetCommitResponse),
+    TransactionalCommit(TxnOffsetCommitResponse),
+    Fetch(OffsetFetchResponseGroup),
+    OffsetDelete(OffsetDeleteResponse),
+    Describe(Vec<DescribedGroup>),
+    ConsumerDescribe(Vec<DescribedConsumerGroup>),
+    Delete(Vec<DeletableGroupResult>),
+}
+
+/// Why nothing was done about a request, with what Kafka says to it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Refusal {
+    pub error: ErrorCode,
+    pub message: Option<String>,
+}
+
+impl Refusal {
+    pub fn new(error: ErrorCode, message: &str) -> Refusal {
+        Refusal { error, message: Some(message.to_owned()) }
+    }
+
+    /// The response to a ConsumerGroupHeartbeat.
+    pub fn into_response(self) -> Response {
+        let response = ConsumerGroupHeartbeatResponse::default()
+            .with_error_code(response_error(self.error).code())
+            .with_error_message(self.message.map(error_message));
+        Response::ConsumerHeartbeat(response)
+    }
+}
+
+impl From<ErrorCode> for Refusal {
+    fn from(error: ErrorCode) -> Refusal {
+        Refusal { error, message: None }
+    }
+}
+
+impl GroupRequest {
+    /// The group whose partition is asked; of several, any.
+    pub fn group_id(&self) -> &str {
+        match self {
+            GroupRequest::Join(request) => &request.group_id.0,
+            GroupRequest::Sync(request) => &request.group_id.0,
+            GroupRequest::Heartbeat(request) => &request.group_id.0,
+            GroupRequest::ConsumerHeartbeat(request) => &request.group_id.0,
+            GroupRequest::Leave(request) => &request.group_id.0,
+            GroupRequest::Commit(request) => &request.group_id.0,
+            GroupRequest::TransactionalCommit(request, _) => &request.group_id.0,
+            GroupRequest::Fetch { group, .. } => &group.group_id.0,
+            GroupRequest::OffsetDelete(request) => &request.group_id.0,
+            GroupRequest::Describe(groups) | GroupRequest::ConsumerDescribe(groups) | GroupRequest::Delete(groups) => {
+                groups.first().map_or("", |id| &id.0)
+            }
+        }
+    }
+
+    /// The response when nothing could be done about it, with the error that Kafka gives in the case
+    /// (`GroupCoordinatorService`, `handleOperationException`).
+    pub(super) fn failed(&self, error: ErrorCode) -> Response {
+        let error = response_error(error);
+        let code = error.code();
+        match self {
+            GroupRequest::Join(request) => {
+                let member_id = request.member_id.clone();
+                Response::Join(JoinGroupResponse::default().with_member_id(member_id).with_error_code(code))
+            }
+            GroupRequest::Sync(_) => Response::Sync(SyncGroupResponse::default().with_error_code(code)),
+            GroupRequest::Heartbeat(_) => {
+                // While the group is loaded its members are taken to be alive.
+                let code = if error == ErrorCode::CoordinatorLoadInProgress { 0 } else { code };
+                Response::Heartbeat(HeartbeatResponse::default().with_error_code(code))
+            }
+            GroupRequest::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
+            GroupRequest::Leave(request) => Response::Leave(leave_failed(request, error)),
+            GroupRequest::Commit(request) => Response::Commit(commit_failed(request, code)),
+            GroupRequest::TransactionalCommit(request, _) => {
+                Response::TransactionalCommit(transactional_commit_failed(request, error))
+            }
+            GroupRequest::Fetch { group, .. } => Response::Fetch(fetch_failed(group.group_id.clone(), error)),
+            GroupRequest::OffsetDelete(_) => {
+                Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code))
+            }
+            GroupRequest::Describe(groups) => {
+                let failed = |id: &GroupId| DescribedGroup::default().with_group_id(id.clone()).with_error_code(code);
+                Response::Describe(groups.iter().map(failed).collect())
+            }
+            GroupRequest::ConsumerDescribe(groups) => {
+                let failed =
+                    |id: &GroupId| DescribedConsumerGroup::default().with_group_id(id.clone()).with_error_code(code);
+                Response::ConsumerDescribe(groups.iter().map(failed).collect())
+            }
+            GroupRequest::Delete(groups) => {
+                let failed =
+                    |id: &GroupId| DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code);
+                Response::Delete(groups.iter().map(failed).collect())
+            }
+        }
+    }
+}
+
+fn leave_failed(request: &LeaveGroupRequest, error: ErrorCode) -> LeaveGroupResponse {
+    use kafka_protocol::messages::leave_group_response::MemberResponse;
+    if error != ErrorCode::UnknownMemberId {
+        return LeaveGroupResponse::default().with_error_code(error.code());
+    }
+    // The group is not there, and none of the members.
+    let members = request.members.iter().map(|member| {
+        MemberResponse::default()
+            .with_member_id(member.member_id.clone())
+            .with_group_instance_id(member.group_instance_id.clone())
+            .with_error_code(error.code())
+    });
+    LeaveGroupResponse::default().with_members(members.collect())
+}
+
+fn commit_failed(request: &OffsetCommitRequest, code: i16) -> OffsetCommitResponse {
+    let topics = request.topics.iter().map(|topic| {
+        let failed = topic.partitions.iter().map(|partition| {
+            let response = OffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
+            response.with_error_code(code)
+        });
+        OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(failed.collect())
+    });
+    OffsetCommitResponse::default().with_topics(topics.collect())
+}
+
+/// `TxnOffsetCommitRequest.getErrorResponse`
+pub fn transactional_commit_failed(request: &TxnOffsetCommitRequest, error: ErrorCode) -> TxnOffsetCommitResponse {
+    let error = response_error(error);
+    let topics = request.topics.iter().map(|topic| {
+        let failed = topic.partitions.iter().map(|partition| {
+            let response = TxnOffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
+            response.with_error_code(error.code())
+        });
+        TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(failed.collect())
+    });
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+}
+
+/// Consumers before 3.9 do not try again after COORDINATOR_NOT_AVAILABLE (`handleOffsetFetchException`).
+fn fetch_failed(group: GroupId, error: ErrorCode) -> OffsetFetchResponseGroup {
+    let error = if error == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { error };
+    OffsetFetchResponseGroup::default().with_group_id(group).with_error_code(error.code())
+}
+
+impl Response {
+    /// What it becomes when its records cannot be committed.
+    pub(super) fn failed(self, error: ErrorCode) -> Response {
+        let error = response_error(error);
+        let code = error.code();
+        match self {
+            Response::Join(response) => Response::Join(response.with_error_code(code)),
+            Response::Sync(_) => Response::Sync(SyncGroupResponse::default().with_error_code(code)),
+            Response::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse::default().with_error_code(code)),
+            Response::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
+            Response::Leave(_) => Response::Leave(LeaveGroupResponse::default().with_error_code(code)),
+            Response::Commit(mut response) => {
+                let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                partitions.for_each(|partition| partition.error_code = code);
+                Response::Commit(response)
+            }
+            Response::TransactionalCommit(mut response) => {
+                let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                partitions.for_each(|partition| partition.error_code = code);
+                Response::TransactionalCommit(response)
+            }
+            Response::Fetch(response) => Response::Fetch(fetch_failed(response.group_id, error)),
+            Response::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code)),
+            Response::Describe(mut groups) => {
+                groups.iter_mut().for_each(|group| group.error_code = code);
+                Response::Describe(groups)
+            }
+            Response::ConsumerDescribe(mut groups) => {
+                groups.iter_mut().for_each(|group| group.error_code = code);
+                Response::ConsumerDescribe(groups)
+            }
+            Response::Delete(mut results) => {
+                results.iter_mut().for_each(|result| result.error_code = code);
+                Response::Delete(results)
+            }
+        }
+    }
+}

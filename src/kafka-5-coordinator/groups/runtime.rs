@@ -1,0 +1,290 @@
+//! The groups of one partition as a shard of the coordinator's runtime, and which request is decided where.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_log::batch::{BatchError, NO_PRODUCER_ID};
+use faultline_protocol::defect::Defect;
+use faultline_protocol::{ErrorCode, Offset};
+use faultline_world::Time;
+use kafka_protocol::messages::JoinGroupResponse;
+use kafka_protocol::protocol::StrBytes;
+
+use super::record::{self, ConsumerRecord, GroupRecord};
+use super::shard::{Becomes, Moment, Outcome, Shard, Then};
+use super::timers::{TimerKey, Timers};
+use super::{GroupNews, GroupRequest, RequestContext, Response, Ticket};
+use crate::runtime::{Context, CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
+use crate::{CoordinatorLog, Stored, decode_records, encode_records, response_error};
+
+/// With [`Defect::MarkersAckBeforeApply`]: how long the end of a transaction waits in the queue of Kafka's scheduler.
+const BUSY_SCHEDULER: Duration = Duration::from_millis(500);
+
+impl crate::runtime::Moment for Moment<'_> {
+    fn now(self) -> Time {
+        self.now
+    }
+
+    fn wall_ms(self) -> i64 {
+        self.wall_ms
+    }
+}
+
+impl CoordinatorShard for Shard {
+    type Moment<'a> = Moment<'a>;
+    type Record = GroupRecord;
+    type Response = Response;
+    type Timer = TimerKey;
+    type Then = Then;
+    type Becomes = Becomes;
+
+    fn encode(records: &[GroupRecord], producer: Option<Producer>, wall_ms: i64) -> Bytes {
+        encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
+    }
+
+    fn load(&mut self, batches: &Bytes, from: Offset, wall_ms: i64) -> Result<(), BatchError> {
+        for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
+            match stored {
+                Stored::Record { offset, producer_id, key, value } => {
+                    if let Some(record) = record::understood(offset, key, value) {
+                        self.replay(offset, producer_id, record, wall_ms);
+                    }
+                }
+                Stored::End { offset, producer_id, is_commit } => {
+                    self.offsets.end_transaction(offset, producer_id, is_commit);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn on_loaded(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
+        self.start_timers(moment)
+    }
+
+    fn on_unloaded(&mut self) {
+        self.refuse_waiting_members();
+    }
+
+    fn on_written(
+        &mut self,
+        offset: Offset,
+        record: &GroupRecord,
+        producer: Option<Producer>,
+        replay: bool,
+        wall_ms: i64,
+    ) {
+        let producer_id = producer.map_or(NO_PRODUCER_ID, |producer| producer.id);
+        match replay {
+            true => self.replay(offset, producer_id, record.clone(), wall_ms),
+            false => self.note_written(offset, record),
+        }
+    }
+
+    fn on_transaction_ended(&mut self, moment: Moment<'_>, offset: Offset, producer_id: i64, is_commit: bool) {
+        if self.config.defects.has(Defect::MarkersAckBeforeApply) {
+            let late = TimerKey::TransactionEnded { offset, producer_id, is_commit };
+            return self.timers.set(late, moment.now + BUSY_SCHEDULER);
+        }
+        self.offsets.end_transaction(offset, producer_id, is_commit);
+    }
+
+    fn on_committed(&mut self, offset: Offset) {
+        self.offsets.set_committed(offset);
+    }
+
+    /// A group may become one of the other protocol, and one that goes is news.
+    fn around_append(
+        &mut self,
+        moment: Moment<'_>,
+        step: PendingWrite<'_, Shard>,
+        append: impl FnOnce(&mut Shard, &[GroupRecord]) -> Result<Offset, ErrorCode>,
+    ) -> Result<Offset, ErrorCode> {
+        let PendingWrite { records, becomes, then } = step;
+        let removed = self.removed_by(records);
+        let promised = becomes.as_ref().map_or_else(Vec::new, |becomes| self.promised_by(&becomes.group));
+        let appended = append(self, records);
+        if let (Ok(end), Some(becomes)) = (appended, becomes) {
+            if becomes.rebalances {
+                let (group, generation) = (becomes.group.id.clone(), becomes.group.generation);
+                self.news.push(GroupNews::Downgraded { group, generation });
+            }
+            self.replace_group(moment, becomes, end);
+            self.news.extend(promised);
+        }
+        for (id, generation) in removed {
+            // A group that only moves to the other protocol continues counting.
+            if self.groups.get(&id).is_none_or(|group| group.generation() < generation) {
+                self.news.push(GroupNews::Deleted(id));
+            }
+        }
+        if let (Err(_), Then::GroupCreated { group, .. }) = (appended, then) {
+            self.groups.remove(group);
+            self.timers.cancel(&TimerKey::Join { group: group.clone() });
+        }
+        appended
+    }
+
+    fn complete(&mut self, moment: Moment<'_>, then: Then, result: Result<(), ErrorCode>) -> Outcome {
+        let result = result.map_err(response_error);
+        match then {
+            Then::Nothing => {}
+            Then::Response(ticket, response) => {
+                let response = match result {
+                    Ok(()) => response,
+                    Err(error) => response.failed(error),
+                };
+                self.responses.push((ticket, response));
+            }
+            Then::AssignmentStored { group, generation, assignments } => {
+                return self.on_assignment_stored(moment, (&group, generation), &assignments, result);
+            }
+            Then::StaticMemberStored(replaced) => self.on_static_member_stored(moment, replaced, result),
+            Then::Expired(key) => {
+                if result.is_err_and(|error| error != ErrorCode::NotCoordinator) {
+                    // As in Kafka, the retry replaces the session of a member that has been heard of meanwhile.
+                    if let TimerKey::Session { group, member } = &key {
+                        self.forget_heard(group, member);
+                    }
+                    self.timers.set(key, moment.now + TIMER_RETRY_BACKOFF);
+                }
+            }
+            Then::GroupCreated { ticket, member, .. } => {
+                if let Err(error) = result {
+                    let response = JoinGroupResponse::default().with_member_id(member).with_error_code(error.code());
+                    self.responses.push((ticket, Response::Join(response)));
+                }
+            }
+        }
+        Outcome::default()
+    }
+
+    fn abandon(&mut self, moment: Moment<'_>, then: Then) {
+        match then {
+            Then::Nothing => {}
+            Then::Response(ticket, response) => {
+                self.responses.push((ticket, response.failed(ErrorCode::NotCoordinator)))
+            }
+            // The members that wait get their responses when the shard is unloaded.
+            Then::AssignmentStored { .. } | Then::Expired(_) => {}
+            Then::StaticMemberStored(_) | Then::GroupCreated { .. } => {
+                let _ = self.complete(moment, then, Err(ErrorCode::NotCoordinator));
+            }
+        }
+    }
+
+    fn patience(&self, then: &Then) -> Option<Duration> {
+        (!matches!(then, Then::Nothing)).then_some(self.config.offsets_commit_timeout)
+    }
+
+    fn on_timer(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
+        self.on_deadline(moment, key)
+    }
+
+    fn timers(&mut self) -> &mut Timers {
+        &mut self.timers
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.timers.deadline()
+    }
+
+    fn responses(&mut self) -> &mut Vec<(Ticket, Response)> {
+        &mut self.responses
+    }
+}
+
+impl Shard {
+    /// The groups that are to be removed, with their generations.
+    fn removed_by(&self, records: &[GroupRecord]) -> Vec<(StrBytes, i32)> {
+        let removed = records.iter().filter_map(|record| match record {
+            GroupRecord::GroupMetadata { group, value: None }
+            | GroupRecord::Consumer { group, record: ConsumerRecord::Group(None) } => Some(group),
+            _ => None,
+        });
+        removed.filter_map(|id| Some((id.clone(), self.groups.get(id)?.generation()))).collect()
+    }
+
+    /// Decides a request. `None`: it is answered already.
+    fn decide(
+        &mut self,
+        moment: Moment<'_>,
+        committed: Offset,
+        (context, request): (&RequestContext, &GroupRequest),
+        new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
+        ticket: Ticket,
+    ) -> Option<Result<Outcome, ErrorCode>> {
+        let response = match request {
+            GroupRequest::Join(request) => {
+                // It may ask for a shorter session.
+                self.forget_heard(&request.group_id.0, &request.member_id);
+                return Some(Ok(self.join_group(moment, context, request, new_member_id, ticket)));
+            }
+            GroupRequest::Sync(request) => return Some(self.sync_group(moment, request, ticket)),
+            GroupRequest::Heartbeat(request) => {
+                let accepted = self.heartbeat(moment, request, ticket);
+                return Some(accepted.inspect(|_| self.note_heard(moment, &request.group_id.0, &request.member_id)));
+            }
+            GroupRequest::ConsumerHeartbeat(request) => {
+                let new_member_id = || new_member_id(&Default::default());
+                match self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket) {
+                    Ok(outcome) => {
+                        if request.member_epoch > 0 {
+                            self.note_heard(moment, &request.group_id.0, &request.member_id);
+                        } else {
+                            self.forget_heard(&request.group_id.0, &request.member_id);
+                        }
+                        return Some(Ok(outcome));
+                    }
+                    Err(refusal) => refusal.into_response(),
+                }
+            }
+            GroupRequest::Leave(request) => return Some(self.leave_group(moment, request, ticket)),
+            GroupRequest::Commit(request) => {
+                return Some(self.commit_offsets(moment, context.api_version, request, ticket));
+            }
+            GroupRequest::TransactionalCommit(request, guard) => {
+                return Some(self.commit_transactional_offsets(moment, context.api_version, request, *guard, ticket));
+            }
+            GroupRequest::OffsetDelete(request) => return Some(self.delete_offsets(request, ticket)),
+            GroupRequest::Delete(groups) => {
+                let ids: Vec<_> = groups.iter().map(|group| group.0.clone()).collect();
+                return Some(Ok(self.delete_groups(&ids, ticket)));
+            }
+            GroupRequest::ConsumerDescribe(groups) => {
+                let described = groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));
+                Response::ConsumerDescribe(described.collect())
+            }
+            // Stable offsets are all that is written, told once it is committed.
+            GroupRequest::Fetch { group, require_stable } => match self.validate_offset_fetch(group) {
+                Err(error) => return Some(Err(error)),
+                Ok(()) if *require_stable => {
+                    return Some(Ok(Outcome::respond(ticket, Response::Fetch(self.fetch_offsets(group, None)))));
+                }
+                Ok(()) => Response::Fetch(self.fetch_offsets(group, Some(committed))),
+            },
+            GroupRequest::Describe(groups) => {
+                Response::Describe(groups.iter().map(|id| self.describe_group(&id.0, committed)).collect())
+            }
+        };
+        self.responses.push((ticket, response));
+        None
+    }
+}
+
+/// Decides a request and does what follows.
+pub(super) fn handle(
+    partition: &mut Context<Shard>,
+    moment: Moment<'_>,
+    log: &mut dyn CoordinatorLog,
+    (context, request): (&RequestContext, &GroupRequest),
+    new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
+    ticket: Ticket,
+) {
+    let committed = partition.committed();
+    match partition.shard.decide(moment, committed, (context, request), new_member_id, ticket) {
+        None => {}
+        Some(Ok(outcome)) => partition.execute(moment, log, outcome),
+        Some(Err(error)) => partition.shard.responses.push((ticket, request.failed(error))),
+    }
+}

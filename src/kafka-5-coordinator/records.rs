@@ -1,0 +1,91 @@
+//! Coordinators' records in batches: written, and read when a partition is loaded.
+
+use bytes::{Bytes, BytesMut};
+use faultline_log::EndMarker;
+use faultline_log::batch::{self, BatchError};
+use faultline_log::record::Records;
+use faultline_protocol::Offset;
+use indexmap::IndexMap;
+use kafka_protocol::records::{
+    Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record as BatchRecord, RecordBatchEncoder,
+    RecordEncodeOptions, TimestampType,
+};
+
+use super::runtime::Producer;
+
+/// What a coordinator's partition holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Stored {
+    /// `producer_id`: of the transaction that it belongs to; -1: none.
+    Record { offset: Offset, producer_id: i64, key: Bytes, value: Option<Bytes> },
+    /// The end of a producer's transaction.
+    End { offset: Offset, producer_id: i64, is_commit: bool },
+}
+
+impl Stored {
+    pub fn offset(&self) -> Offset {
+        match self {
+            Stored::Record { offset, .. } | Stored::End { offset, .. } => *offset,
+        }
+    }
+}
+
+/// Encodes (key, value) pairs as one batch, to be appended.
+pub fn encode_records(
+    records: impl Iterator<Item = (Bytes, Option<Bytes>)>,
+    producer: Option<Producer>,
+    timestamp_ms: i64,
+) -> Bytes {
+    let (producer_id, producer_epoch) =
+        producer.map_or((NO_PRODUCER_ID, NO_PRODUCER_EPOCH), |producer| (producer.id, producer.epoch));
+    let first_sequence = if producer.is_some() { 0 } else { NO_SEQUENCE };
+    let records: Vec<BatchRecord> = (0..)
+        .zip(records)
+        .map(|(at, (key, value))| BatchRecord {
+            transactional: producer.is_some(),
+            control: false,
+            delete_horizon: false,
+            partition_leader_epoch: -1,
+            producer_id,
+            producer_epoch,
+            timestamp_type: TimestampType::Creation,
+            offset: at,
+            // The encoder starts a new batch where sequences do not go up with the offsets.
+            sequence: first_sequence.wrapping_add(at as i32),
+            timestamp: timestamp_ms,
+            key: Some(key),
+            value,
+            headers: IndexMap::new(),
+        })
+        .collect();
+    assert!(!records.is_empty(), "a batch holds at least one record");
+    let mut out = BytesMut::with_capacity(64 + 128 * records.len());
+    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
+    RecordBatchEncoder::encode(&mut out, &records, &options).expect("plain records encode");
+    out.freeze()
+}
+
+/// What whole batches hold. Records without a key are left out.
+pub fn decode_records(bytes: &Bytes) -> Result<Vec<Stored>, BatchError> {
+    let mut decoded = Vec::new();
+    for batch in batch::split(bytes, true)? {
+        let header = batch.header();
+        if header.is_control() {
+            if let Some(EndMarker { is_commit, .. }) = EndMarker::read(&header, &batch.bytes) {
+                let (offset, producer_id) = (header.last_offset(), header.producer_id);
+                decoded.push(Stored::End { offset, producer_id, is_commit });
+            }
+            continue;
+        }
+        let producer_id = if header.is_transactional() { header.producer_id } else { NO_PRODUCER_ID };
+        let mut records = Records::open(&header, &batch.bytes)?;
+        while let Some(record) = records.next() {
+            let record = record?;
+            let field = |place: Option<std::ops::Range<usize>>| place.map(|place| records.bytes().slice(place));
+            let offset = header.offset_of(&record);
+            let Some(key) = field(record.key) else { continue };
+            decoded.push(Stored::Record { offset, producer_id, key, value: field(record.value) });
+        }
+    }
+    Ok(decoded)
+}

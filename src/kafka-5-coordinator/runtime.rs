@@ -1,0 +1,449 @@
+//! What every coordinator does alike (`CoordinatorRuntime`): it loads the partitions of its topic that this broker leads
+//! by replaying them, appends what a shard decides, and answers once the high watermark has passed it. What the records
+//! mean is the shard's business: [`CoordinatorShard`].
+//!
+//! Kafka gathers appends for `group.coordinator.append.linger.ms`; here every decision is appended at once. So an append
+//! fails before it has changed the state, and nothing has to be taken back.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_log::batch::{BatchError, Header};
+use faultline_log::{Appender, EndMarker, VerificationGuard};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
+use faultline_world::{IoWait, Time};
+
+use super::timers::Timers;
+use super::{CoordinatorLog, Ticket};
+
+/// Records of an operation that need not stay together go into batches of so many.
+const SPLIT_RECORDS: usize = 1_000;
+/// Until a deadline whose records could not be stored is due again (`CoordinatorTimer.schedule`).
+pub(super) const TIMER_RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+/// What a step goes by.
+pub(super) trait Moment: Copy {
+    /// Deadlines go by the monotonic clock.
+    fn now(self) -> Time;
+    /// Records go by the wall clock.
+    fn wall_ms(self) -> i64;
+}
+
+/// A producer in whose transaction a coordinator writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Producer {
+    pub id: i64,
+    pub epoch: i16,
+    pub guard: Option<VerificationGuard>,
+}
+
+/// One partition of a coordinator's topic: the state that its records yield, and what is decided on it.
+pub(super) trait CoordinatorShard: Sized {
+    type Moment<'a>: Moment;
+    type Record;
+    type Response;
+    type Timer: Ord + Clone;
+    /// What follows when the records of an [`Outcome`] are committed, or cannot be. The default is nothing.
+    type Then: Default;
+    /// What an append makes of the state that its records do not say.
+    type Becomes;
+
+    fn encode(records: &[Self::Record], producer: Option<Producer>, wall_ms: i64) -> Bytes;
+
+    /// Replays the records of whole batches from offset `from` on.
+    fn load(&mut self, batches: &Bytes, from: Offset, wall_ms: i64) -> Result<(), BatchError>;
+
+    /// All is loaded: deadlines begin to count.
+    fn on_loaded(&mut self, moment: Self::Moment<'_>) -> Vec<Outcome<Self>>;
+
+    /// Another broker leads now. What waited for the high watermark was notified before, by [`CoordinatorShard::abandon`].
+    fn on_unloaded(&mut self);
+
+    /// A record was appended at `offset`. `replay`: it makes the state.
+    fn on_written(
+        &mut self,
+        offset: Offset,
+        record: &Self::Record,
+        producer: Option<Producer>,
+        replay: bool,
+        wall_ms: i64,
+    );
+
+    /// A marker was written at `offset`, which ends a producer's transaction.
+    fn on_transaction_ended(&mut self, moment: Self::Moment<'_>, offset: Offset, producer_id: i64, is_commit: bool);
+
+    /// Everything below `offset` is committed.
+    fn on_committed(&mut self, offset: Offset);
+
+    /// Calls `append`, which yields the log end, with what is to be done before and after it.
+    fn around_append(
+        &mut self,
+        _moment: Self::Moment<'_>,
+        step: PendingWrite<'_, Self>,
+        append: impl FnOnce(&mut Self, &[Self::Record]) -> Result<Offset, ErrorCode>,
+    ) -> Result<Offset, ErrorCode> {
+        append(self, step.records)
+    }
+
+    /// The records of a step are committed, or cannot be.
+    fn complete(&mut self, moment: Self::Moment<'_>, then: Self::Then, result: Result<(), ErrorCode>) -> Outcome<Self>;
+
+    /// As [`CoordinatorShard::complete`], when the shard ends before it knows.
+    fn abandon(&mut self, moment: Self::Moment<'_>, then: Self::Then);
+
+    /// How long `then` waits for its records to be committed; `None`: there is nothing that waits.
+    fn patience(&self, then: &Self::Then) -> Option<Duration>;
+
+    fn on_timer(&mut self, moment: Self::Moment<'_>, key: &Self::Timer) -> Outcome<Self>;
+
+    fn timers(&mut self) -> &mut Timers<Self::Timer>;
+    fn deadline(&self) -> Option<Time>;
+    /// Responses that wait for nothing more.
+    fn responses(&mut self) -> &mut Vec<(Ticket, Self::Response)>;
+}
+
+/// What a step wants done (`CoordinatorResult`).
+#[must_use]
+pub(super) struct Outcome<S: CoordinatorShard> {
+    /// To be appended together.
+    pub records: Vec<S::Record>,
+    /// The records make the state. Otherwise it has been changed already, or changes when they are committed.
+    pub replay: bool,
+    pub becomes: Option<S::Becomes>,
+    /// The records belong to its transaction.
+    pub producer: Option<Producer>,
+    /// Done once the records, and all before them, are committed.
+    pub then: S::Then,
+}
+
+impl<S: CoordinatorShard> Default for Outcome<S> {
+    fn default() -> Outcome<S> {
+        Outcome { records: Vec::new(), replay: false, becomes: None, producer: None, then: S::Then::default() }
+    }
+}
+
+/// An [`Outcome`] whose records are about to be appended.
+pub(super) struct PendingWrite<'a, S: CoordinatorShard> {
+    pub records: &'a [S::Record],
+    pub becomes: Option<S::Becomes>,
+    pub then: &'a S::Then,
+}
+
+/// The partitions of a coordinator's topic that this broker leads.
+pub(super) struct Runtime<S: CoordinatorShard> {
+    partitions: BTreeMap<i32, Context<S>>,
+    /// Answered without a partition, or by one that is gone.
+    responses: Vec<(Ticket, S::Response)>,
+    /// The earliest deadline of all partitions.
+    next: Option<Time>,
+    is_loading: bool,
+}
+
+impl<S: CoordinatorShard> Default for Runtime<S> {
+    fn default() -> Runtime<S> {
+        Runtime { partitions: BTreeMap::new(), responses: Vec::new(), next: None, is_loading: false }
+    }
+}
+
+impl<S: CoordinatorShard> Runtime<S> {
+    /// This broker leads `partition` since `leader_epoch`: it is loaded into `shard` in reads of `load_bytes`.
+    pub fn on_election(
+        &mut self,
+        moment: S::Moment<'_>,
+        (partition, leader_epoch): (i32, LeaderEpoch),
+        shard: S,
+        load_bytes: usize,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        if self.partitions.get(&partition).is_some_and(|context| context.leader_epoch >= leader_epoch) {
+            return;
+        }
+        self.on_resignation(moment, partition);
+        match Context::load(moment, (partition, leader_epoch), shard, load_bytes, log) {
+            Ok(mut context) => {
+                if context.loading.is_none() {
+                    context.on_loaded(moment, log);
+                }
+                let former = self.partitions.insert(partition, context);
+                assert!(former.is_none(), "it resigned above");
+            }
+            Err(error) => tracing::error!(partition, %error, "a coordinator's partition cannot be loaded"),
+        }
+    }
+
+    /// Another broker leads `partition`, or nobody, or it is gone.
+    pub fn on_resignation(&mut self, moment: S::Moment<'_>, partition: i32) {
+        if let Some(mut context) = self.partitions.remove(&partition) {
+            context.unload(moment);
+            self.responses.append(context.shard.responses());
+        }
+    }
+
+    /// Partitions whose loading the disk still has to finish.
+    pub fn loading(&self) -> impl Iterator<Item = IoWait> {
+        self.partitions.values().filter_map(|context| context.loading)
+    }
+
+    /// Ends the loading of what the disk has read.
+    pub fn finish_loading(
+        &mut self,
+        moment: S::Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        is_over: impl Fn(IoWait) -> bool,
+    ) {
+        for context in self.partitions.values_mut().filter(|context| context.loading.is_some_and(&is_over)) {
+            context.on_loaded(moment, log);
+        }
+    }
+
+    /// The partition, if we lead it and it is loaded; else NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
+    pub fn active(&mut self, partition: i32) -> Result<&mut Context<S>, ErrorCode> {
+        match self.partitions.get_mut(&partition) {
+            None => Err(ErrorCode::NotCoordinator),
+            Some(context) if context.loading.is_some() => Err(ErrorCode::CoordinatorLoadInProgress),
+            Some(context) => Ok(context),
+        }
+    }
+
+    /// Every partition, loaded or not.
+    pub fn all(&self) -> impl Iterator<Item = (i32, &Context<S>)> {
+        self.partitions.iter().map(|(partition, context)| (*partition, context))
+    }
+
+    pub fn all_mut(&mut self) -> impl Iterator<Item = &mut Context<S>> {
+        self.partitions.values_mut()
+    }
+
+    /// A response that needs no partition.
+    pub fn respond(&mut self, ticket: Ticket, response: S::Response) {
+        self.responses.push((ticket, response));
+    }
+
+    pub fn on_high_watermark(
+        &mut self,
+        moment: S::Moment<'_>,
+        partition: i32,
+        offset: Offset,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        if let Some(context) = self.partitions.get_mut(&partition) {
+            context.on_high_watermark(moment, log, offset);
+        }
+    }
+
+    /// Whether a partition is being loaded, as of the last [`Runtime::take_responses`].
+    pub fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    /// Of what is loaded, as of the last [`Runtime::take_responses`].
+    pub fn deadline(&self) -> Option<Time> {
+        self.next
+    }
+
+    pub fn on_timer(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
+        for context in self.partitions.values_mut() {
+            if context.loading.is_none() && context.deadline().is_some_and(|at| at <= moment.now()) {
+                context.on_timer(moment, log);
+            }
+        }
+    }
+
+    /// Every response since the last call; called after all others. A ticket may come more than once: the first one counts.
+    pub fn take_responses(&mut self) -> Vec<(Ticket, S::Response)> {
+        let mut responses = std::mem::take(&mut self.responses);
+        self.next = None;
+        self.is_loading = self.partitions.values().any(|context| context.loading.is_some());
+        for context in self.partitions.values_mut() {
+            responses.append(context.shard.responses());
+            if context.loading.is_none() {
+                self.next = Time::earliest([self.next, context.deadline()]);
+            }
+        }
+        responses
+    }
+}
+
+/// One partition (`CoordinatorContext`).
+pub(super) struct Context<S: CoordinatorShard> {
+    pub partition: i32,
+    pub leader_epoch: LeaderEpoch,
+    pub shard: S,
+    /// Its records are being read from the disk until this is over.
+    pub loading: Option<IoWait>,
+    /// Our log end, as far as it concerns the coordinator.
+    last_written: Offset,
+    /// The high watermark.
+    committed: Offset,
+    /// In the order of their offsets.
+    deferred: VecDeque<Deferred<S>>,
+}
+
+/// What waits for the high watermark to reach an offset.
+struct Deferred<S: CoordinatorShard> {
+    offset: Offset,
+    deadline: Time,
+    then: S::Then,
+}
+
+impl<S: CoordinatorShard> Context<S> {
+    /// Replays the partition (`CoordinatorLoaderImpl`).
+    fn load(
+        moment: S::Moment<'_>,
+        (partition, leader_epoch): (i32, LeaderEpoch),
+        shard: S,
+        load_bytes: usize,
+        log: &mut dyn CoordinatorLog,
+    ) -> Result<Context<S>, ErrorCode> {
+        let bounds = log.bounds(partition)?;
+        let mut context = Context {
+            partition,
+            leader_epoch,
+            shard,
+            loading: None,
+            last_written: bounds.log_end,
+            committed: bounds.high_watermark,
+            deferred: VecDeque::new(),
+        };
+        context.shard.on_committed(bounds.high_watermark);
+        // Loading waits only for its own reads.
+        log.take_wait();
+        let mut next = bounds.log_start;
+        while next < bounds.log_end {
+            let bytes = log.read(partition, next, load_bytes)?;
+            // Nothing is left, or what is there is no batch (`ByteBufferLogInputStream.nextBatchSize`).
+            let Some(end) = end_of(&bytes) else {
+                if bytes.is_empty() {
+                    break;
+                }
+                return Err(ErrorCode::CorruptMessage);
+            };
+            context.shard.load(&bytes, next, moment.wall_ms()).map_err(|_| ErrorCode::CorruptMessage)?;
+            next = end;
+        }
+        context.loading = log.take_wait();
+        Ok(context)
+    }
+
+    fn on_loaded(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
+        self.loading = None;
+        for outcome in self.shard.on_loaded(moment) {
+            self.execute(moment, log, outcome);
+        }
+    }
+
+    pub fn committed(&self) -> Offset {
+        self.committed
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        let deferred = self.deferred.iter().map(|deferred| deferred.deadline).min();
+        Time::earliest([deferred, self.shard.deadline()])
+    }
+
+    /// Does what a step wants, and what follows from that.
+    pub fn execute(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog, outcome: Outcome<S>) {
+        let mut next = Some(outcome);
+        while let Some(Outcome { records, replay, becomes, producer, then }) = next.take() {
+            let (partition, last_written) = (self.partition, &mut self.last_written);
+            let append = |shard: &mut S, records: &[S::Record]| {
+                let appender =
+                    Appender { guard: producer.and_then(|producer| producer.guard), ..Appender::COORDINATOR };
+                for records in records.chunks(if producer.is_some() { usize::MAX } else { SPLIT_RECORDS }) {
+                    let batch = S::encode(records, producer, moment.wall_ms());
+                    let base = log.append(partition, &batch, appender)?;
+                    assert!(base >= *last_written);
+                    let mut offset = base;
+                    for record in records {
+                        shard.on_written(offset, record, producer, replay, moment.wall_ms());
+                        offset = offset + 1;
+                    }
+                    *last_written = offset;
+                }
+                Ok(*last_written)
+            };
+            let step = PendingWrite { records: &records, becomes, then: &then };
+            let appended = self.shard.around_append(moment, step, append);
+            match (appended, self.shard.patience(&then)) {
+                (Ok(_), None) => {}
+                (Ok(end), Some(_)) if end <= self.committed => next = Some(self.shard.complete(moment, then, Ok(()))),
+                (Ok(offset), Some(patience)) => {
+                    assert!(self.deferred.back().is_none_or(|last| last.offset <= offset));
+                    self.deferred.push_back(Deferred { offset, deadline: moment.now() + patience, then });
+                }
+                (Err(error), _) => next = Some(self.shard.complete(moment, then, Err(error))),
+            }
+        }
+    }
+
+    /// Writes the marker that ends a producer's transaction here (`CoordinatorContext.completeTransaction`); returns the log end.
+    pub fn end_transaction(
+        &mut self,
+        moment: S::Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        (producer_id, epoch): (i64, i16),
+        (marker, transaction_version): (EndMarker, i16),
+    ) -> Result<Offset, ErrorCode> {
+        let appender = Appender { transaction_version, ..Appender::COORDINATOR };
+        let offset = log.append(self.partition, &marker.batch(producer_id, epoch, moment.wall_ms()), appender)?;
+        self.last_written = offset + 1;
+        self.shard.on_transaction_ended(moment, offset, producer_id, marker.is_commit);
+        Ok(self.last_written)
+    }
+
+    fn on_high_watermark(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog, offset: Offset) {
+        if offset <= self.committed {
+            return;
+        }
+        assert!(offset <= self.last_written, "nobody else writes to the partition");
+        self.committed = offset;
+        self.shard.on_committed(offset);
+        while self.deferred.front().is_some_and(|deferred| deferred.offset <= self.committed) {
+            self.settle(moment, log, 0, Ok(()));
+        }
+    }
+
+    /// One of those that wait for their records waits no longer.
+    fn settle(
+        &mut self,
+        moment: S::Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        at: usize,
+        result: Result<(), ErrorCode>,
+    ) {
+        let Deferred { offset, then, .. } = self.deferred.remove(at).expect("there is one");
+        assert!(result.is_err() || offset <= self.committed, "what is confirmed is committed");
+        let follows = self.shard.complete(moment, then, result);
+        self.execute(moment, log, follows);
+    }
+
+    /// Deadlines that have passed: of responses that wait for their records, and of the shard.
+    fn on_timer(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
+        while let Some(at) = self.deferred.iter().position(|deferred| deferred.deadline <= moment.now()) {
+            self.settle(moment, log, at, Err(ErrorCode::RequestTimedOut));
+        }
+        while let Some(key) = self.shard.timers().pop_due(moment.now()) {
+            let outcome = self.shard.on_timer(moment, &key);
+            self.execute(moment, log, outcome);
+        }
+    }
+
+    /// Another broker leads now (`CoordinatorContext.unload`).
+    fn unload(&mut self, moment: S::Moment<'_>) {
+        for Deferred { then, .. } in std::mem::take(&mut self.deferred) {
+            self.shard.abandon(moment, then);
+        }
+        self.shard.on_unloaded();
+    }
+}
+
+/// The offset after the last batch.
+fn end_of(bytes: &[u8]) -> Option<Offset> {
+    let (mut at, mut end) = (0, None);
+    while let Ok(header) = Header::parse(bytes.get(at..)?) {
+        end = Some(header.last_offset() + 1);
+        at += header.size_bytes;
+    }
+    end
+}

@@ -1,0 +1,341 @@
+//! Transaction coordination (`TransactionCoordinator`, `TransactionStateManager`): which producer has a transactional id, what
+//! its transaction has written to, and how it ends. Every transactional id belongs to one partition of `__transaction_state`.
+//!
+//! `state` (one transactional id), `shard` (what requests and timeouts make of it), `record` (what is written). The broker
+//! writes the markers, and says which are written.
+
+mod record;
+mod shard;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use faultline_config::TransactionCoordinatorConfig;
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
+use faultline_world::{IoWait, Time};
+use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState as DescribedTransaction};
+use kafka_protocol::messages::list_transactions_response::TransactionState as ListedTransaction;
+use kafka_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, TopicName};
+use kafka_protocol::protocol::StrBytes;
+use regex::Regex;
+
+pub use self::shard::Moment;
+use self::shard::{Shard, check_producer};
+pub use self::state::TopicAndPartition;
+use self::state::TxnLogState;
+use super::runtime::Runtime;
+use super::{CoordinatorLog, Ticket};
+
+/// What a producer asks about its transactional id. A producer is its id and epoch.
+#[derive(Clone, Debug)]
+pub enum TransactionRequest {
+    /// InitProducerId. `expected`: what the producer has, if it only wants a new epoch (KIP-360).
+    Begin { transactional_id: StrBytes, timeout_ms: i32, expected: Option<(i64, i16)> },
+    /// AddPartitionsToTxn and AddOffsetsToTxn.
+    Add {
+        transactional_id: StrBytes,
+        producer: (i64, i16),
+        partitions: BTreeSet<TopicAndPartition>,
+        client_version: i16,
+    },
+    /// EndTxn.
+    End { transactional_id: StrBytes, producer: (i64, i16), is_commit: bool, client_version: i16 },
+}
+
+impl TransactionRequest {
+    pub fn transactional_id(&self) -> &StrBytes {
+        match self {
+            TransactionRequest::Begin { transactional_id, .. }
+            | TransactionRequest::Add { transactional_id, .. }
+            | TransactionRequest::End { transactional_id, .. } => transactional_id,
+        }
+    }
+}
+
+/// The producer's id and epoch from now on; -1 each where the request's version does not say them.
+pub type TransactionResponse = Result<(i64, i16), ErrorCode>;
+
+/// Markers that end one transaction.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Markers {
+    /// The partition of `__transaction_state`, and its leader epoch.
+    pub coordinator: (i32, LeaderEpoch),
+    pub transactional_id: StrBytes,
+    pub producer: (i64, i16),
+    pub is_commit: bool,
+    pub transaction_version: i16,
+    pub partitions: Vec<TopicAndPartition>,
+}
+
+/// What became of a transactional id, for observers: nobody else needs it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TransactionNews {
+    pub transactional_id: StrBytes,
+    pub step: TransactionStep,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum TransactionStep {
+    /// A producer has its id and epoch.
+    Initialized {
+        producer: (i64, i16),
+    },
+    /// The transaction has these partitions too. `begins`: they are its first.
+    Added {
+        producer: (i64, i16),
+        partitions: Vec<TopicAndPartition>,
+        begins: bool,
+    },
+    /// It began later than it is now: the wall clock was set back. Its timeout counts from there all the same.
+    AwaitsClock {
+        partitions: Vec<TopicAndPartition>,
+    },
+    /// The outcome is certain.
+    Decided {
+        is_commit: bool,
+        by: EndedBy,
+    },
+    /// These partitions have the marker.
+    Marked {
+        partitions: Vec<TopicAndPartition>,
+    },
+    Completed,
+}
+
+/// Who ends a transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EndedBy {
+    Producer,
+    /// Another producer, which begins with the same transactional id.
+    Successor,
+    Timeout,
+}
+
+/// The transaction coordinator of one broker. Every call may yield responses, markers and news.
+pub struct TransactionCoordinator {
+    config: TransactionCoordinatorConfig,
+    runtime: Runtime<Shard>,
+}
+
+impl TransactionCoordinator {
+    pub fn new(config: TransactionCoordinatorConfig) -> TransactionCoordinator {
+        TransactionCoordinator { config, runtime: Runtime::default() }
+    }
+
+    pub fn config(&self) -> &TransactionCoordinatorConfig {
+        &self.config
+    }
+
+    /// The feature `transaction.version` has this level from now on. It decides the format of records, and how a producer is fenced.
+    pub fn set_transaction_version(&mut self, level: i16) {
+        self.config.transaction_version = level;
+        self.runtime.all_mut().for_each(|context| context.shard.config.transaction_version = level);
+    }
+
+    /// This broker leads `partition` since `leader_epoch`.
+    pub fn on_election(
+        &mut self,
+        moment: Moment<'_>,
+        partition: i32,
+        leader_epoch: LeaderEpoch,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        let shard = Shard::new(self.config.clone(), partition, leader_epoch);
+        self.runtime.on_election(moment, (partition, leader_epoch), shard, self.config.load_buffer_size, log);
+    }
+
+    pub fn on_resignation(&mut self, moment: Moment<'_>, partition: i32) {
+        self.runtime.on_resignation(moment, partition);
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = i32> {
+        self.runtime.all().map(|(partition, _)| partition)
+    }
+
+    /// Whether markers of this coordinator are still wanted.
+    pub fn is_current(&self, (partition, epoch): (i32, LeaderEpoch)) -> bool {
+        self.runtime.all().any(|(at, context)| at == partition && context.shard.coordinator_epoch() == epoch)
+    }
+
+    pub fn loading(&self) -> impl Iterator<Item = IoWait> {
+        self.runtime.loading()
+    }
+
+    pub fn finish_loading(
+        &mut self,
+        moment: Moment<'_>,
+        log: &mut dyn CoordinatorLog,
+        is_over: impl Fn(IoWait) -> bool,
+    ) {
+        self.runtime.finish_loading(moment, log, is_over);
+    }
+
+    /// Asks the coordinator of `partition`, which the transactional id belongs to.
+    pub fn handle(
+        &mut self,
+        moment: Moment<'_>,
+        partition: i32,
+        request: &TransactionRequest,
+        ticket: Ticket,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        let context = self.validate(request).and_then(|()| self.runtime.active(partition));
+        let decided = context.and_then(|context| {
+            let outcome = context.shard.handle(moment, request, ticket)?;
+            context.execute(moment, log, outcome);
+            Ok(())
+        });
+        if let Err(error) = decided {
+            self.runtime.respond(ticket, Err(error));
+        }
+    }
+
+    fn validate(&self, request: &TransactionRequest) -> Result<(), ErrorCode> {
+        // A name that does not fit a record cannot be remembered (Kafka: UNKNOWN_SERVER_ERROR).
+        if request.transactional_id().is_empty() || request.transactional_id().len() > i16::MAX as usize {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        match request {
+            TransactionRequest::Begin { timeout_ms, .. } => {
+                let timeout = u64::try_from(*timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+                let is_valid = timeout.is_some_and(|timeout| timeout <= self.config.timeout_max);
+                if is_valid { Ok(()) } else { Err(ErrorCode::InvalidTransactionTimeout) }
+            }
+            TransactionRequest::Add { .. } | TransactionRequest::End { .. } => Ok(()),
+        }
+    }
+
+    /// Whether a producer's transaction has each of these partitions (`handleVerifyPartitionsInTransaction`, KIP-890).
+    pub fn verify(
+        &mut self,
+        partition: i32,
+        transactional_id: &StrBytes,
+        producer: (i64, i16),
+        partitions: &[TopicAndPartition],
+    ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        let context = self.runtime.active(partition)?;
+        let transaction = context.shard.get(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        check_producer(transaction, producer)?;
+        let response =
+            |partition| (!transaction.partitions.contains(partition)).then_some(ErrorCode::TransactionAbortable);
+        Ok(partitions.iter().map(response).collect())
+    }
+
+    /// The leaders of `marked` have written the marker, or the partitions are gone. True if this coordinator is over.
+    pub fn on_marked(
+        &mut self,
+        moment: Moment<'_>,
+        markers: (i32, LeaderEpoch),
+        transactional_id: &StrBytes,
+        marked: &[TopicAndPartition],
+        log: &mut dyn CoordinatorLog,
+    ) {
+        let Ok(context) = self.runtime.active(markers.0) else { return };
+        if context.shard.coordinator_epoch() == markers.1 {
+            let outcome = context.shard.on_marked(moment, transactional_id, marked);
+            context.execute(moment, log, outcome);
+        }
+    }
+
+    pub fn on_high_watermark(
+        &mut self,
+        moment: Moment<'_>,
+        partition: i32,
+        offset: Offset,
+        log: &mut dyn CoordinatorLog,
+    ) {
+        self.runtime.on_high_watermark(moment, partition, offset, log);
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.runtime.is_loading()
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        self.runtime.deadline()
+    }
+
+    pub fn on_timer(&mut self, moment: Moment<'_>, log: &mut dyn CoordinatorLog) {
+        self.runtime.on_timer(moment, log);
+    }
+
+    /// Every response since the last call; called after all others.
+    pub fn take_responses(&mut self) -> Vec<(Ticket, TransactionResponse)> {
+        self.runtime.take_responses()
+    }
+
+    /// Markers to be written since the last call.
+    pub fn take_markers(&mut self) -> Vec<Markers> {
+        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.markers)).collect()
+    }
+
+    /// What has happened since the last call.
+    pub fn take_news(&mut self) -> Vec<TransactionNews> {
+        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.news)).collect()
+    }
+
+    /// `listTransactionStates`
+    pub fn list(&self, request: &ListTransactionsRequest, wall_ms: i64) -> ListTransactionsResponse {
+        let response = ListTransactionsResponse::default();
+        if self.loading().next().is_some() {
+            return response.with_error_code(ErrorCode::CoordinatorLoadInProgress.code());
+        }
+        let pattern = request.transactional_id_pattern.as_ref().filter(|pattern| !pattern.is_empty());
+        let pattern = pattern.map(|pattern| Regex::new(&format!("^(?:{})$", pattern.as_str()))).transpose();
+        let Ok(pattern) = pattern else {
+            return response.with_error_code(ErrorCode::InvalidRegularExpression.code());
+        };
+        let unknown = request.state_filters.iter().filter(|name| !TxnLogState::is_name(name)).cloned().collect();
+        let mut listed = Vec::new();
+        for (id, transaction) in self.runtime.all().flat_map(|(_, context)| context.shard.transactions()) {
+            let (producer_ids, states) = (&request.producer_id_filters, &request.state_filters);
+            let state = transaction.state.name();
+            let is_wanted = (producer_ids.is_empty() || producer_ids.iter().any(|id| id.0 == transaction.producer_id))
+                && (states.is_empty() || states.iter().any(|name| name.as_str() == state))
+                && (request.duration_filter < 0 || wall_ms - transaction.start_ms > request.duration_filter)
+                && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
+            if is_wanted {
+                let one = ListedTransaction::default().with_transactional_id(id.clone().into());
+                let one = one.with_producer_id(transaction.producer_id.into());
+                listed.push(one.with_transaction_state(StrBytes::from_static_str(state)));
+            }
+        }
+        response.with_unknown_state_filters(unknown).with_transaction_states(listed)
+    }
+
+    /// `handleDescribeTransactions`
+    pub fn describe(&mut self, partition: i32, transactional_id: &StrBytes) -> DescribedTransaction {
+        let described = DescribedTransaction::default().with_transactional_id(transactional_id.clone().into());
+        if transactional_id.is_empty() {
+            return described.with_error_code(ErrorCode::InvalidRequest.code());
+        }
+        let context = self.runtime.active(partition);
+        let found = context.and_then(|context| {
+            context.shard.get_with_unmarked(transactional_id).ok_or(ErrorCode::TransactionalIdNotFound)
+        });
+        let (transaction, partitions) = match found {
+            Ok(found) => found,
+            Err(error) => return described.with_error_code(error.code()),
+        };
+        let mut topics: Vec<TopicData> = Vec::new();
+        for (topic, partition) in partitions {
+            match topics.last_mut().filter(|last| last.topic.0 == *topic) {
+                Some(last) => last.partitions.push(*partition),
+                None => {
+                    let topic = TopicData::default().with_topic(TopicName(topic.clone()));
+                    topics.push(topic.with_partitions(vec![*partition]));
+                }
+            }
+        }
+        described
+            .with_transaction_state(StrBytes::from_static_str(transaction.state.name()))
+            .with_transaction_timeout_ms(transaction.timeout_ms)
+            .with_transaction_start_time_ms(transaction.start_ms)
+            .with_producer_id(transaction.producer_id.into())
+            .with_producer_epoch(transaction.epoch)
+            .with_topics(topics)
+    }
+}

@@ -1,0 +1,629 @@
+//! The transactional ids of one partition of `__transaction_state`, and what requests make of them
+//! (`TransactionCoordinator`). The state changes when its record is committed; until then the id is busy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_config::TransactionCoordinatorConfig;
+use faultline_log::batch::{BatchError, NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
+use faultline_protocol::coordinators::BUMPS_EPOCH;
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
+use faultline_world::Time;
+use kafka_protocol::protocol::StrBytes;
+
+use super::record::TransactionRecord;
+use super::state::{TopicAndPartition, Transaction, TxnLogState, is_exhausted};
+use super::{EndedBy, Markers, TransactionNews, TransactionRequest, TransactionResponse, TransactionStep};
+use crate::runtime::{self, CoordinatorShard};
+use crate::timers::Timers;
+use crate::{Stored, Ticket, decode_records, encode_records, response_error};
+
+/// Until the end of a transaction that could not be stored is written again.
+const COMPLETION_RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+pub(super) type Outcome = runtime::Outcome<Shard>;
+
+/// What one step goes by.
+#[derive(Clone, Copy)]
+pub struct Moment<'a> {
+    pub now: Time,
+    pub wall_ms: i64,
+    /// Gives out a producer id, or COORDINATOR_LOAD_IN_PROGRESS while the broker waits for some.
+    pub new_producer_id: &'a dyn Fn() -> Result<i64, ErrorCode>,
+}
+
+impl runtime::Moment for Moment<'_> {
+    fn now(self) -> Time {
+        self.now
+    }
+
+    fn wall_ms(self) -> i64 {
+        self.wall_ms
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum TimerKey {
+    /// Open transactions are looked at for their timeout.
+    Timeouts,
+    /// Transactional ids are looked at for their expiry.
+    Expiration,
+    /// The end of a transaction whose markers are written is to be stored.
+    Completion(StrBytes),
+}
+
+struct Entry {
+    transaction: Transaction,
+    /// A record about it is on its way.
+    is_busy: bool,
+    /// An epoch was given up to fence a producer, and that could not be stored (`hasFailedEpochFence`).
+    has_failed_fence: bool,
+    /// Partitions that have yet to get the marker.
+    unmarked: BTreeSet<TopicAndPartition>,
+}
+
+/// Who ends a transaction, and waits for it.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Ending {
+    Client(Ticket),
+    /// Another producer begins with the same transactional id, and shall ask again.
+    Successor(Ticket),
+    Timeout,
+}
+
+impl Ending {
+    fn by(self) -> EndedBy {
+        match self {
+            Ending::Client(_) => EndedBy::Producer,
+            Ending::Successor(_) => EndedBy::Successor,
+            Ending::Timeout => EndedBy::Timeout,
+        }
+    }
+}
+
+/// What follows once the record of a transition is committed.
+#[derive(Default)]
+pub(super) enum Then {
+    #[default]
+    Nothing,
+    /// A producer has its id and epoch.
+    Begun {
+        id: StrBytes,
+        next: Box<Transaction>,
+        ticket: Ticket,
+    },
+    Added {
+        id: StrBytes,
+        next: Box<Transaction>,
+        ticket: Ticket,
+    },
+    /// The outcome is decided: markers are written.
+    Prepared {
+        id: StrBytes,
+        next: Box<Transaction>,
+        ending: Ending,
+    },
+    Completed {
+        id: StrBytes,
+        next: Box<Transaction>,
+    },
+    Expired(Vec<StrBytes>),
+}
+
+pub(super) struct Shard {
+    pub(super) config: TransactionCoordinatorConfig,
+    partition: i32,
+    coordinator_epoch: LeaderEpoch,
+    entries: BTreeMap<StrBytes, Entry>,
+    timers: Timers<TimerKey>,
+    /// The last one that was aborted in this round of looking for transactions that are open for too long.
+    last_timed_out: Option<StrBytes>,
+    pub responses: Vec<(Ticket, TransactionResponse)>,
+    /// To be written by the leaders of the partitions.
+    pub markers: Vec<Markers>,
+    pub news: Vec<TransactionNews>,
+}
+
+impl Entry {
+    fn new(transaction: Transaction) -> Entry {
+        Entry { transaction, is_busy: false, has_failed_fence: false, unmarked: BTreeSet::new() }
+    }
+}
+
+impl Shard {
+    pub fn new(config: TransactionCoordinatorConfig, partition: i32, coordinator_epoch: LeaderEpoch) -> Shard {
+        let (entries, timers) = (BTreeMap::new(), Timers::default());
+        Shard {
+            config,
+            partition,
+            coordinator_epoch,
+            entries,
+            timers,
+            last_timed_out: None,
+            responses: Vec::new(),
+            markers: Vec::new(),
+            news: Vec::new(),
+        }
+    }
+
+    pub fn coordinator_epoch(&self) -> LeaderEpoch {
+        self.coordinator_epoch
+    }
+
+    pub fn transactions(&self) -> impl Iterator<Item = (&StrBytes, &Transaction)> {
+        self.entries.iter().map(|(id, entry)| (id, &entry.transaction))
+    }
+
+    pub fn get(&self, id: &StrBytes) -> Option<&Transaction> {
+        self.entries.get(id).map(|entry| &entry.transaction)
+    }
+
+    /// A transaction, and the partitions that are still to get its marker: all of them before it ends.
+    pub fn get_with_unmarked(&self, id: &StrBytes) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
+        let Entry { transaction, unmarked, .. } = self.entries.get(id)?;
+        let is_ending = matches!(transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
+        Some((transaction, if is_ending { unmarked } else { &transaction.partitions }))
+    }
+
+    fn tell(&mut self, id: &StrBytes, step: TransactionStep) {
+        self.news.push(TransactionNews { transactional_id: id.clone(), step });
+    }
+
+    fn record(&self, id: &StrBytes, value: Option<Transaction>) -> TransactionRecord {
+        TransactionRecord { transactional_id: id.clone(), value, version: self.config.transaction_version }
+    }
+
+    /// The id is busy until `next` is committed.
+    fn transition(&mut self, id: &StrBytes, next: Transaction, then: impl FnOnce(Box<Transaction>) -> Then) -> Outcome {
+        let entry = self.entries.get_mut(id).expect("a transition is of an id that is known");
+        assert!(!entry.is_busy, "one transition at a time");
+        entry.is_busy = true;
+        let records = vec![self.record(id, Some(next.clone()))];
+        Outcome { records, then: then(Box::new(next)), ..Outcome::default() }
+    }
+
+    pub fn handle(
+        &mut self,
+        moment: Moment<'_>,
+        request: &TransactionRequest,
+        ticket: Ticket,
+    ) -> Result<Outcome, ErrorCode> {
+        match request {
+            TransactionRequest::Begin { transactional_id, timeout_ms, expected } => {
+                self.begin(moment, transactional_id, *timeout_ms, *expected, ticket)
+            }
+            TransactionRequest::Add { transactional_id, producer, partitions, client_version } => {
+                let entry = self.entries.get(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+                if entry.is_busy {
+                    return Err(ErrorCode::ConcurrentTransactions);
+                }
+                let transaction = &entry.transaction;
+                check_producer(transaction, *producer)?;
+                if transaction.state == TxnLogState::Ongoing && partitions.is_subset(&transaction.partitions) {
+                    self.responses.push((ticket, Ok(*producer)));
+                    return Ok(Outcome::default());
+                }
+                let next = transaction.add(partitions, *client_version, moment.wall_ms);
+                let id = transactional_id.clone();
+                Ok(self.transition(transactional_id, next, |next| Then::Added { id, next, ticket }))
+            }
+            TransactionRequest::End { transactional_id, producer, is_commit, client_version } => {
+                let ending = Ending::Client(ticket);
+                self.end(moment, transactional_id, *producer, (*is_commit, *client_version), ending)
+            }
+        }
+    }
+
+    /// `prepareInitProducerIdTransit`. `expected`: id and epoch that the producer has and wants to continue from (KIP-360).
+    fn begin(
+        &mut self,
+        moment: Moment<'_>,
+        id: &StrBytes,
+        timeout_ms: i32,
+        expected: Option<(i64, i16)>,
+        ticket: Ticket,
+    ) -> Result<Outcome, ErrorCode> {
+        if !self.entries.contains_key(id) {
+            let transaction = Transaction::new((moment.new_producer_id)()?, timeout_ms, moment.wall_ms);
+            self.entries.insert(id.clone(), Entry::new(transaction));
+            self.timers.set_if_absent(TimerKey::Expiration, moment.now + self.config.expiration_interval);
+        }
+        let Entry { transaction, is_busy, .. } = &self.entries[id];
+        if *is_busy {
+            return Err(ErrorCode::ConcurrentTransactions);
+        }
+        let is_its = |(producer_id, epoch): (i64, i16)| {
+            transaction.epoch == NO_PRODUCER_EPOCH
+                || producer_id == transaction.producer_id
+                || (producer_id == transaction.previous_producer_id && is_exhausted(epoch))
+        };
+        if expected.is_some_and(|expected| !is_its(expected)) {
+            return Err(ErrorCode::ProducerFenced);
+        }
+        match transaction.state {
+            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
+            TxnLogState::Ongoing => {
+                let ending = Ending::Successor(ticket);
+                self.fence(moment, id, ending)
+            }
+            TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => {
+                let is_current = expected.is_none_or(|(_, epoch)| epoch == transaction.epoch);
+                let next = if is_exhausted(transaction.epoch) && is_current {
+                    let producer_id = (moment.new_producer_id)()?;
+                    transaction.rotate(producer_id, timeout_ms, expected.is_some(), moment.wall_ms)
+                } else {
+                    let expected = expected.map(|(_, epoch)| epoch);
+                    transaction.increment_epoch(timeout_ms, expected, moment.wall_ms)?
+                };
+                let of = id.clone();
+                Ok(self.transition(id, next, |next| Then::Begun { id: of, next, ticket }))
+            }
+        }
+    }
+
+    /// Aborts an open transaction in an epoch that its producer does not have (`prepareFenceProducerEpoch`).
+    fn fence(&mut self, moment: Moment<'_>, id: &StrBytes, ending: Ending) -> Result<Outcome, ErrorCode> {
+        let version = self.config.transaction_version;
+        let entry = self.entries.get_mut(id).expect("its caller has seen it");
+        if version < BUMPS_EPOCH && !entry.has_failed_fence {
+            entry.transaction.epoch = entry.transaction.epoch.saturating_add(1);
+            entry.transaction.last_epoch = NO_PRODUCER_EPOCH;
+        }
+        let producer = (entry.transaction.producer_id, entry.transaction.epoch);
+        self.end(moment, id, producer, (false, version), ending)
+    }
+
+    /// `endTransaction` and `endTransactionWithTV1`. A producer of `transaction.version` 2 gets a new epoch with the response, so
+    /// one that did not hear it may ask again with the old one.
+    fn end(
+        &mut self,
+        moment: Moment<'_>,
+        id: &StrBytes,
+        (producer_id, epoch): (i64, i16),
+        (is_commit, client_version): (bool, i16),
+        ending: Ending,
+    ) -> Result<Outcome, ErrorCode> {
+        let Entry { transaction, is_busy, .. } = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        let bumps_epoch = client_version >= BUMPS_EPOCH;
+        let is_after_rotation = bumps_epoch
+            && producer_id == transaction.previous_producer_id
+            && is_exhausted(epoch)
+            && transaction.epoch == 0;
+        let is_repeated = is_after_rotation || (bumps_epoch && transaction.epoch == epoch.saturating_add(1));
+        if !bumps_epoch {
+            check_epoch(transaction, (producer_id, epoch))?;
+        }
+        if *is_busy {
+            return Err(ErrorCode::ConcurrentTransactions);
+        }
+        if bumps_epoch {
+            let is_valid = match transaction.state {
+                TxnLogState::Ongoing | TxnLogState::Empty => epoch == transaction.epoch,
+                TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => is_repeated && !is_after_rotation,
+                TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => is_repeated || epoch == transaction.epoch,
+            };
+            if transaction.producer_id != producer_id && !is_after_rotation {
+                return Err(ErrorCode::InvalidProducerIdMapping);
+            }
+            if !is_valid {
+                return Err(ErrorCode::ProducerFenced);
+            }
+        }
+        // Under version 2 an abort without a transaction is allowed: the producer cannot tell whether it has begun one.
+        let may_abort_nothing = bumps_epoch && !is_commit && !is_repeated;
+        match (transaction.state, is_commit) {
+            (TxnLogState::Ongoing, _) => {}
+            (TxnLogState::PrepareCommit, true) | (TxnLogState::PrepareAbort, false) => {
+                return Err(ErrorCode::ConcurrentTransactions);
+            }
+            (TxnLogState::CompleteCommit, true) | (TxnLogState::CompleteAbort, false)
+                if is_repeated || !bumps_epoch =>
+            {
+                let response = if bumps_epoch { (transaction.producer_id, transaction.epoch) } else { NO_PRODUCER };
+                self.respond(ending, Ok(response));
+                return Ok(Outcome::default());
+            }
+            (TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort, false)
+                if may_abort_nothing => {}
+            _ => return Err(ErrorCode::InvalidTxnState),
+        }
+        let next_producer_id = match bumps_epoch && is_exhausted(transaction.epoch) {
+            true => Some((moment.new_producer_id)()?),
+            false => None,
+        };
+        let next = transaction.prepare_end(is_commit, client_version, next_producer_id, moment.wall_ms);
+        let of = id.clone();
+        Ok(self.transition(id, next, |next| Then::Prepared { id: of, next, ending }))
+    }
+
+    fn respond(&mut self, ending: Ending, response: TransactionResponse) {
+        match ending {
+            Ending::Client(ticket) => self.responses.push((ticket, response)),
+            Ending::Successor(ticket) => {
+                let response = response.and(Err(ErrorCode::ConcurrentTransactions));
+                self.responses.push((ticket, response));
+            }
+            Ending::Timeout => {}
+        }
+    }
+
+    /// The transaction is in a state whose markers are to be written; the end of it is already known.
+    fn write_markers(&mut self, moment: Moment<'_>, id: &StrBytes) -> Outcome {
+        let entry = self.entries.get_mut(id).expect("it has just changed");
+        let transaction = &entry.transaction;
+        entry.unmarked = transaction.partitions.clone();
+        if entry.unmarked.is_empty() {
+            return self.complete_transaction(moment, id);
+        }
+        self.markers.push(Markers {
+            coordinator: (self.partition, self.coordinator_epoch),
+            transactional_id: id.clone(),
+            producer: (transaction.producer_id, transaction.epoch),
+            is_commit: transaction.state == TxnLogState::PrepareCommit,
+            transaction_version: transaction.client_version,
+            partitions: transaction.partitions.iter().cloned().collect(),
+        });
+        Outcome::default()
+    }
+
+    /// These partitions have the marker, or need none any more.
+    pub fn on_marked(&mut self, moment: Moment<'_>, id: &StrBytes, marked: &[TopicAndPartition]) -> Outcome {
+        let Some(entry) = self.entries.get_mut(id).filter(|entry| !entry.unmarked.is_empty()) else {
+            return Outcome::default();
+        };
+        let partitions = entry.unmarked.iter().filter(|partition| marked.contains(partition)).cloned().collect();
+        entry.unmarked.retain(|partition| !marked.contains(partition));
+        let is_over = entry.unmarked.is_empty();
+        self.tell(id, TransactionStep::Marked { partitions });
+        if is_over { self.complete_transaction(moment, id) } else { Outcome::default() }
+    }
+
+    fn complete_transaction(&mut self, moment: Moment<'_>, id: &StrBytes) -> Outcome {
+        let next = self.entries[id].transaction.complete(moment.wall_ms);
+        let of = id.clone();
+        self.transition(id, next, |next| Then::Completed { id: of, next })
+    }
+
+    /// Aborts what has been open for longer than its producer wanted (`abortTimedOutTransactions`).
+    fn abort_timed_out(&mut self, moment: Moment<'_>) -> Outcome {
+        let is_over = |entry: &Entry| {
+            let Transaction { state, start_ms, timeout_ms, .. } = entry.transaction;
+            !entry.is_busy && state == TxnLogState::Ongoing && start_ms + i64::from(timeout_ms) < moment.wall_ms
+        };
+        let is_ahead = |id: &StrBytes| self.last_timed_out.as_ref().is_none_or(|last| id > last);
+        let over = self.entries.iter().find(|(id, entry)| is_ahead(id) && is_over(entry)).map(|(id, _)| id.clone());
+        self.last_timed_out.clone_from(&over);
+        let aborted = over.and_then(|id| self.fence(moment, &id, Ending::Timeout).ok());
+        let open = self.entries.iter().filter(|(_, entry)| entry.transaction.state == TxnLogState::Ongoing);
+        let is_any_open = open.clone().next().is_some();
+        for (id, Entry { transaction, .. }) in open.filter(|(_, entry)| entry.transaction.start_ms > moment.wall_ms) {
+            let step = TransactionStep::AwaitsClock { partitions: transaction.partitions.iter().cloned().collect() };
+            self.news.push(TransactionNews { transactional_id: id.clone(), step });
+        }
+        // One after another: each is a record of its own. One whose record is refused waits for the next round.
+        let wait = if self.last_timed_out.is_some() { Duration::ZERO } else { self.config.timeout_interval };
+        if is_any_open {
+            self.timers.set(TimerKey::Timeouts, moment.now + wait);
+        }
+        aborted.unwrap_or_default()
+    }
+
+    /// Forgets ids that have not been used for `transactional.id.expiration.ms` (`removeExpiredTransactionalIds`).
+    fn expire(&mut self, moment: Moment<'_>) -> Outcome {
+        let expiration_ms = self.config.id_expiration.as_millis() as i64;
+        let is_over = |entry: &Entry| {
+            let Transaction { state, last_update_ms, .. } = entry.transaction;
+            !entry.is_busy && state.is_idle() && last_update_ms <= moment.wall_ms.saturating_sub(expiration_ms)
+        };
+        let mut expired = Vec::new();
+        for (id, entry) in self.entries.iter_mut().filter(|(_, entry)| is_over(entry)) {
+            entry.is_busy = true;
+            expired.push(id.clone());
+        }
+        if !self.entries.is_empty() {
+            self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
+        }
+        if expired.is_empty() {
+            return Outcome::default();
+        }
+        let records = expired.iter().map(|id| self.record(id, None)).collect();
+        Outcome { records, then: Then::Expired(expired), ..Outcome::default() }
+    }
+
+    fn change(&mut self, id: &StrBytes, next: Transaction) {
+        let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
+        assert!(entry.is_busy, "its record was on its way");
+        entry.is_busy = false;
+        entry.transaction = next;
+    }
+
+    fn release(&mut self, id: &StrBytes) -> &mut Entry {
+        let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
+        entry.is_busy = false;
+        entry
+    }
+
+    fn on_committed_record(&mut self, moment: Moment<'_>, then: Then) -> Outcome {
+        match then {
+            Then::Nothing => {}
+            Then::Begun { id, next, ticket } => {
+                let producer = (next.producer_id, next.epoch);
+                self.responses.push((ticket, Ok(producer)));
+                self.tell(&id, TransactionStep::Initialized { producer });
+                self.change(&id, *next);
+            }
+            Then::Added { id, next, ticket } => {
+                self.timers.set_if_absent(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
+                let producer = (next.producer_id, next.epoch);
+                self.responses.push((ticket, Ok(producer)));
+                let before = &self.entries[&id].transaction;
+                let partitions = next.partitions.difference(&before.partitions).cloned().collect();
+                let begins = before.state.is_idle();
+                self.tell(&id, TransactionStep::Added { producer, partitions, begins });
+                self.change(&id, *next);
+            }
+            Then::Prepared { id, next, ending } => {
+                self.change(&id, *next);
+                self.entries.get_mut(&id).expect("it has just changed").has_failed_fence = false;
+                let transaction = &self.entries[&id].transaction;
+                let response = if transaction.client_version >= BUMPS_EPOCH {
+                    let completed = transaction.complete(moment.wall_ms);
+                    (completed.producer_id, completed.epoch)
+                } else {
+                    NO_PRODUCER
+                };
+                self.respond(ending, Ok(response));
+                let is_commit = self.entries[&id].transaction.state == TxnLogState::PrepareCommit;
+                self.tell(&id, TransactionStep::Decided { is_commit, by: ending.by() });
+                return self.write_markers(moment, &id);
+            }
+            Then::Completed { id, next } => {
+                self.tell(&id, TransactionStep::Completed);
+                self.change(&id, *next);
+            }
+            Then::Expired(ids) => ids.iter().for_each(|id| drop(self.entries.remove(id))),
+        }
+        Outcome::default()
+    }
+}
+
+const NO_PRODUCER: (i64, i16) = (NO_PRODUCER_ID, NO_PRODUCER_EPOCH);
+
+fn check_epoch(transaction: &Transaction, (producer_id, epoch): (i64, i16)) -> Result<(), ErrorCode> {
+    if transaction.producer_id != producer_id {
+        return Err(ErrorCode::InvalidProducerIdMapping);
+    }
+    if transaction.epoch != epoch {
+        return Err(ErrorCode::ProducerFenced);
+    }
+    Ok(())
+}
+
+/// Whether this producer may write in the transaction.
+pub(super) fn check_producer(transaction: &Transaction, producer: (i64, i16)) -> Result<(), ErrorCode> {
+    check_epoch(transaction, producer)?;
+    match transaction.state {
+        TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
+        TxnLogState::Empty | TxnLogState::Ongoing | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => Ok(()),
+    }
+}
+
+impl CoordinatorShard for Shard {
+    type Moment<'a> = Moment<'a>;
+    type Record = TransactionRecord;
+    type Response = TransactionResponse;
+    type Timer = TimerKey;
+    type Then = Then;
+    type Becomes = ();
+
+    fn encode(records: &[TransactionRecord], producer: Option<runtime::Producer>, wall_ms: i64) -> Bytes {
+        encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
+    }
+
+    fn load(&mut self, batches: &Bytes, from: Offset, _wall_ms: i64) -> Result<(), BatchError> {
+        for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
+            let Stored::Record { offset, key, value, .. } = stored else { continue };
+            match TransactionRecord::decode(key, value) {
+                Ok(Some(TransactionRecord { transactional_id, value: Some(transaction), .. })) => {
+                    self.entries.insert(transactional_id, Entry::new(transaction));
+                }
+                Ok(Some(TransactionRecord { transactional_id, value: None, .. })) => {
+                    drop(self.entries.remove(&transactional_id))
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    tracing::warn!(%error, %offset, "a record of __transaction_state is not understood");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The markers of transactions whose outcome is decided are written once more: nobody knows how far the last coordinator
+    /// came.
+    fn on_loaded(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
+        if !self.entries.is_empty() {
+            self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
+            self.timers.set(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
+        }
+        let is_decided =
+            |entry: &Entry| matches!(entry.transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
+        let decided: Vec<_> = self.entries.iter().filter(|(_, e)| is_decided(e)).map(|(id, _)| id.clone()).collect();
+        decided.iter().map(|id| self.write_markers(moment, id)).collect()
+    }
+
+    fn on_unloaded(&mut self) {}
+
+    fn on_written(&mut self, _: Offset, _: &TransactionRecord, _: Option<runtime::Producer>, _: bool, _: i64) {}
+
+    fn on_transaction_ended(&mut self, _: Moment<'_>, _: Offset, _: i64, _: bool) {
+        unreachable!("nobody writes to __transaction_state in a transaction");
+    }
+
+    fn on_committed(&mut self, _: Offset) {}
+
+    fn complete(&mut self, moment: Moment<'_>, then: Then, result: Result<(), ErrorCode>) -> Outcome {
+        let Err(error) = result.map_err(response_error) else { return self.on_committed_record(moment, then) };
+        match then {
+            Then::Nothing => {}
+            Then::Begun { id, ticket, .. } | Then::Added { id, ticket, .. } => {
+                self.release(&id);
+                self.responses.push((ticket, Err(error)));
+            }
+            Then::Prepared { id, ending, .. } => {
+                let is_fence = !matches!(ending, Ending::Client(_));
+                self.release(&id).has_failed_fence |= is_fence;
+                self.respond(ending, Err(error));
+            }
+            Then::Completed { id, .. } => {
+                self.release(&id);
+                if error != ErrorCode::NotCoordinator {
+                    self.timers.set(TimerKey::Completion(id), moment.now + COMPLETION_RETRY_BACKOFF);
+                }
+            }
+            Then::Expired(ids) => {
+                for id in &ids {
+                    self.release(id);
+                }
+            }
+        }
+        Outcome::default()
+    }
+
+    fn abandon(&mut self, moment: Moment<'_>, then: Then) {
+        let _ = self.complete(moment, then, Err(ErrorCode::NotCoordinator));
+    }
+
+    /// Kafka gives an append as long as the transaction has.
+    fn patience(&self, then: &Then) -> Option<Duration> {
+        match then {
+            Then::Nothing => None,
+            Then::Begun { next, .. }
+            | Then::Added { next, .. }
+            | Then::Prepared { next, .. }
+            | Then::Completed { next, .. } => Some(Duration::from_millis(u64::try_from(next.timeout_ms).unwrap_or(0))),
+            Then::Expired(_) => Some(self.config.request_timeout),
+        }
+    }
+
+    fn on_timer(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
+        match key {
+            TimerKey::Timeouts => self.abort_timed_out(moment),
+            TimerKey::Expiration => self.expire(moment),
+            TimerKey::Completion(id) => self.complete_transaction(moment, id),
+        }
+    }
+
+    fn timers(&mut self) -> &mut Timers<TimerKey> {
+        &mut self.timers
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.timers.deadline()
+    }
+
+    fn responses(&mut self) -> &mut Vec<(Ticket, TransactionResponse)> {
+        &mut self.responses
+    }
+}

@@ -1,0 +1,289 @@
+//! Connections that clients and brokers opened to us: one request of each is processed at a time
+//! (`SocketServer`: a channel is muted until its response is sent).
+//!
+//! The time of a slow disk belongs to the request that the server is working for ([`Connections::work_for`]), and delays only
+//! that request's response. Disk calls without an owner delay no response.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use faultline_protocol::wire;
+use faultline_world::{BytesList, ConnId, Disk, Endpoint, IoWait, Time};
+use kafka_protocol::protocol::{Request, StrBytes};
+use rustc_hash::FxHashMap;
+
+/// Requests that may wait on one connection. Clients keep a handful in flight; more than this is abuse, where a
+/// real broker would stop reading from the socket.
+const WAITING_MAX: usize = 1_000;
+
+/// Where a response goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplyTo {
+    pub conn: ConnId,
+    pub correlation_id: i32,
+    pub api_version: i16,
+}
+
+struct Connection {
+    /// Of the client, as Kafka prints an address: `/127.0.0.1` (`InetAddress.toString`).
+    client_host: StrBytes,
+    is_muted: bool,
+    waiting: VecDeque<Bytes>,
+    /// What the client calls itself in its last request, and the bytes of that; noted only where there are quotas.
+    client: (StrBytes, usize),
+    /// It has used more than its quota: after the response it stays muted until then.
+    throttled_until: Option<Time>,
+    /// What the disk needs for its current request.
+    wait: Option<IoWait>,
+}
+
+/// A response that waits until the I/O it tells of is over. A real broker's request handler thread would be blocked.
+struct Held {
+    conn: ConnId,
+    /// None: the request has no response.
+    frame: Option<BytesList>,
+    wait: IoWait,
+}
+
+/// What becomes of a frame.
+pub enum Received {
+    /// It came on a connection that we opened.
+    NotOurs,
+    /// It is to be processed now; its connection is muted.
+    Request(Bytes),
+    /// Others of its connection come first, or none is processed yet.
+    Waits,
+}
+
+pub struct Connections {
+    by_id: FxHashMap<ConnId, Connection>,
+    /// Not muted, with requests waiting.
+    runnable: VecDeque<ConnId>,
+    /// Requests are processed: the broker was unfenced once (`SocketServer.enableRequestProcessing`).
+    is_enabled: bool,
+    /// So many requests can be blocked on the disk before no other is served.
+    io_threads: usize,
+    disk: Disk,
+    held: Vec<Held>,
+    /// Connections that stay muted until a time.
+    throttled: Vec<(Time, ConnId)>,
+    /// Disk calls are made for its request.
+    owner: Option<ConnId>,
+}
+
+impl Connections {
+    pub fn new(disk: Disk, io_threads: usize) -> Connections {
+        Connections {
+            by_id: FxHashMap::default(),
+            runnable: VecDeque::new(),
+            is_enabled: false,
+            io_threads,
+            disk,
+            held: Vec::new(),
+            throttled: Vec::new(),
+            owner: None,
+        }
+    }
+
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    /// From now on, disk calls are made for the request of `owner`. Those so far belong to the previous owner.
+    pub fn work_for(&mut self, owner: Option<ConnId>) {
+        if let (Some(previous), wait @ Some(_)) = (std::mem::replace(&mut self.owner, owner), self.disk.take_wait()) {
+            self.delay(previous, wait);
+        }
+    }
+
+    /// The response to the current request of `conn` also waits for this.
+    pub fn delay(&mut self, conn: ConnId, wait: Option<IoWait>) {
+        if let Some(connection) = self.by_id.get_mut(&conn) {
+            connection.wait = IoWait::both(connection.wait, wait);
+        }
+    }
+
+    /// What the last response that is held waits for.
+    pub fn last_wait(&self) -> Option<IoWait> {
+        self.held.iter().rfind(|held| self.owns(held.conn)).map(|held| held.wait)
+    }
+
+    /// When the disk lets a response go. One that waits for a stall to end has no time.
+    pub fn deadline(&self) -> Option<Time> {
+        if self.held.is_empty() && self.throttled.is_empty() { None } else { self.deadline_of_held() }
+    }
+
+    #[cold]
+    fn deadline_of_held(&self) -> Option<Time> {
+        let held = self.held.iter().filter_map(|held| self.disk.over_at(held.wait));
+        held.chain(self.throttled.iter().map(|(until, _)| *until)).min()
+    }
+
+    /// Sends the responses that the disk has released, and hears clients again that a quota held back.
+    pub fn release(&mut self, now: Time, net: &mut Endpoint) {
+        if !self.throttled.is_empty() {
+            let due: Vec<_> = self.throttled.extract_if(.., |(until, _)| *until <= now).collect();
+            due.into_iter().for_each(|(_, conn)| self.complete(conn, None, net));
+        }
+        if self.held.is_empty() {
+            return;
+        }
+        let (over, held): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.held).into_iter().partition(|held| self.disk.is_over(now, held.wait));
+        self.held = held;
+        for Held { conn, frame, .. } in over {
+            self.complete(conn, frame, net);
+        }
+    }
+
+    fn is_serving(&self) -> bool {
+        self.is_enabled && self.held.len() < self.io_threads
+    }
+
+    /// Ends a request: at once, or when the disk has done what the request asked of it.
+    fn finish(&mut self, conn: ConnId, frame: Option<BytesList>, net: &mut Endpoint) {
+        if self.owner == Some(conn) {
+            self.work_for(None);
+        }
+        self.complete(conn, frame, net);
+    }
+
+    fn complete(&mut self, conn: ConnId, frame: Option<BytesList>, net: &mut Endpoint) {
+        let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        if let Some(wait) = connection.wait.take() {
+            return self.held.push(Held { conn, frame, wait });
+        }
+        if let Some(frame) = frame {
+            net.send(conn, frame);
+        }
+        assert!(connection.is_muted, "a request is answered once");
+        if let Some(until) = connection.throttled_until.take() {
+            return self.throttled.push((until, conn));
+        }
+        connection.is_muted = false;
+        net.unmute(conn);
+        if !connection.waiting.is_empty() {
+            self.runnable.push_back(conn);
+        }
+    }
+
+    /// The request is done and has no response.
+    pub fn finish_silently(&mut self, conn: ConnId, net: &mut Endpoint) {
+        self.finish(conn, None, net);
+    }
+
+    pub fn open(&mut self, conn: ConnId, net: &Endpoint) {
+        let client_host = StrBytes::from_string(format!("/{}", net.peer_host(conn)));
+        let connection = Connection {
+            client_host,
+            is_muted: false,
+            waiting: VecDeque::new(),
+            client: Default::default(),
+            throttled_until: None,
+            wait: None,
+        };
+        self.by_id.insert(conn, connection);
+    }
+
+    pub fn set_client(&mut self, conn: ConnId, client: (StrBytes, usize)) {
+        if let Some(connection) = self.by_id.get_mut(&conn) {
+            connection.client = client;
+        }
+    }
+
+    /// The client's id, and the bytes of its last request.
+    pub fn client(&self, conn: ConnId) -> (StrBytes, usize) {
+        self.by_id.get(&conn).map(|connection| connection.client.clone()).unwrap_or_default()
+    }
+
+    /// After the next response the client is not heard until then.
+    pub fn throttle(&mut self, conn: ConnId, until: Time) {
+        if let Some(connection) = self.by_id.get_mut(&conn) {
+            connection.throttled_until = Some(until);
+        }
+    }
+
+    pub fn client_host(&self, conn: ConnId) -> StrBytes {
+        self.by_id.get(&conn).map(|connection| connection.client_host.clone()).unwrap_or_default()
+    }
+
+    pub fn owns(&self, conn: ConnId) -> bool {
+        self.by_id.contains_key(&conn)
+    }
+
+    pub fn forget(&mut self, conn: ConnId) {
+        self.by_id.remove(&conn);
+    }
+
+    pub fn close(&mut self, conn: ConnId, net: &mut Endpoint) {
+        net.close(conn);
+        self.forget(conn);
+    }
+
+    pub fn enable(&mut self) {
+        self.is_enabled = true;
+    }
+
+    /// Takes a frame if it is of one of our clients.
+    pub fn receive(&mut self, conn: ConnId, frame: &mut BytesList, net: &mut Endpoint) -> Received {
+        let is_serving = self.is_serving();
+        let Some(connection) = self.by_id.get_mut(&conn) else { return Received::NotOurs };
+        let frame = std::mem::take(frame).into_bytes();
+        if is_serving && !connection.is_muted && connection.waiting.is_empty() {
+            connection.is_muted = true;
+            return Received::Request(frame);
+        }
+        self.put_off(conn, frame, net);
+        Received::Waits
+    }
+
+    /// A request could not be processed when it was its turn. It comes again, before the others of its connection.
+    pub fn put_back(&mut self, conn: ConnId, frame: Bytes) {
+        let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        connection.is_muted = false;
+        connection.waiting.push_front(frame);
+        self.runnable.push_back(conn);
+    }
+
+    /// Leaves a request for [`Connections::next_runnable`].
+    #[inline(never)]
+    pub fn put_off(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
+        let Some(connection) = self.by_id.get_mut(&conn) else { return };
+        if connection.waiting.len() == WAITING_MAX {
+            return self.close(conn, net);
+        }
+        if !connection.is_muted && connection.waiting.is_empty() {
+            self.runnable.push_back(conn);
+        }
+        connection.waiting.push_back(frame);
+    }
+
+    /// The next waiting request whose turn it is; its connection is muted.
+    pub fn next_runnable(&mut self) -> Option<(ConnId, Bytes)> {
+        while self.is_serving() {
+            let conn = self.runnable.pop_front()?;
+            let Some(connection) = self.by_id.get_mut(&conn) else { continue };
+            if let Some(frame) = connection.waiting.pop_front() {
+                assert!(!connection.is_muted, "a connection has one request processed at a time");
+                connection.is_muted = true;
+                return Some((conn, frame));
+            }
+        }
+        None
+    }
+
+    pub fn respond<R: Request>(&mut self, to: ReplyTo, body: &R::Response, net: &mut Endpoint) {
+        match wire::encode_response::<R>(body, to.api_version, to.correlation_id) {
+            Ok(frame) => self.respond_with(to, frame.into(), net),
+            Err(error) => {
+                tracing::warn!("a connection is closed: {error}");
+                self.close(to.conn, net);
+            }
+        }
+    }
+
+    /// A response that is encoded already: those to Produce and Fetch write themselves.
+    pub fn respond_with(&mut self, to: ReplyTo, frame: BytesList, net: &mut Endpoint) {
+        self.finish(to.conn, Some(frame), net);
+    }
+}

@@ -1,0 +1,153 @@
+//! What brokers and controllers have in common as servers (`SocketServer`, `ApiVersionManager`): connections with one
+//! request at a time, responses that wait for the disk, and the requests that describe a node: ApiVersions,
+//! DescribeCluster and DescribeConfigs. It does not know what the other requests mean.
+
+mod configs;
+mod connections;
+pub mod metadata;
+mod rejections;
+
+use bytes::Bytes;
+use faultline_config::BrokerConfig;
+use faultline_config::features::FEATURES;
+use faultline_protocol::newer::ApiVersionsBody;
+use faultline_protocol::wire::{RequestFrame, WireError, encode_response, error_message};
+use faultline_protocol::{BrokerId, ErrorCode};
+use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+pub use self::configs::identity;
+pub use self::connections::{Connections, Received, ReplyTo};
+pub use self::rejections::Rejectable;
+use crate::metadata::MetadataImage;
+
+/// An API that is served, with its lowest and highest version.
+type Api = (ApiKey, i16, i16);
+
+/// All operations that there are on a cluster, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+pub const CLUSTER_OPERATIONS: i32 = 8_096;
+/// Operations that nobody asked for.
+pub const NOT_ASKED: i32 = i32::MIN;
+
+/// Whether a server is a broker or a controller, with the numbers of `EndpointType` (KIP-919).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EndpointType {
+    Broker = 1,
+    Controller = 2,
+}
+
+/// What a server says of itself.
+pub struct Node<'a> {
+    pub served: &'a [Api],
+    pub cluster_id: &'a str,
+    pub id: BrokerId,
+    pub image: &'a MetadataImage,
+    /// What it was started with.
+    pub config: &'a BrokerConfig,
+}
+
+/// The API of a request, if it is served in that version. ApiVersions gets a response in every version.
+#[inline]
+pub fn api_of(served: &[Api], request: &RequestFrame) -> Option<ApiKey> {
+    let &(key, min, max) = served.iter().find(|(key, ..)| *key as i16 == request.api_key)?;
+    ((min..=max).contains(&request.api_version) || key == ApiKey::ApiVersions).then_some(key)
+}
+
+impl Node<'_> {
+    pub fn api_versions(&self, request: &RequestFrame) -> Result<Bytes, WireError> {
+        let rejected = |error: ErrorCode| ApiVersionsResponse::default().with_error_code(error.code());
+        let own = self.served.iter().find(|(key, ..)| *key == ApiKey::ApiVersions).expect("every server has it");
+        let version = request.api_version;
+        if !(own.1..=own.2).contains(&version) {
+            // A client that is newer than we are learns what we know (KIP-511).
+            let response = rejected(ErrorCode::UnsupportedVersion).with_api_keys(vec![api_version(own)]);
+            return encode_response::<ApiVersionsRequest>(&response, 0, request.correlation_id);
+        }
+        let body = ApiVersionsBody::decode(&request.frame, request.body_at, version)
+            .map_err(|error| WireError { what: "request body", reason: error.to_string() })?;
+        let response = if body.software.is_some_and(|(name, version)| !is_software(&name) || !is_software(&version)) {
+            rejected(ErrorCode::InvalidRequest)
+        } else if body.meant.is_some_and(|(cluster, node)| (cluster.as_str(), node) != (self.cluster_id, self.id.0)) {
+            // The address belongs to another cluster or node by now (KIP-1242).
+            rejected(ErrorCode::RebootstrapRequired)
+        } else {
+            self.describe(version)
+        };
+        encode_response::<ApiVersionsRequest>(&response, version, request.correlation_id)
+    }
+
+    /// The response to DescribeCluster, which names only `nodes` of this server's own type (`AuthHelper.computeDescribeClusterResponse`).
+    pub fn describe_cluster(
+        &self,
+        request: &DescribeClusterRequest,
+        own: EndpointType,
+        nodes: Vec<DescribeClusterBroker>,
+        controller: BrokerId,
+    ) -> DescribeClusterResponse {
+        let response = DescribeClusterResponse::default();
+        if request.endpoint_type == own as i8 {
+            let operations = if request.include_cluster_authorized_operations { CLUSTER_OPERATIONS } else { NOT_ASKED };
+            return response
+                .with_endpoint_type(own as i8)
+                .with_cluster_id(StrBytes::from_string(self.cluster_id.to_owned()))
+                .with_brokers(nodes)
+                .with_cluster_authorized_operations(operations)
+                .with_controller_id(controller.0.into());
+        }
+        let name = |number: i8| ["BROKER", "CONTROLLER"].get(usize::try_from(number).ok()?.checked_sub(1)?).copied();
+        let (error, message) = match name(own as i8).zip(name(request.endpoint_type)) {
+            Some((own, wanted)) => (
+                ErrorCode::MismatchedEndpointType,
+                format!(
+                    "The request was sent to an endpoint of type {own}, but we wanted an endpoint of type {wanted}"
+                ),
+            ),
+            None => {
+                (ErrorCode::UnsupportedEndpointType, format!("Unsupported endpoint type {}", request.endpoint_type))
+            }
+        };
+        response
+            .with_error_code(error.code())
+            .with_error_message(Some(error_message(message)))
+            .with_controller_id(BrokerId::NONE.0.into())
+    }
+
+    fn describe(&self, version: i16) -> ApiVersionsResponse {
+        // Older clients cannot read a feature that may be off (KAFKA-17011).
+        let supported = FEATURES.iter().filter(|(_, min, _)| version >= 4 || *min > 0);
+        let supported = supported.map(|(name, min, max)| {
+            let feature = SupportedFeatureKey::default().with_name(StrBytes::from_static_str(name));
+            feature.with_min_version(*min).with_max_version(*max)
+        });
+        let level = |name| self.image.level_of(name, self.config);
+        let finalized = FEATURES.iter().map(|(name, ..)| (*name, level(name))).filter(|(_, level)| *level > 0);
+        let finalized = finalized.map(|(name, level)| {
+            let feature = FinalizedFeatureKey::default().with_name(StrBytes::from_static_str(name));
+            feature.with_min_version_level(level).with_max_version_level(level)
+        });
+        ApiVersionsResponse::default()
+            .with_api_keys(self.served.iter().map(api_version).collect())
+            .with_supported_features(supported.collect())
+            .with_finalized_features_epoch(self.image.next_offset - 1)
+            .with_finalized_features(finalized.collect())
+    }
+}
+
+/// Kafka says that it serves Produce from version 0 on, because older clients of librdkafka need that (KAFKA-18659).
+fn api_version(&(key, min, max): &Api) -> ApiVersion {
+    let min = if key == ApiKey::Produce { 0 } else { min };
+    ApiVersion::default().with_api_key(key as i16).with_min_version(min).with_max_version(max)
+}
+
+/// `ApiVersionsRequest.isValid`: letters and digits, with `.` and `-` between.
+fn is_software(name: &StrBytes) -> bool {
+    let is_word = |c: &u8| c.is_ascii_alphanumeric();
+    let bytes = name.as_bytes();
+    bytes.first().is_some_and(is_word)
+        && bytes.last().is_some_and(is_word)
+        && bytes.iter().all(|c| is_word(c) || matches!(c, b'.' | b'-'))
+}

@@ -1,0 +1,673 @@
+//! The state that the metadata log describes (Kafka's `MetadataImage`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_config::BrokerConfig;
+use faultline_config::features::{
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, TRANSACTION_VERSION,
+};
+use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter};
+use faultline_world::HostPort;
+use uuid::Uuid;
+
+use super::control::ControlRecord;
+use super::records::{MetadataRecord, PartitionChange};
+use super::snapshot::Snapshot;
+
+/// `BrokerRegistration`
+#[derive(Clone, Debug, PartialEq)]
+pub struct BrokerRegistration {
+    pub id: BrokerId,
+    pub epoch: BrokerEpoch,
+    pub incarnation: Uuid,
+    pub endpoint: HostPort,
+    pub rack: Option<String>,
+    pub fenced: bool,
+    pub in_controlled_shutdown: bool,
+    pub log_dirs: Vec<Uuid>,
+}
+
+/// `PartitionRegistration`
+#[derive(Clone, Debug, PartialEq)]
+pub struct PartitionState {
+    /// In assignment order: the first is the preferred replica.
+    pub replicas: Vec<BrokerId>,
+    pub isr: Vec<BrokerId>,
+    /// Replicas that a reassignment adds, and those that go once these are in sync (KIP-455). All are among `replicas`.
+    pub adding: Vec<BrokerId>,
+    pub removing: Vec<BrokerId>,
+    /// [`BrokerId::NONE`] if there is none.
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
+    /// After an unclean election (KIP-704), until the leader says that it has recovered.
+    pub leader_recovering: bool,
+    /// Each replica's log directory, in the order of `replicas` (KIP-858). See [`directory`].
+    pub directories: Vec<Uuid>,
+    /// Eligible leader replicas (KIP-966): who left the ISR while it was smaller than `min.insync.replicas`. They hold
+    /// whatever is committed, for nothing has been since. In ascending order.
+    pub elr: Vec<BrokerId>,
+    /// Who led last, while nobody leads (`useLastKnownLeaderInBalancedRecovery`).
+    pub last_known_elr: Vec<BrokerId>,
+}
+
+/// Reserved directory ids (`DirectoryId`).
+pub mod directory {
+    use uuid::Uuid;
+
+    /// Chosen by the broker, which has not said so yet: from before directories were known.
+    pub const MIGRATING: Uuid = Uuid::from_u128(0);
+    /// The broker has yet to choose.
+    pub const UNASSIGNED: Uuid = Uuid::from_u128(1);
+    /// One that is offline, the broker cannot say which.
+    pub const LOST: Uuid = Uuid::from_u128(2);
+    /// Ids below are reserved.
+    pub const RESERVED_END: u128 = 100;
+
+    /// Whether a replica in `directory` is available, given the broker's online directories (`DirectoryId.isOnline`).
+    pub fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
+        match directory {
+            UNASSIGNED | MIGRATING => true,
+            LOST => false,
+            // A broker that registered none is too old to tell.
+            directory => online.is_empty() || online.contains(&directory),
+        }
+    }
+}
+
+impl PartitionState {
+    /// The state after a [`MetadataRecord::PartitionChange`] (`PartitionRegistration.merge`): a leader in the record
+    /// raises the leader epoch, even if it is the same leader; every change raises the partition epoch.
+    pub fn merge(&mut self, change: &PartitionChange) {
+        let PartitionChange {
+            isr,
+            leader,
+            replicas,
+            adding,
+            removing,
+            leader_recovering,
+            directories,
+            elr,
+            last_known_elr,
+        } = change;
+        if let Some(adding) = adding {
+            self.adding.clone_from(adding);
+        }
+        if let Some(removing) = removing {
+            self.removing.clone_from(removing);
+        }
+        if let Some(replicas) = replicas {
+            self.replicas.clone_from(replicas);
+        }
+        if let Some(isr) = isr {
+            self.isr.clone_from(isr);
+        }
+        if let Some(leader) = *leader {
+            self.leader = leader;
+            self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
+        }
+        self.leader_recovering = leader_recovering.unwrap_or(self.leader_recovering);
+        if let Some(directories) = directories {
+            self.directories.clone_from(directories);
+        }
+        if let Some(elr) = elr {
+            self.elr.clone_from(elr);
+        }
+        if let Some(last_known_elr) = last_known_elr {
+            self.last_known_elr.clone_from(last_known_elr);
+        }
+        self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
+    }
+
+    /// The log directory of a replica; [`directory::MIGRATING`] if nobody has said.
+    pub fn directory_of(&self, broker: BrokerId) -> Uuid {
+        let at = self.replicas.iter().position(|replica| *replica == broker);
+        at.and_then(|at| self.directories.get(at)).copied().unwrap_or(directory::MIGRATING)
+    }
+
+    /// `PartitionReassignmentReplicas.isReassignmentInProgress`
+    pub fn is_reassigning(&self) -> bool {
+        !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    pub fn has_leader(&self) -> bool {
+        self.leader != BrokerId::NONE
+    }
+
+    /// The first replica leads.
+    pub fn has_preferred_leader(&self) -> bool {
+        self.replicas.first() == Some(&self.leader)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct TopicImage {
+    pub id: Uuid,
+    pub name: String,
+    pub partitions: BTreeMap<i32, PartitionState>,
+    /// Topic-level configuration overrides.
+    pub config: BTreeMap<String, String>,
+}
+
+/// `ConfigResource.Type.TOPIC`
+pub const TOPIC_RESOURCE: i8 = 2;
+
+/// `ConfigResource.Type.GROUP`
+pub const GROUP_RESOURCE: i8 = 32;
+
+/// `ConfigResource.Type.BROKER`; an empty name is the default of all brokers.
+pub const BROKER_RESOURCE: i8 = 4;
+
+/// The id of every cluster that we format.
+pub const CLUSTER_ID: &str = "ZmF1bHRsaW5lLXRlc3QtMQ";
+
+/// Whom a quota is for: by `user`, `client-id` or `ip` a name, or none for the default (`ClientQuotaEntity`).
+pub type QuotaEntity = BTreeMap<String, Option<String>>;
+
+/// What changed since the caller last looked.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ImageChanges {
+    pub brokers: BTreeSet<BrokerId>,
+    /// (topic id, partition) whose state is new or changed.
+    pub partitions: BTreeSet<(Uuid, i32)>,
+    /// Topics removed, with their name.
+    pub removed_topics: BTreeMap<Uuid, String>,
+    /// Topics whose configuration changed, or that of brokers, from which they inherit.
+    pub configs: BTreeSet<Uuid>,
+    /// The configuration of brokers changed.
+    pub broker_configs: bool,
+    pub group_configs: bool,
+}
+
+impl ImageChanges {
+    /// What may differ after a snapshot has replaced `old` by `new`.
+    pub fn between(old: &MetadataImage, new: &MetadataImage) -> ImageChanges {
+        let partitions =
+            new.topics.values().flat_map(|topic| topic.partitions.keys().map(move |index| (topic.id, *index)));
+        let removed = old.topics.values().filter(|topic| !new.topics.contains_key(&topic.id));
+        ImageChanges {
+            brokers: old.brokers.keys().chain(new.brokers.keys()).copied().collect(),
+            partitions: partitions.collect(),
+            removed_topics: removed.map(|topic| (topic.id, topic.name.clone())).collect(),
+            configs: new.topics.keys().copied().collect(),
+            broker_configs: true,
+            group_configs: true,
+        }
+    }
+}
+
+/// Everything the metadata log says up to `next_offset`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MetadataImage {
+    pub brokers: BTreeMap<BrokerId, BrokerRegistration>,
+    pub topics: BTreeMap<Uuid, TopicImage>,
+    pub topic_ids: BTreeMap<String, Uuid>,
+    /// Finalized levels of features. Unlike Kafka's, it keeps a level of 0, which overrides the configuration.
+    pub features: BTreeMap<String, i16>,
+    /// `None` with `kraft.version` 0, where the voters are configured.
+    pub voters: Option<Vec<Voter>>,
+    /// What holds for brokers whatever their files say, by broker id; without a name for all of them.
+    pub broker_configs: BTreeMap<String, BTreeMap<String, String>>,
+    /// By group, the keys that are set for it.
+    pub group_configs: BTreeMap<String, BTreeMap<String, String>>,
+    /// Configurations of resources that we do not model, by type and name: only kept.
+    pub other_configs: BTreeMap<(i8, String), BTreeMap<String, String>>,
+    /// Limits for clients, by key.
+    pub client_quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
+    /// First id of the next block of producer ids.
+    pub next_producer_id: i64,
+    /// Offset after the last record applied.
+    pub next_offset: i64,
+    /// Leader epoch of the last record applied.
+    pub last_epoch: i32,
+}
+
+impl MetadataImage {
+    /// Applies one record and notes what it changed (`MetadataDelta.replay`).
+    ///
+    /// Panics if the record speaks of a broker, topic or partition that does not exist: only a defect of the
+    /// controller could write such a record, or a gap in what the caller replays.
+    pub fn apply(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord, changes: &mut ImageChanges) {
+        match record {
+            MetadataRecord::RegisterBroker { .. } => self.register_broker(record, changes),
+            MetadataRecord::UnregisterBroker { broker, broker_epoch } => {
+                let removed = self.brokers.remove(broker).expect("only a registered broker is unregistered");
+                assert_eq!(removed.epoch, *broker_epoch, "epoch of the broker that is unregistered");
+                changes.brokers.insert(*broker);
+            }
+            MetadataRecord::BrokerRegistrationChange {
+                broker,
+                broker_epoch,
+                fenced,
+                in_controlled_shutdown,
+                log_dirs,
+            } => {
+                let registration = self.brokers.get_mut(broker).expect("only a registered broker changes");
+                assert_eq!(registration.epoch, *broker_epoch, "epoch of the broker that changes");
+                registration.fenced = fenced.unwrap_or(registration.fenced);
+                registration.in_controlled_shutdown =
+                    in_controlled_shutdown.unwrap_or(registration.in_controlled_shutdown);
+                if let Some(log_dirs) = log_dirs {
+                    registration.log_dirs.clone_from(log_dirs);
+                }
+                changes.brokers.insert(*broker);
+            }
+            MetadataRecord::Topic { name, id } => self.create_topic(name, *id),
+            MetadataRecord::RemoveTopic { id } => self.remove_topic(*id, changes),
+            MetadataRecord::Partition { topic_id, partition, state } => {
+                let topic = self.topics.get_mut(topic_id).expect("a partition follows its topic");
+                topic.partitions.insert(*partition, state.clone());
+                changes.partitions.insert((*topic_id, *partition));
+            }
+            MetadataRecord::PartitionChange { topic_id, partition, change } => {
+                let topic = self.topics.get_mut(topic_id).expect("only partitions of a topic that exists change");
+                topic.partitions.get_mut(partition).expect("only a partition that exists changes").merge(change);
+                changes.partitions.insert((*topic_id, *partition));
+            }
+            MetadataRecord::Config { .. } => self.set_config(record, changes),
+            MetadataRecord::ProducerIds { next_producer_id, .. } => {
+                assert!(*next_producer_id > self.next_producer_id, "producer ids are given out once");
+                self.next_producer_id = *next_producer_id;
+            }
+            MetadataRecord::FeatureLevel { name, level } => drop(self.features.insert(name.clone(), *level)),
+            MetadataRecord::ClientQuota { entity, key, value: Some(value) } => {
+                self.client_quotas.entry(entity.clone()).or_default().insert(key.clone(), *value);
+            }
+            MetadataRecord::ClientQuota { entity, key, value: None } => {
+                if let Some(quotas) = self.client_quotas.get_mut(entity) {
+                    quotas.remove(key);
+                }
+                self.client_quotas.retain(|_, quotas| !quotas.is_empty());
+            }
+            MetadataRecord::ClearElr { topic } => self.clear_elr(topic, changes),
+            MetadataRecord::Control(ControlRecord::Voters(voters)) => self.voters = Some(voters.clone()),
+            MetadataRecord::NoOp | MetadataRecord::Control(_) => {}
+        }
+        self.next_offset = offset.0 + 1;
+        self.last_epoch = epoch.0;
+    }
+
+    /// The image that the records of a snapshot make, which stands for the log before `end`.
+    pub fn of_snapshot(snapshot: &Snapshot, end: Offset, epoch: LeaderEpoch) -> MetadataImage {
+        let (mut image, mut changes) = (MetadataImage::default(), ImageChanges::default());
+        image.voters.clone_from(&snapshot.voters);
+        snapshot.records.iter().for_each(|record| image.apply(end + -1, epoch, record, &mut changes));
+        (image.next_offset, image.last_epoch) = (end.0, epoch.0);
+        image
+    }
+
+    /// What makes this image out of nothing, in the order of `MetadataImage.write`.
+    pub fn records(&self) -> Vec<MetadataRecord> {
+        let level = |name: &String, level: i16| MetadataRecord::FeatureLevel { name: name.clone(), level };
+        // It says how the records after it are to be read.
+        let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
+        let mut records: Vec<MetadataRecord> =
+            first.into_iter().chain(others).map(|(name, of)| level(name, *of)).collect();
+        records.extend(self.brokers.values().cloned().map(|broker| MetadataRecord::RegisterBroker {
+            broker: broker.id,
+            incarnation: broker.incarnation,
+            broker_epoch: broker.epoch,
+            endpoint: broker.endpoint,
+            rack: broker.rack,
+            fenced: broker.fenced,
+            in_controlled_shutdown: broker.in_controlled_shutdown,
+            log_dirs: broker.log_dirs,
+        }));
+        for topic in self.topics.values() {
+            records.push(MetadataRecord::Topic { name: topic.name.clone(), id: topic.id });
+            let partitions = topic.partitions.iter().map(|(partition, state)| MetadataRecord::Partition {
+                topic_id: topic.id,
+                partition: *partition,
+                state: state.clone(),
+            });
+            records.extend(partitions);
+        }
+        let of_topics = self.topics.values().map(|topic| (TOPIC_RESOURCE, &topic.name, &topic.config));
+        let of_brokers = self.broker_configs.iter().map(|(name, configs)| (BROKER_RESOURCE, name, configs));
+        let of_groups = self.group_configs.iter().map(|(name, configs)| (GROUP_RESOURCE, name, configs));
+        let of_others = self.other_configs.iter().map(|((kind, name), configs)| (*kind, name, configs));
+        for (resource_type, resource_name, configs) in of_topics.chain(of_brokers).chain(of_groups).chain(of_others) {
+            records.extend(configs.iter().map(|(name, value)| MetadataRecord::Config {
+                resource_type,
+                resource_name: resource_name.clone(),
+                name: name.clone(),
+                value: Some(value.clone()),
+            }));
+        }
+        for (entity, quotas) in &self.client_quotas {
+            records.extend(quotas.iter().map(|(key, value)| MetadataRecord::ClientQuota {
+                entity: entity.clone(),
+                key: key.clone(),
+                value: Some(*value),
+            }));
+        }
+        if self.next_producer_id > 0 {
+            let (broker, broker_epoch) = (BrokerId::NONE, BrokerEpoch::NONE);
+            let next_producer_id = self.next_producer_id;
+            records.push(MetadataRecord::ProducerIds { broker, broker_epoch, next_producer_id });
+        }
+        records
+    }
+
+    fn register_broker(&mut self, record: &MetadataRecord, changes: &mut ImageChanges) {
+        let MetadataRecord::RegisterBroker {
+            broker,
+            incarnation,
+            broker_epoch,
+            endpoint,
+            rack,
+            fenced,
+            in_controlled_shutdown,
+            log_dirs,
+        } = record
+        else {
+            unreachable!("called for RegisterBroker")
+        };
+        self.brokers.insert(
+            *broker,
+            BrokerRegistration {
+                id: *broker,
+                epoch: *broker_epoch,
+                incarnation: *incarnation,
+                endpoint: endpoint.clone(),
+                rack: rack.clone(),
+                fenced: *fenced,
+                in_controlled_shutdown: *in_controlled_shutdown,
+                log_dirs: log_dirs.clone(),
+            },
+        );
+        changes.brokers.insert(*broker);
+    }
+
+    fn create_topic(&mut self, name: &str, id: Uuid) {
+        let topic = TopicImage { id, name: name.to_owned(), partitions: BTreeMap::new(), config: BTreeMap::new() };
+        self.topics.insert(id, topic);
+        self.topic_ids.insert(name.to_owned(), id);
+    }
+
+    fn remove_topic(&mut self, id: Uuid, changes: &mut ImageChanges) {
+        let topic = self.topics.remove(&id).expect("only a topic that exists is removed");
+        if self.topic_ids.get(&topic.name) == Some(&id) {
+            self.topic_ids.remove(&topic.name);
+        }
+        changes.partitions.retain(|(topic_id, _)| *topic_id != id);
+        changes.configs.remove(&id);
+        changes.removed_topics.insert(id, topic.name);
+    }
+
+    /// `ReplicationControlManager.removeTopicElrs`
+    fn clear_elr(&mut self, topic: &str, changes: &mut ImageChanges) {
+        let is_meant = |candidate: &&mut TopicImage| topic.is_empty() || candidate.name == topic;
+        for topic in self.topics.values_mut().filter(is_meant) {
+            for (index, partition) in &mut topic.partitions {
+                if !partition.elr.is_empty() || !partition.last_known_elr.is_empty() {
+                    let (elr, last_known_elr) = (Some(Vec::new()), Some(Vec::new()));
+                    partition.merge(&PartitionChange { elr, last_known_elr, ..PartitionChange::default() });
+                    changes.partitions.insert((topic.id, *index));
+                }
+            }
+        }
+    }
+
+    /// Of a topic, of one broker, or of all (`kafka-configs --entity-type brokers --entity-default`).
+    fn set_config(&mut self, record: &MetadataRecord, changes: &mut ImageChanges) {
+        let MetadataRecord::Config { resource_type, resource_name, name, value } = record else {
+            unreachable!("called for Config")
+        };
+        let configs = match *resource_type {
+            BROKER_RESOURCE => {
+                changes.configs.extend(self.topics.keys());
+                changes.broker_configs = true;
+                self.broker_configs.entry(resource_name.clone()).or_default()
+            }
+            TOPIC_RESOURCE => {
+                let id = *self.topic_ids.get(resource_name).expect("a topic's configuration follows the topic");
+                changes.configs.insert(id);
+                &mut self.topics.get_mut(&id).expect("every name leads to a topic").config
+            }
+            GROUP_RESOURCE => {
+                changes.group_configs = true;
+                self.group_configs.entry(resource_name.clone()).or_default()
+            }
+            other => self.other_configs.entry((other, resource_name.clone())).or_default(),
+        };
+        match value {
+            Some(value) => configs.insert(name.clone(), value.clone()),
+            None => configs.remove(name),
+        };
+        self.broker_configs.retain(|_, configs| !configs.is_empty());
+        self.group_configs.retain(|_, configs| !configs.is_empty());
+        self.other_configs.retain(|_, configs| !configs.is_empty());
+    }
+
+    pub fn metadata_version(&self) -> MetadataVersion {
+        self.features.get(METADATA_VERSION).map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
+    }
+
+    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with the configured levels.
+    pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
+        let finalized = self.features.get(feature).copied();
+        match feature {
+            GROUP_VERSION => finalized.unwrap_or(config.group_version),
+            TRANSACTION_VERSION => finalized.unwrap_or(config.transactions.transaction_version),
+            KRAFT_VERSION => self.voters.is_some().into(),
+            _ => finalized.unwrap_or(0),
+        }
+    }
+
+    /// Whether eligible leader replicas are on (KIP-966).
+    pub fn has_elr(&self) -> bool {
+        self.features.get(ELR_VERSION).is_some_and(|level| *level >= 1)
+    }
+
+    /// The value that the metadata have for all brokers, if they do.
+    pub fn cluster_default(&self, key: &str) -> Option<&str> {
+        self.broker_configs.get("")?.get(key).map(String::as_str)
+    }
+
+    /// What the metadata set for a broker, whatever its file says: first what is set for all, then what is set for it alone.
+    pub fn configs_of(&self, broker: BrokerId) -> impl Iterator<Item = (&String, &String)> {
+        let named = [String::new(), broker.to_string()];
+        named.into_iter().flat_map(|name| self.broker_configs.get(&name).into_iter().flatten())
+    }
+
+    pub fn topic(&self, name: &str) -> Option<&TopicImage> {
+        self.topic_ids.get(name).and_then(|id| self.topics.get(id))
+    }
+
+    /// Whether the broker's replica of a partition is in a log directory that is online.
+    pub fn has_online_dir(&self, partition: &PartitionState, broker: BrokerId) -> bool {
+        let directory = partition.directory_of(broker);
+        self.brokers.get(&broker).is_some_and(|b| directory::is_online(directory, &b.log_dirs))
+    }
+
+    /// A registered, unfenced broker.
+    pub fn is_active(&self, broker: BrokerId) -> bool {
+        self.brokers.get(&broker).is_some_and(|b| !b.fenced)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOPIC: Uuid = Uuid::from_bytes([1; 16]);
+
+    fn brokers(ids: &[i32]) -> Vec<BrokerId> {
+        ids.iter().copied().map(BrokerId).collect()
+    }
+
+    fn topic() -> Vec<MetadataRecord> {
+        vec![
+            MetadataRecord::Topic { name: "orders".to_owned(), id: TOPIC },
+            MetadataRecord::Partition { topic_id: TOPIC, partition: 0, state: partition() },
+        ]
+    }
+
+    fn partition() -> PartitionState {
+        PartitionState {
+            replicas: brokers(&[1, 2, 3]),
+            isr: brokers(&[1, 2, 3]),
+            adding: Vec::new(),
+            removing: Vec::new(),
+            leader: BrokerId(1),
+            leader_epoch: LeaderEpoch(0),
+            partition_epoch: PartitionEpoch(0),
+            leader_recovering: false,
+            directories: vec![],
+            elr: vec![],
+            last_known_elr: vec![],
+        }
+    }
+
+    fn change(isr: Option<&[i32]>, leader: Option<i32>) -> MetadataRecord {
+        let change =
+            PartitionChange { isr: isr.map(brokers), leader: leader.map(BrokerId), ..PartitionChange::default() };
+        MetadataRecord::PartitionChange { topic_id: TOPIC, partition: 0, change }
+    }
+
+    fn config(resource_type: i8, value: Option<&str>) -> MetadataRecord {
+        MetadataRecord::Config {
+            resource_type,
+            resource_name: "orders".to_owned(),
+            name: "flush.messages".to_owned(),
+            value: value.map(str::to_owned),
+        }
+    }
+
+    fn replayed(records: &[MetadataRecord]) -> (MetadataImage, ImageChanges) {
+        let (mut image, mut changes) = (MetadataImage::default(), ImageChanges::default());
+        for (offset, record) in (0..).zip(records) {
+            image.apply(Offset(offset), LeaderEpoch(4), record, &mut changes);
+        }
+        (image, changes)
+    }
+
+    fn epochs_after(changes: &[MetadataRecord]) -> (i32, i32, i32) {
+        let (image, _) = replayed(&[topic(), changes.to_vec()].concat());
+        let partition = &image.topics[&TOPIC].partitions[&0];
+        (partition.leader.0, partition.leader_epoch.0, partition.partition_epoch.0)
+    }
+
+    #[test]
+    fn a_leader_in_the_change_raises_the_leader_epoch_and_any_change_the_partition_epoch() {
+        assert_eq!(epochs_after(&[]), (1, 0, 0));
+        assert_eq!(epochs_after(&[change(Some(&[1, 2]), None)]), (1, 0, 1));
+        assert_eq!(epochs_after(&[change(None, Some(1))]), (1, 1, 1));
+        assert_eq!(epochs_after(&[change(Some(&[2]), Some(2)), change(None, Some(-1))]), (-1, 2, 2));
+    }
+
+    #[test]
+    fn eligible_leaders_are_cleared_for_one_topic_or_for_all() {
+        let eligible = PartitionChange { elr: Some(brokers(&[2])), ..PartitionChange::default() };
+        let eligible = MetadataRecord::PartitionChange { topic_id: TOPIC, partition: 0, change: eligible };
+        for (named, left) in [("orders", 0), ("", 0), ("others", 1)] {
+            let clear = MetadataRecord::ClearElr { topic: named.to_owned() };
+            let (image, _) = replayed(&[topic(), vec![eligible.clone(), clear]].concat());
+            assert_eq!(image.topics[&TOPIC].partitions[&0].elr.len(), left, "{named:?}");
+        }
+    }
+
+    #[test]
+    fn a_snapshot_makes_the_same_image() {
+        let register = |id: i32| MetadataRecord::RegisterBroker {
+            broker: BrokerId(id),
+            incarnation: TOPIC,
+            broker_epoch: BrokerEpoch(7),
+            endpoint: HostPort::new("broker", 9092),
+            rack: Some("a".to_owned()),
+            fenced: id == 1,
+            in_controlled_shutdown: id == 2,
+            log_dirs: vec![TOPIC],
+        };
+        let level = |name: &str| MetadataRecord::FeatureLevel { name: name.to_owned(), level: 1 };
+        let mut history = vec![level(ELR_VERSION), level(METADATA_VERSION), register(1), register(2)];
+        history.extend(topic());
+        history.extend([
+            change(Some(&[2]), Some(2)),
+            config(TOPIC_RESOURCE, Some("1")),
+            config(BROKER_RESOURCE, Some("2")),
+            config(BROKER_RESOURCE, None),
+            config(GROUP_RESOURCE, Some("4")),
+            config(16, Some("3")),
+            MetadataRecord::ClientQuota {
+                entity: BTreeMap::from([("user".to_owned(), None)]),
+                key: "producer_byte_rate".to_owned(),
+                value: Some(0.5),
+            },
+            MetadataRecord::ProducerIds { broker: BrokerId(1), broker_epoch: BrokerEpoch(7), next_producer_id: 1_000 },
+        ]);
+        let (image, _) = replayed(&history);
+        let records = image.records();
+        assert_eq!(records[0], level(METADATA_VERSION), "the version of the others");
+        assert_eq!(
+            MetadataImage::of_snapshot(
+                &Snapshot { last_timestamp_ms: 0, voters: None, records: records.clone() },
+                Offset(history.len() as i64),
+                LeaderEpoch(4)
+            ),
+            image
+        );
+    }
+
+    #[test]
+    fn the_offset_and_epoch_of_every_record_count() {
+        let (image, changes) = replayed(&[MetadataRecord::NoOp, MetadataRecord::NoOp]);
+        assert_eq!((image.next_offset, image.last_epoch), (2, 4));
+        assert_eq!(changes, ImageChanges::default());
+    }
+
+    #[test]
+    fn a_removed_topic_leaves_no_other_change() {
+        let remove = MetadataRecord::RemoveTopic { id: TOPIC };
+        let (image, changes) = replayed(&[topic(), vec![config(TOPIC_RESOURCE, Some("1")), remove]].concat());
+        assert!(image.topics.is_empty() && image.topic("orders").is_none());
+        let removed_topics = BTreeMap::from([(TOPIC, "orders".to_owned())]);
+        assert_eq!(changes, ImageChanges { removed_topics, ..ImageChanges::default() });
+    }
+
+    #[test]
+    fn a_topics_configuration_is_set_and_removed() {
+        let value = |records: &[MetadataRecord]| {
+            let (image, changes) = replayed(&[topic(), records.to_vec()].concat());
+            let topic = image.topic("orders").expect("created above");
+            (topic.config.get("flush.messages").cloned(), changes.configs.contains(&TOPIC))
+        };
+        let set = config(TOPIC_RESOURCE, Some("1"));
+        assert_eq!(value(std::slice::from_ref(&set)), (Some("1".to_owned()), true));
+        assert_eq!(value(&[set, config(TOPIC_RESOURCE, None)]), (None, true));
+        assert_eq!(value(&[config(BROKER_RESOURCE, Some("1"))]), (None, true), "topics inherit from brokers");
+        assert_eq!(value(&[config(16, Some("1"))]), (None, false));
+    }
+
+    #[test]
+    fn a_registration_starts_fenced_and_changes_by_halves() {
+        let register = MetadataRecord::RegisterBroker {
+            broker: BrokerId(1),
+            incarnation: TOPIC,
+            broker_epoch: BrokerEpoch(0),
+            endpoint: HostPort::new("broker-1", 9092),
+            rack: None,
+            fenced: true,
+            in_controlled_shutdown: false,
+            log_dirs: vec![],
+        };
+        let change = |fenced, in_controlled_shutdown| MetadataRecord::BrokerRegistrationChange {
+            broker: BrokerId(1),
+            broker_epoch: BrokerEpoch(0),
+            fenced,
+            in_controlled_shutdown,
+            log_dirs: None,
+        };
+        let state = |records: &[MetadataRecord]| {
+            let broker = replayed(records).0.brokers[&BrokerId(1)].clone();
+            (broker.fenced, broker.in_controlled_shutdown)
+        };
+        let unfence = change(Some(false), None);
+        let shut_down = change(None, Some(true));
+        assert_eq!(state(std::slice::from_ref(&register)), (true, false));
+        assert_eq!(state(&[register.clone(), unfence.clone()]), (false, false));
+        assert_eq!(state(&[register.clone(), unfence.clone(), shut_down.clone()]), (false, true));
+        assert_eq!(state(&[register.clone(), unfence, shut_down, register]), (true, false));
+    }
+}

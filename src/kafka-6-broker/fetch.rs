@@ -1,0 +1,393 @@
+//! Fetch, of consumers and of followers (`KafkaApis.handleFetchRequest`, `ReplicaManager.fetchMessages`,
+//! `DelayedFetch`).
+
+use faultline_config::{Isolation, ReplicaSelector};
+use faultline_log::AbortedTransaction;
+use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
+use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
+use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, duration_of};
+use faultline_server::ReplyTo;
+use faultline_world::{BytesList, Endpoint, Time};
+use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
+use kafka_protocol::protocol::StrBytes;
+
+use super::delayed::{Delayed, note_waiting};
+use super::quotas::Limited;
+use super::sessions::InSession;
+use super::{Broker, Key, Partitions};
+use crate::replica::{
+    Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
+};
+
+/// A fetch that waits for data.
+pub(super) struct DelayedFetch {
+    to: ReplyTo,
+    fetch: Fetch,
+    pub deadline: Time,
+}
+
+/// A fetch request, resolved.
+struct Fetch {
+    reader: Reader,
+    bytes_max: usize,
+    bytes_min: usize,
+    /// The consumer's rack, if replicas are selected by it (KIP-392).
+    rack: Option<StrBytes>,
+    /// Of the response.
+    topics: Few<FetchedTopic>,
+    /// Those of all topics, one after another.
+    partitions: Few<Asked>,
+    session: Option<Box<InSession>>,
+}
+
+/// One partition of a fetch request.
+struct Asked {
+    index: i32,
+    /// Which it is, or why it is none.
+    key: Result<Key, ErrorCode>,
+    read: ReadRequest,
+}
+
+/// What a read of all partitions came to.
+struct ReadOutcome {
+    response: FetchResponse,
+    bytes: usize,
+    /// An error or a divergence: the reader must hear of it at once.
+    is_urgent: bool,
+}
+
+impl Fetch {
+    /// Each partition that exists, with what is asked of it.
+    fn reads(&self) -> impl Iterator<Item = (Key, &ReadRequest)> {
+        self.partitions.iter().filter_map(|asked| Some((asked.key.ok()?, &asked.read)))
+    }
+
+    fn is_from_follower(&self) -> bool {
+        matches!(self.reader, Reader::Follower { .. })
+    }
+
+    /// Whom a consumer shall read from instead of us.
+    fn preferred_read_replica(
+        &self,
+        now: Time,
+        env: &Environment,
+        partition: &Partition,
+        offset: Offset,
+    ) -> Option<BrokerId> {
+        partition.preferred_read_replica(now, env, self.rack.as_ref()?, offset)
+    }
+}
+
+impl DelayedFetch {
+    pub fn keys(&self) -> impl Iterator<Item = Key> {
+        self.fetch.reads().map(|(key, _)| key)
+    }
+
+    pub fn is_from_follower(&self) -> bool {
+        self.fetch.is_from_follower()
+    }
+
+    /// Is there enough to answer, or something that must not wait? `sends_too_much`: throttled replicas get nothing now.
+    pub fn is_complete(&self, partitions: &Partitions, sends_too_much: bool) -> bool {
+        let mut bytes = 0;
+        for (key, request) in self.fetch.reads() {
+            let Some(hosted) = partitions.get(&key) else { return true };
+            let wanted = self.fetch.bytes_min.saturating_sub(bytes);
+            match hosted.partition.fetch_progress(self.fetch.reader, request, wanted) {
+                FetchProgress::Decided => return true,
+                FetchProgress::Bytes(_) if sends_too_much && hosted.is_held_back(self.fetch.reader) => {}
+                FetchProgress::Bytes(more) => bytes += more,
+            }
+        }
+        bytes >= self.fetch.bytes_min
+    }
+
+    /// A partition that alone has enough records for this fetch of a follower.
+    pub fn overdue(&self, partitions: &Partitions) -> Option<TopicPartition> {
+        let Fetch { reader, bytes_min, .. } = self.fetch;
+        self.fetch.reads().filter(|_| self.is_from_follower()).find_map(|(key, request)| {
+            let partition = &partitions.get(&key)?.partition;
+            let progress = partition.fetch_progress(reader, request, bytes_min);
+            matches!(progress, FetchProgress::Bytes(bytes) if bytes >= bytes_min).then(|| *partition.topic_partition())
+        })
+    }
+}
+
+impl Broker {
+    pub(super) fn handle_fetch(&mut self, now: Time, to: ReplyTo, mut request: FetchRequest, net: &mut Endpoint) {
+        let session = match self.sessions.begin(now, to.api_version, &mut request) {
+            Ok(session) => session,
+            Err(error) => {
+                let response = FetchResponse { error: Some(error), ..FetchResponse::default() };
+                return self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
+            }
+        };
+        let wait = duration_of(request.max_wait_ms);
+        let mut fetch = self.resolve(to.api_version, request);
+        fetch.session = session.map(Box::new);
+        let may_wait = !wait.is_zero() && fetch.bytes_min > 0;
+        let is_idle = may_wait && self.note_idle_fetch(now, &fetch);
+        if !is_idle {
+            let outcome = self.read_from_logs(now, &fetch, true);
+            if self.is_finished {
+                return;
+            }
+            let has_partitions = fetch.reads().next().is_some();
+            if !may_wait || !has_partitions || outcome.bytes >= fetch.bytes_min || outcome.is_urgent {
+                return self.respond_to_fetch(now, to, &mut fetch, outcome.response, net);
+            }
+        }
+        let delayed = Box::new(DelayedFetch { to, fetch, deadline: now + wait });
+        // Noting the follower's progress may have moved the very high watermark that is waited for.
+        if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(now)) {
+            return self.finish_fetch(now, delayed, net);
+        }
+        let id = self.purgatory.next_id();
+        for key in delayed.keys() {
+            let hosted = self.partitions.get_mut(&key);
+            let hosted = hosted.expect("read without an error, or the response would not wait");
+            note_waiting(&mut hosted.waiting_fetch, id);
+        }
+        self.purgatory.add(id, Delayed::Fetch(delayed));
+    }
+
+    /// Takes note of a follower that has all there is, without a read: most fetches are such. False: it is to be read for.
+    fn note_idle_fetch(&mut self, now: Time, fetch: &Fetch) -> bool {
+        let Reader::Follower { id, epoch } = fetch.reader else { return false };
+        let is_idle = |(key, request): (Key, &ReadRequest)| {
+            self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_idle(fetch.reader, request))
+        };
+        if !fetch.reads().all(is_idle) {
+            return false;
+        }
+        let mut has_any = false;
+        for (key, request) in fetch.reads() {
+            has_any = true;
+            let hosted = self.partitions.get_mut(&key).expect("looked at above");
+            // What is noted twice is the same.
+            let Ok(effects) = hosted.partition.note_idle_fetch(now, &self.env, (id, epoch), request) else {
+                return false;
+            };
+            if effects != Effects::default() {
+                self.apply_effects(now, key, effects);
+            }
+        }
+        has_any
+    }
+
+    fn resolve(&self, api_version: i16, request: FetchRequest) -> Fetch {
+        let reader = if request.replica.0 >= 0 {
+            Reader::Follower { id: request.replica, epoch: request.replica_epoch }
+        } else {
+            // From version 11 on a consumer may read from followers (KIP-392).
+            Reader::Consumer { only_leader: api_version < 11, isolation: Isolation::of_level(request.isolation_level) }
+        };
+        let bytes_max = usize::try_from(request.bytes_max.min(self.options.config.fetch_max_bytes)).unwrap_or(0);
+        let bytes_min = usize::try_from(request.bytes_min).unwrap_or(0).min(bytes_max);
+        let selects_by_rack = match self.options.config.replica_selector {
+            ReplicaSelector::Leader => false,
+            ReplicaSelector::RackAware => !request.rack_id.is_empty() && request.replica.0 < 0,
+        };
+        let rack = selects_by_rack.then_some(request.rack_id);
+        let mut partitions = Few::new();
+        let mut asked = request.partitions.iter();
+        for topic in &request.topics {
+            let id = match api_version {
+                ..=12 => self.env.image.topic_ids.get(topic.name.as_str()).copied(),
+                _ => Some(topic.id),
+            };
+            for asked in asked.by_ref().take(topic.partitions) {
+                let key = self.known_partition(id.map(|id| (id, asked.index)));
+                let names_nothing = key.is_err() && api_version >= 13 && !self.env.image.topics.contains_key(&topic.id);
+                let key = if names_nothing { Err(ErrorCode::UnknownTopicId) } else { key };
+                partitions.push(Asked { index: asked.index, key, read: read_request(asked) });
+            }
+        }
+        let topics = request.topics;
+        Fetch { reader, bytes_max, bytes_min, rack, topics, partitions, session: None }
+    }
+
+    /// Reads every partition in the order of the request, within its byte limits (KIP-74).
+    fn read_from_logs(&mut self, now: Time, fetch: &Fetch, update_fetch_state: bool) -> ReadOutcome {
+        let mut outcome = ReadOutcome { response: FetchResponse::default(), bytes: 0, is_urgent: false };
+        outcome.response.partitions.reserve_exact(fetch.partitions.len());
+        for asked in &fetch.partitions {
+            let response = self.read_one(now, fetch, asked, update_fetch_state, &mut outcome);
+            outcome.response.partitions.push(response);
+        }
+        outcome
+    }
+
+    fn read_one(
+        &mut self,
+        now: Time,
+        fetch: &Fetch,
+        asked: &Asked,
+        update_fetch_state: bool,
+        outcome: &mut ReadOutcome,
+    ) -> PartitionResponse {
+        let key = match asked.key {
+            Ok(key) => key,
+            Err(error) => return PartitionResponse::error(asked.index, error),
+        };
+        let bytes_max = asked.read.bytes_max.min(fetch.bytes_max.saturating_sub(outcome.bytes));
+        let read = ReadRequest { bytes_max, at_least_one: outcome.bytes == 0, ..asked.read };
+        let result = match self.partitions.get_mut(&key) {
+            Some(hosted) => match fetch.preferred_read_replica(now, &self.env, &hosted.partition, read.offset) {
+                Some(replica) => hosted.partition.refer_to(replica, &read).map(|data| (data, Effects::default())),
+                None => hosted.partition.fetch(now, &self.env, fetch.reader, &read, update_fetch_state),
+            },
+            None => Err(ReplicaError::Refused(self.why_not_here(key))),
+        };
+        match result {
+            Ok((mut data, effects)) => {
+                if effects != Effects::default() {
+                    self.apply_effects(now, key, effects);
+                }
+                if self.has_throttled
+                    && self.partitions.get(&key).is_some_and(|hosted| hosted.is_held_back(fetch.reader))
+                    && self.sends_too_much(now)
+                {
+                    data.records = BytesList::new();
+                }
+                outcome.bytes += data.records.len();
+                outcome.is_urgent |= data.diverging_epoch.is_some() || data.preferred_read_replica.is_some();
+                partition_response(asked.index, data)
+            }
+            Err(error) => {
+                outcome.is_urgent = true;
+                let error = match error {
+                    ReplicaError::Refused(error) => error,
+                    ReplicaError::Io(error) => self.storage_failed(now, key, error),
+                };
+                // As in Kafka, only the error of a partition that is unknown comes with an empty list.
+                PartitionResponse { aborted_transactions: None, ..PartitionResponse::error(asked.index, error) }
+            }
+        }
+    }
+
+    pub(super) fn finish_fetch(&mut self, now: Time, mut delayed: Box<DelayedFetch>, net: &mut Endpoint) {
+        self.connections.work_for(Some(delayed.to.conn));
+        let outcome = self.read_from_logs(now, &delayed.fetch, false);
+        if !self.is_finished {
+            self.respond_to_fetch(now, delayed.to, &mut delayed.fetch, outcome.response, net);
+        }
+    }
+
+    fn respond_to_fetch(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        fetch: &mut Fetch,
+        mut response: FetchResponse,
+        net: &mut Endpoint,
+    ) {
+        response.topics = std::mem::take(&mut fetch.topics);
+        if to.api_version >= 16 {
+            self.add_fetch_leader_hints(fetch, &mut response);
+        }
+        if !fetch.is_from_follower() {
+            self.observe_served(now, to, fetch, &response);
+            if self.has_quotas() {
+                self.hold_back_fetch(to, &mut response);
+            }
+        } else if self.has_throttled {
+            self.count_replicated(now, to.api_version, &response);
+        }
+        match (fetch.session.take().map(|session| *session), response.throttle_ms) {
+            (Some(session), 0) => self.sessions.finish(now, session, &mut response),
+            (Some(InSession::Known { id, .. }), _) => response.session_id = id,
+            (Some(InSession::New { .. }) | None, _) => {}
+        }
+        self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
+    }
+
+    /// A consumer that is over its quota gets no records, and has to ask again later.
+    fn hold_back_fetch(&mut self, to: ReplyTo, response: &mut FetchResponse) {
+        let bytes = response.clone().encode(to.api_version, to.correlation_id).len();
+        let throttle_ms = self.throttle(to, Limited::Fetched, bytes);
+        if throttle_ms > 0 {
+            *response = FetchResponse { throttle_ms, ..FetchResponse::default() };
+        }
+    }
+
+    /// Tells a reader that came to the wrong broker where the leader is (KIP-951).
+    fn add_fetch_leader_hints(&self, fetch: &Fetch, response: &mut FetchResponse) {
+        let mut leaders = Vec::new();
+        for (asked, response) in fetch.partitions.iter().zip(&mut response.partitions) {
+            let is_misdirected =
+                matches!(response.error, Some(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch));
+            let Some((id, index)) = asked.key.as_ref().ok().filter(|_| is_misdirected) else { continue };
+            if let Some(state) = self.env.image.topics.get(id).and_then(|t| t.partitions.get(index)) {
+                leaders.push(state.leader);
+                response.current_leader = Some((state.leader, state.leader_epoch));
+            }
+        }
+        leaders.sort();
+        leaders.dedup();
+        let registered = leaders.iter().filter_map(|id| self.env.image.brokers.get(id));
+        response.node_endpoints = registered
+            .map(|broker| {
+                NodeEndpoint::default()
+                    .with_node_id(broker.id.0.into())
+                    .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
+                    .with_port(i32::from(broker.endpoint.port))
+            })
+            .collect();
+    }
+
+    fn observe_served(&self, now: Time, reply_to: ReplyTo, fetch: &Fetch, response: &FetchResponse) {
+        for (asked, response) in fetch.partitions.iter().zip(&response.partitions) {
+            let hosted = asked.key.as_ref().ok().and_then(|key| self.partitions.get(key));
+            let Some(hosted) = hosted else { continue };
+            let partition = || *hosted.partition.topic_partition();
+            if let Some(to) = end_of_records(&response.records) {
+                if let Some(observe) = &self.client_observer {
+                    let (client_id, _) = self.connections.client(reply_to.conn);
+                    observe(
+                        &client_id,
+                        ClientActivity::Fetched { partition: partition(), from: asked.read.offset, to },
+                    );
+                }
+                self.env.observe(
+                    now,
+                    Observation::Response(partition(), ResponseEvent::Served { from: asked.read.offset, to }),
+                );
+            } else if let Some(replica) = response.preferred_read_replica {
+                let (partition, offset) = (partition(), asked.read.offset);
+                self.env.observe(now, Observation::Response(partition, ResponseEvent::ReferredTo { offset, replica }));
+            }
+        }
+    }
+}
+
+fn read_request(asked: &PartitionRequest) -> ReadRequest {
+    let epoch = |epoch: LeaderEpoch| (epoch.0 >= 0).then_some(epoch);
+    ReadRequest {
+        offset: asked.offset,
+        current_leader_epoch: epoch(asked.current_leader_epoch),
+        last_fetched_epoch: epoch(asked.last_fetched_epoch),
+        log_start: asked.log_start,
+        bytes_max: usize::try_from(asked.bytes_max).unwrap_or(0),
+        at_least_one: true,
+    }
+}
+
+fn partition_response(index: i32, data: FetchedData) -> PartitionResponse {
+    let transaction = |aborted: AbortedTransaction| {
+        let transaction = fetch_response::AbortedTransaction::default().with_producer_id(aborted.producer_id.into());
+        transaction.with_first_offset(aborted.first_offset.0)
+    };
+    PartitionResponse {
+        index,
+        error: None,
+        high_watermark: data.high_watermark,
+        last_stable_offset: data.last_stable_offset,
+        log_start: data.log_start,
+        diverging_epoch: data.diverging_epoch,
+        current_leader: None,
+        aborted_transactions: data.aborted_transactions.map(|aborted| aborted.into_iter().map(transaction).collect()),
+        preferred_read_replica: data.preferred_read_replica,
+        records: data.records,
+    }
+}

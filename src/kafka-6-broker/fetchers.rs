@@ -1,0 +1,448 @@
+//! Replication: one fetcher for each leader broker, with its own connection and one request in flight
+//! (`ReplicaFetcherManager`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_config::MetadataVersion;
+use faultline_protocol::fetch::{FollowerRequest, PartitionRequest, PartitionResponse};
+use faultline_protocol::rpc::{Completion, PeerId, Reply, RpcClient};
+use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, Few, LeaderEpoch, Offset, millis_of};
+use faultline_world::{Endpoint, HostPort, IoWait, Time, World};
+use kafka_protocol::messages::ListOffsetsRequest;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+
+use super::{Broker, BrokerOptions, DirFailure, Key, Partitions, Touched, rpc_config};
+use crate::replica::{AskedFetch, Environment, FetchOutcome, FetchPhase, LeaderData, LeaderOffsets};
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+pub(super) struct Fetchers {
+    pub rpc: RpcClient<Call>,
+    by_leader: ByLeader,
+    next_call: u64,
+    /// Fetchers that may have something to send.
+    ready: Vec<BrokerId>,
+    /// Empty between events: its memory serves the next.
+    pub replies: Vec<Completion<Call>>,
+}
+
+/// Which request a completion belongs to. A fetcher that was stopped and started again has other numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Call {
+    leader: BrokerId,
+    number: u64,
+}
+
+/// In the order of their leaders. There are few: to look through them costs less than a tree.
+#[derive(Default)]
+struct ByLeader(Vec<Fetcher>);
+
+impl ByLeader {
+    fn get(&self, leader: BrokerId) -> Option<&Fetcher> {
+        self.0.iter().find(|fetcher| fetcher.leader == leader)
+    }
+
+    fn get_mut(&mut self, leader: BrokerId) -> Option<&mut Fetcher> {
+        self.0.iter_mut().find(|fetcher| fetcher.leader == leader)
+    }
+
+    fn get_or_insert(&mut self, leader: BrokerId, peer: PeerId) -> &mut Fetcher {
+        let at = self.0.partition_point(|fetcher| fetcher.leader < leader);
+        if self.0.get(at).is_none_or(|fetcher| fetcher.leader != leader) {
+            let (partitions, in_flight, wake_at, io_wait) = (Vec::new(), None, None, None);
+            self.0.insert(at, Fetcher { leader, peer, partitions, in_flight, wake_at, io_wait });
+        }
+        &mut self.0[at]
+    }
+}
+
+struct Fetcher {
+    leader: BrokerId,
+    peer: PeerId,
+    /// In the order they are asked for; who got data goes to the end, so that none starves.
+    partitions: Vec<Key>,
+    in_flight: Option<InFlight>,
+    /// When a delay ends, if nothing can be fetched before.
+    wake_at: Option<Time>,
+    /// The disk is still at what the last response brought.
+    io_wait: Option<IoWait>,
+}
+
+struct InFlight {
+    number: u64,
+    request: Request,
+}
+
+enum Request {
+    Fetch(Few<(Key, AskedFetch)>),
+    /// Where the leader's log ends, for partitions whose offset is out of its range.
+    LogEnd(Few<(Key, AskedFetch)>),
+    /// Where it starts, with where it ends.
+    LogStart(Vec<(Key, AskedFetch, Offset)>),
+}
+
+impl Fetchers {
+    pub fn new(world: &World, options: &BrokerOptions) -> Fetchers {
+        // ReplicaFetcherBlockingSend reconnects at once: replica.fetch.backoff.ms is what holds it back.
+        let config = rpc_config(options, "fetcher-0", Duration::ZERO);
+        Fetchers {
+            rpc: RpcClient::new(config, world.rng("replica-fetchers")),
+            by_leader: ByLeader::default(),
+            next_call: 0,
+            ready: Vec::new(),
+            replies: Vec::new(),
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        let mut deadline = self.rpc.deadline();
+        for fetcher in &self.by_leader.0 {
+            deadline = Time::earliest([deadline, fetcher.wake_at]);
+        }
+        deadline
+    }
+
+    /// Fetches `key` from `leader` from now on.
+    pub fn add(&mut self, key: Key, leader: BrokerId, address: &HostPort) {
+        let peer = self.rpc.peer(address);
+        let fetcher = self.by_leader.get_or_insert(leader, peer);
+        fetcher.peer = peer;
+        fetcher.partitions.push(key);
+        self.ready.push(leader);
+    }
+
+    /// Fetches `key` from nobody.
+    pub fn remove(&mut self, key: Key) {
+        for fetcher in &mut self.by_leader.0 {
+            fetcher.partitions.retain(|other| *other != key);
+        }
+    }
+
+    /// Stops the fetchers that have nothing left to fetch (`shutdownIdleFetcherThreads`).
+    pub fn stop_idle(&mut self, net: &mut Endpoint) {
+        for idle in self.by_leader.0.extract_if(.., |fetcher| fetcher.partitions.is_empty()) {
+            // What was in flight belongs to nobody any more.
+            self.rpc.disconnect(idle.peer, net, &mut Vec::new());
+        }
+    }
+
+    /// The disk continues after a stall.
+    pub fn wake_all(&mut self) {
+        self.ready.extend(self.by_leader.0.iter().map(|fetcher| fetcher.leader));
+    }
+
+    /// Notes the fetchers whose delay is over.
+    pub fn wake(&mut self, now: Time) {
+        let due = self.by_leader.0.iter().filter(|fetcher| fetcher.wake_at.is_some_and(|at| at <= now));
+        self.ready.extend(due.map(|fetcher| fetcher.leader));
+    }
+}
+
+impl Broker {
+    /// Lets every idle fetcher ask for what there is to ask.
+    pub(super) fn drive_fetchers(&mut self, now: Time, net: &mut Endpoint) {
+        let fetches_too_much = self.fetches_too_much(now);
+        while let Some(leader) = self.fetchers.ready.pop() {
+            let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
+            if self.is_finished || fetcher.in_flight.is_some() {
+                continue;
+            }
+            fetcher.wake_at = None;
+            if let Some(wait) = fetcher.io_wait {
+                if !self.connections.disk().is_over(now, wait) {
+                    fetcher.wake_at = self.connections.disk().over_at(wait);
+                    continue;
+                }
+                fetcher.io_wait = None;
+            }
+            let (mut lost, mut ready, mut is_held_back) = (Few::new(), Few::new(), false);
+            for key in &fetcher.partitions {
+                let Some(hosted) = self.partitions.get_mut(key) else { continue };
+                hosted.partition.end_delay(now);
+                let Some(fetch) = hosted.partition.fetch_state() else { continue };
+                let asked = AskedFetch { leader_epoch: hosted.partition.leader_epoch(), offset: fetch.offset };
+                match fetch.phase {
+                    FetchPhase::OutOfRange => lost.push((*key, asked)),
+                    // `RemoteLeaderEndPoint.shouldFollowerThrottle`
+                    FetchPhase::Ready if fetches_too_much && hosted.throttled.as_follower && fetch.lag != Some(0) => {
+                        is_held_back = true;
+                    }
+                    FetchPhase::Ready => ready.push((*key, asked)),
+                    FetchPhase::DelayedUntil(_) | FetchPhase::Failed => {}
+                }
+            }
+            if !lost.is_empty() {
+                self.ask(now, leader, Request::LogEnd(lost), net);
+            } else if !ready.is_empty() {
+                self.ask(now, leader, Request::Fetch(ready), net);
+            } else {
+                let phases =
+                    fetcher.partitions.iter().filter_map(|key| self.partitions.get(key)?.partition.fetch_state());
+                fetcher.wake_at = phases
+                    .filter_map(|fetch| match fetch.phase {
+                        FetchPhase::DelayedUntil(at) => Some(at),
+                        FetchPhase::Ready | FetchPhase::OutOfRange | FetchPhase::Failed => None,
+                    })
+                    .min();
+                if is_held_back {
+                    // As a thread without a request to send (`AbstractFetcherThread.maybeFetch`).
+                    let look_again_at = now + self.options.config.replica_fetch_backoff;
+                    fetcher.wake_at = Time::earliest([fetcher.wake_at, Some(look_again_at)]);
+                }
+            }
+        }
+    }
+
+    fn ask(&mut self, now: Time, leader: BrokerId, request: Request, net: &mut Endpoint) {
+        let Fetchers { rpc, by_leader, next_call, .. } = &mut self.fetchers;
+        let fetcher = by_leader.get_mut(leader).expect("asked of a fetcher that exists");
+        assert!(fetcher.in_flight.is_none(), "a fetcher has one request in flight");
+        *next_call += 1;
+        let call = Call { leader, number: *next_call };
+        let timeout = self.options.config.replica_socket_timeout;
+        match &request {
+            Request::Fetch(asked) => {
+                let request = fetch_request(&self.env, &self.options, &self.partitions, asked);
+                rpc.send(now, fetcher.peer, 16, &request, timeout, call, net);
+            }
+            Request::LogEnd(asked) => {
+                let asked = asked.iter().map(|(key, asked)| (*key, asked.leader_epoch));
+                let request = list_offsets_request(&self.env, &self.partitions, asked, LATEST);
+                rpc.send(now, fetcher.peer, 9, &request, timeout, call, net);
+            }
+            Request::LogStart(asked) => {
+                let asked = asked.iter().map(|(key, asked, _)| (*key, asked.leader_epoch));
+                let request = list_offsets_request(&self.env, &self.partitions, asked, EARLIEST);
+                rpc.send(now, fetcher.peer, 9, &request, timeout, call, net);
+            }
+        }
+        fetcher.in_flight = Some(InFlight { number: call.number, request });
+    }
+
+    pub(super) fn on_fetcher_replies(&mut self, now: Time, replies: &mut Vec<Completion<Call>>, net: &mut Endpoint) {
+        // There is one in flight for each leader: in which order they end says nothing.
+        while let Some(reply) = replies.pop() {
+            let leader = reply.tag.leader;
+            let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
+            let Some(in_flight) = fetcher.in_flight.take_if(|f| f.number == reply.tag.number) else { continue };
+            self.fetchers.ready.push(leader);
+            self.connections.work_for(None);
+            match reply.result {
+                Ok(reply) => self.on_fetcher_response(now, leader, in_flight.request, &reply, net),
+                Err(_) => self.delay_all(now, leader),
+            }
+            // The thread that fetches from this leader is the one that writes what it gets.
+            let wait = self.connections.disk().take_wait();
+            if let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) {
+                fetcher.io_wait = wait;
+            }
+        }
+    }
+
+    fn on_fetcher_response(
+        &mut self,
+        now: Time,
+        leader: BrokerId,
+        request: Request,
+        reply: &Reply,
+        net: &mut Endpoint,
+    ) {
+        match request {
+            Request::Fetch(asked) => self.on_fetched(now, leader, &asked, reply),
+            Request::LogEnd(asked) => {
+                let mut known = Vec::with_capacity(asked.len());
+                for (key, asked, response) in self.list_offsets_responses(asked.into_iter(), reply) {
+                    match response {
+                        Ok(end) => known.push((key, asked, end)),
+                        Err(error) => self.on_leader_offsets_refused(now, key, asked, error),
+                    }
+                }
+                if !known.is_empty() {
+                    self.ask(now, leader, Request::LogStart(known), net);
+                }
+            }
+            Request::LogStart(asked) => {
+                let ends: BTreeMap<Key, Offset> = asked.iter().map(|(key, _, end)| (*key, *end)).collect();
+                let asked = asked.into_iter().map(|(key, asked, _)| (key, asked));
+                for (key, asked, response) in self.list_offsets_responses(asked, reply) {
+                    match (response, self.partitions.get_mut(&key)) {
+                        (Ok(log_start), Some(hosted)) => {
+                            let offsets = LeaderOffsets { log_start, log_end: ends[&key] };
+                            let dir = hosted.dir;
+                            match hosted.partition.on_leader_offsets(now, &self.env, asked, offsets) {
+                                Ok(_) => self.checkpoint_truncation(now),
+                                Err(error) => self.fail_log_dir(now, DirFailure { dir, error }),
+                            }
+                        }
+                        (Err(error), Some(_)) => self.on_leader_offsets_refused(now, key, asked, error),
+                        (_, None) => {}
+                    }
+                }
+            }
+        }
+    }
+
+    /// For each partition asked for, the leader's response; a response that lacks it counts as an error.
+    fn list_offsets_responses(
+        &self,
+        asked: impl Iterator<Item = (Key, AskedFetch)>,
+        reply: &Reply,
+    ) -> Vec<(Key, AskedFetch, Result<Offset, ErrorCode>)> {
+        let response = reply.decode::<ListOffsetsRequest>().unwrap_or_default();
+        let offset_of = |key: Key| {
+            let name = &self.partitions.get(&key)?.partition.topic_partition().topic;
+            let topic = response.topics.iter().find(|t| t.name == *name)?;
+            let partition = topic.partitions.iter().find(|p| p.partition_index == key.1)?;
+            Some(match ErrorCode::try_from_code(partition.error_code) {
+                Some(error) => Err(error),
+                None if partition.offset < 0 => Err(ErrorCode::UnknownServerError),
+                None => Ok(Offset(partition.offset)),
+            })
+        };
+        asked.map(|(key, asked)| (key, asked, offset_of(key).unwrap_or(Err(ErrorCode::UnknownServerError)))).collect()
+    }
+
+    fn on_leader_offsets_refused(&mut self, now: Time, key: Key, asked: AskedFetch, error: ErrorCode) {
+        if let Some(hosted) = self.partitions.get_mut(&key)
+            && hosted.partition.on_leader_offsets_refused(asked, error) == FetchOutcome::Retry
+        {
+            hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+        }
+    }
+
+    fn on_fetched(&mut self, now: Time, leader: BrokerId, asked: &[(Key, AskedFetch)], reply: &Reply) {
+        let mut response = match reply.decode_fetch() {
+            Ok(response) if response.error.is_none() => response,
+            Ok(_) | Err(_) => return self.delay_all(now, leader),
+        };
+        // Responses come in the order of the requests.
+        let mut requests = asked.iter().cycle();
+        let mut partitions = response.partitions.iter_mut();
+        for topic in &response.topics {
+            for data in partitions.by_ref().take(topic.partitions) {
+                let key = (topic.id, data.index);
+                let Some((_, asked)) = requests.by_ref().take(asked.len()).find(|(other, _)| *other == key) else {
+                    continue;
+                };
+                self.on_fetched_partition(now, leader, key, *asked, data);
+            }
+        }
+    }
+
+    fn on_fetched_partition(
+        &mut self,
+        now: Time,
+        leader: BrokerId,
+        key: Key,
+        asked: AskedFetch,
+        data: &mut PartitionResponse,
+    ) {
+        let Some(hosted) = self.partitions.get_mut(&key) else { return };
+        let (dir, wall_clock_ms) = (hosted.dir, self.world.wall_clock_ms());
+        let data = leader_data(data);
+        let outcome = match hosted.partition.on_fetch_response(now, &self.env, asked, &data, wall_clock_ms) {
+            Ok(outcome) => outcome,
+            Err(error) => return self.fail_log_dir(now, DirFailure { dir, error }),
+        };
+        match outcome {
+            FetchOutcome::Applied { appended, high_watermark_changed } => {
+                if hosted.throttled.as_follower && appended {
+                    self.replication_rates.fetched.record(now, data.records.len() as f64);
+                }
+                if high_watermark_changed {
+                    self.touched.push((key, Touched::LogEnd));
+                }
+                let fetcher = self.fetchers.by_leader.get_mut(leader);
+                if let Some(fetcher) = fetcher.filter(|f| appended && f.partitions.len() > 1) {
+                    fetcher.partitions.retain(|other| *other != key);
+                    fetcher.partitions.push(key);
+                }
+            }
+            FetchOutcome::Retry => {
+                hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+            }
+            FetchOutcome::Truncated => self.checkpoint_truncation(now),
+            FetchOutcome::Ignored | FetchOutcome::OutOfRange | FetchOutcome::Failed => {}
+        }
+    }
+
+    /// The whole request failed: none of the leader's partitions is asked for before the backoff is over.
+    #[cold]
+    fn delay_all(&mut self, now: Time, leader: BrokerId) {
+        let Some(fetcher) = self.fetchers.by_leader.get(leader) else { return };
+        for key in &fetcher.partitions {
+            if let Some(hosted) = self.partitions.get_mut(key) {
+                hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+            }
+        }
+    }
+}
+
+/// In the order in which they are asked for: who was given something is behind the others, and the first one that has
+/// something is given a batch of whatever size (KIP-74).
+fn fetch_request(
+    env: &Environment,
+    options: &BrokerOptions,
+    partitions: &Partitions,
+    asked: &[(Key, AskedFetch)],
+) -> FollowerRequest {
+    let request = |(key, asked): &(Key, AskedFetch)| {
+        let partition = &partitions[key].partition;
+        let request = PartitionRequest {
+            index: key.1,
+            current_leader_epoch: asked.leader_epoch,
+            offset: asked.offset,
+            last_fetched_epoch: partition.fetch_state().map_or(LeaderEpoch::NONE, |f| f.last_fetched_epoch),
+            log_start: partition.log().log_start(),
+            bytes_max: options.config.replica_fetch_max_bytes,
+        };
+        (key.0, request)
+    };
+    FollowerRequest {
+        replica: env.id,
+        replica_epoch: if env.image.metadata_version() >= MetadataVersion::REPLICA_EPOCHS {
+            env.broker_epoch
+        } else {
+            BrokerEpoch::NONE
+        },
+        max_wait_ms: millis_of(options.config.replica_fetch_wait_max),
+        bytes_min: options.config.replica_fetch_min_bytes,
+        bytes_max: options.config.replica_fetch_response_max_bytes,
+        partitions: asked.iter().map(request).collect(),
+    }
+}
+
+fn list_offsets_request(
+    env: &Environment,
+    partitions: &Partitions,
+    asked: impl Iterator<Item = (Key, LeaderEpoch)>,
+    timestamp: i64,
+) -> ListOffsetsRequest {
+    let mut topics: Vec<ListOffsetsTopic> = Vec::new();
+    for (key, leader_epoch) in asked {
+        let Some(hosted) = partitions.get(&key) else { continue };
+        let name = &hosted.partition.topic_partition().topic;
+        let data = ListOffsetsPartition::default()
+            .with_partition_index(key.1)
+            .with_current_leader_epoch(leader_epoch.0)
+            .with_timestamp(timestamp);
+        match topics.iter_mut().find(|t| t.name == *name) {
+            Some(topic) => topic.partitions.push(data),
+            None => topics.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![data])),
+        }
+    }
+    ListOffsetsRequest::default().with_replica_id(env.id.0.into()).with_topics(topics)
+}
+
+/// Takes the records out of a response.
+fn leader_data(data: &mut PartitionResponse) -> LeaderData {
+    LeaderData {
+        error: data.error,
+        high_watermark: data.high_watermark,
+        log_start: data.log_start,
+        diverging_epoch: data.diverging_epoch.filter(|(epoch, _)| epoch.0 >= 0),
+        records: std::mem::take(&mut data.records).into_bytes(),
+    }
+}

@@ -1,0 +1,243 @@
+//! The coordinator's responses in the version that was asked in.
+
+use faultline_coordinator::Response;
+use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
+use faultline_protocol::wire::error_message;
+use faultline_protocol::{ErrorCode, newer};
+use faultline_server::ReplyTo;
+use faultline_world::Endpoint;
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
+};
+use kafka_protocol::messages::{
+    ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, HeartbeatRequest,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, OffsetCommitRequest,
+    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
+    offset_commit_response, offset_delete_response, txn_offset_commit_response,
+};
+use uuid::Uuid;
+
+use super::Refused;
+use crate::Broker;
+use crate::security::GROUP_OPERATIONS;
+
+/// From this version on the protocol of a JoinGroup response may be null.
+const JOIN_PROTOCOL_IS_NULLABLE: i16 = 7;
+const LEAVE_NAMES_MEMBERS: i16 = 3;
+/// From this version on an unknown group is an error (KIP-1043); before, it is a dead one.
+const DESCRIBE_KNOWS_NOT_FOUND: i16 = 6;
+const DELETION_HAS_REASONS: i16 = 3;
+/// Older producers do not expect COORDINATOR_LOAD_IN_PROGRESS after a TxnOffsetCommit (KAFKA-7296).
+const COMMIT_KNOWS_LOADING: i16 = 2;
+const FETCH_NAMES_GROUPS: i16 = 8;
+/// From this version on an OffsetFetch response has an error for all.
+const FETCH_HAS_ERROR: i16 = 2;
+
+/// Adds the refused partitions to a response: the types of these three have the same fields, and nothing in common.
+macro_rules! add_refused {
+    ($response:ident, $refused:ident, $module:ident::{$topic:ident, $partition:ident}) => {
+        for (name, partitions) in $refused {
+            let failed = partitions.into_iter().map(|index| {
+                $module::$partition::default()
+                    .with_partition_index(index)
+                    .with_error_code(ErrorCode::UnknownTopicOrPartition.code())
+            });
+            match $response.topics.iter_mut().find(|topic| topic.name == name) {
+                Some(topic) => topic.partitions.extend(failed),
+                None => {
+                    $response.topics.push($module::$topic::default().with_name(name).with_partitions(failed.collect()));
+                }
+            }
+        }
+    };
+}
+
+/// Begins the name of a topic of which a request has an id that nobody knows.
+pub(super) const UNKNOWN_ID: &str = "?";
+const UNKNOWN_TOPIC_ID: i16 = ErrorCode::UnknownTopicId.code();
+
+fn is_unknown(topic: &TopicName) -> bool {
+    topic.as_str().starts_with(UNKNOWN_ID)
+}
+
+impl Broker {
+    /// The id that a response gives instead of a topic's name.
+    fn id_of(&self, topic: &TopicName) -> Uuid {
+        match topic.as_str().strip_prefix(UNKNOWN_ID) {
+            Some(id) => id.parse().unwrap_or_default(),
+            None => self.env.image.topic_ids.get(topic.as_str()).copied().unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn respond_group(&mut self, to: ReplyTo, response: Response, refused: Refused, net: &mut Endpoint) {
+        match response {
+            Response::Join(response) => {
+                let response = join_in_version(response, to.api_version);
+                self.connections.respond::<JoinGroupRequest>(to, &response, net);
+            }
+            Response::Sync(response) => self.connections.respond::<SyncGroupRequest>(to, &response, net),
+            Response::Heartbeat(response) => self.connections.respond::<HeartbeatRequest>(to, &response, net),
+            Response::ConsumerHeartbeat(response) => {
+                self.connections.respond::<ConsumerGroupHeartbeatRequest>(to, &response, net);
+            }
+            Response::Leave(response) => {
+                let response = leave_in_version(response, to.api_version);
+                self.connections.respond::<LeaveGroupRequest>(to, &response, net);
+            }
+            Response::Commit(mut response) => {
+                add_refused!(response, refused, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
+                if to.api_version < OFFSET_COMMIT_HAS_IDS {
+                    return self.connections.respond::<OffsetCommitRequest>(to, &response, net);
+                }
+                for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
+                    topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                }
+                let id = |name: &TopicName| self.id_of(name);
+                let frame = newer::offset_commit_response(&response, to.correlation_id, id);
+                self.connections.respond_with(to, frame.into(), net);
+            }
+            Response::TransactionalCommit(mut response) => {
+                add_refused!(response, refused, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
+                if to.api_version < COMMIT_KNOWS_LOADING {
+                    let loading = ErrorCode::CoordinatorLoadInProgress.code();
+                    let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                    for partition in partitions.filter(|partition| partition.error_code == loading) {
+                        partition.error_code = ErrorCode::CoordinatorNotAvailable.code();
+                    }
+                }
+                if to.api_version < TXN_OFFSET_COMMIT_HAS_IDS {
+                    return self.connections.respond::<TxnOffsetCommitRequest>(to, &response, net);
+                }
+                for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
+                    topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                }
+                let id = |name: &TopicName| self.id_of(name);
+                let frame = newer::txn_offset_commit_response(&response, to.correlation_id, id);
+                self.connections.respond_with(to, frame.into(), net);
+            }
+            Response::OffsetDelete(mut response) => {
+                if response.error_code == 0 {
+                    add_refused!(response, refused, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
+                }
+                self.connections.respond::<OffsetDeleteRequest>(to, &response, net);
+            }
+            Response::Fetch(_) | Response::Describe(_) | Response::ConsumerDescribe(_) | Response::Delete(_) => {
+                unreachable!("these are gathered")
+            }
+        }
+    }
+
+    /// The response to a request of `api_key` whose parts are all there.
+    pub(super) fn respond_gathered(
+        &mut self,
+        to: ReplyTo,
+        (api_key, asks_operations): (ApiKey, bool),
+        parts: Vec<Response>,
+        net: &mut Endpoint,
+    ) {
+        let (mut fetched, mut described, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut described_consumer = Vec::new();
+        for part in parts {
+            match part {
+                Response::Fetch(group) => fetched.push(group),
+                Response::Describe(groups) => described.extend(groups),
+                Response::ConsumerDescribe(groups) => described_consumer.extend(groups),
+                Response::Delete(results) => deleted.extend(results),
+                Response::Join(_)
+                | Response::Sync(_)
+                | Response::Heartbeat(_)
+                | Response::ConsumerHeartbeat(_)
+                | Response::Leave(_)
+                | Response::Commit(_)
+                | Response::TransactionalCommit(_)
+                | Response::OffsetDelete(_) => unreachable!("these concern one partition"),
+            }
+        }
+        match api_key {
+            ApiKey::OffsetFetch => {
+                let mut response = fetch_in_version(fetched, to.api_version);
+                if to.api_version < OFFSET_FETCH_HAS_IDS {
+                    return self.connections.respond::<OffsetFetchRequest>(to, &response, net);
+                }
+                for topic in response.groups.iter_mut().flat_map(|group| &mut group.topics) {
+                    let errors = topic.partitions.iter_mut().filter(|_| is_unknown(&topic.name));
+                    errors.for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                }
+                let id = |name: &TopicName| self.id_of(name);
+                let frame = newer::offset_fetch_response(&response, to.correlation_id, id);
+                self.connections.respond_with(to, frame.into(), net);
+            }
+            ApiKey::DescribeGroups => {
+                for group in &mut described {
+                    if to.api_version >= DESCRIBE_KNOWS_NOT_FOUND && group.group_state.as_str() == "Dead" {
+                        group.error_code = ErrorCode::GroupIdNotFound.code();
+                        let message = format!("Group {} not found.", group.group_id.as_str());
+                        group.error_message = Some(error_message(message));
+                    } else if asks_operations && group.error_code == 0 {
+                        group.authorized_operations = GROUP_OPERATIONS;
+                    }
+                }
+                let response = DescribeGroupsResponse::default().with_groups(described);
+                self.connections.respond::<DescribeGroupsRequest>(to, &response, net);
+            }
+            ApiKey::ConsumerGroupDescribe => {
+                for group in described_consumer.iter_mut().filter(|group| asks_operations && group.error_code == 0) {
+                    group.authorized_operations = GROUP_OPERATIONS;
+                }
+                let response = ConsumerGroupDescribeResponse::default().with_groups(described_consumer);
+                self.connections.respond::<ConsumerGroupDescribeRequest>(to, &response, net);
+            }
+            ApiKey::DeleteGroups => {
+                let response = DeleteGroupsResponse::default().with_results(deleted);
+                if to.api_version < DELETION_HAS_REASONS {
+                    return self.connections.respond::<DeleteGroupsRequest>(to, &response, net);
+                }
+                let frame = newer::delete_groups_response(&response, to.correlation_id);
+                self.connections.respond_with(to, frame.into(), net);
+            }
+            _ => unreachable!("no other request is gathered"),
+        }
+    }
+}
+
+fn join_in_version(mut response: JoinGroupResponse, api_version: i16) -> JoinGroupResponse {
+    if api_version < JOIN_PROTOCOL_IS_NULLABLE {
+        response.protocol_name.get_or_insert_default();
+    } else if response.error_code != 0 {
+        response.protocol_name = None;
+    }
+    response
+}
+
+/// Below version 3 there was one member, whose error is that of the response.
+fn leave_in_version(response: LeaveGroupResponse, api_version: i16) -> LeaveGroupResponse {
+    if api_version >= LEAVE_NAMES_MEMBERS {
+        return response;
+    }
+    let of_member = response.members.first().map_or(0, |member| member.error_code);
+    let error_code = if response.error_code == 0 { of_member } else { response.error_code };
+    LeaveGroupResponse::default().with_error_code(error_code)
+}
+
+/// Below version 8 there was one group.
+fn fetch_in_version(mut groups: Vec<OffsetFetchResponseGroup>, api_version: i16) -> OffsetFetchResponse {
+    if api_version >= FETCH_NAMES_GROUPS {
+        return OffsetFetchResponse::default().with_groups(groups);
+    }
+    let Some(group) = groups.pop() else { return OffsetFetchResponse::default() };
+    let error_code = group.error_code;
+    let topics = group.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.into_iter().map(|partition| {
+            OffsetFetchResponsePartition::default()
+                .with_partition_index(partition.partition_index)
+                .with_committed_offset(partition.committed_offset)
+                .with_committed_leader_epoch(partition.committed_leader_epoch)
+                .with_metadata(partition.metadata)
+                .with_error_code(if api_version < FETCH_HAS_ERROR { error_code } else { partition.error_code })
+        });
+        OffsetFetchResponseTopic::default().with_name(topic.name).with_partitions(partitions.collect())
+    });
+    let response = OffsetFetchResponse::default().with_topics(topics.collect());
+    if api_version >= FETCH_HAS_ERROR { response.with_error_code(error_code) } else { response }
+}

@@ -1,0 +1,176 @@
+//! Replicas that move to another log directory of their broker (KIP-113, KIP-858: `ReplicaAlterLogDirsThread`,
+//! `Partition.maybeReplaceCurrentWithFutureReplica`).
+//!
+//! The broker copies the replica's log into a second one, the future replica. When the copy is complete, the broker tells the
+//! controller the new directory. Once the metadata names that directory, the copy replaces the old log. So if a directory
+//! fails, the replicas that go offline are those that the controller expects there.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_log::{AppendError, Log, ReadError};
+use faultline_protocol::{ErrorCode, TopicPartition};
+use faultline_world::Time;
+
+use super::log_dirs::{DirFailure, DirIndex, InDir};
+use super::quotas::Rate;
+use super::{Broker, Key};
+
+/// What is copied at once (`replica.fetch.max.bytes`), and how soon the next piece follows.
+const STEP_BYTES: usize = 1 << 20;
+const STEP: Duration = Duration::from_millis(10);
+
+/// A future replica.
+struct Move {
+    to: DirIndex,
+    log: Log,
+    /// The broker has told the controller the new directory.
+    is_announced: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Moves {
+    /// One after another, so that each is through as soon as it can be.
+    moving: BTreeMap<Key, Move>,
+    /// Where replicas shall be that are not here yet (`LogManager.maybeUpdatePreferredLogDir`).
+    pub preferred: BTreeMap<TopicPartition, DirIndex>,
+    copied: Rate,
+    go_on_at: Option<Time>,
+}
+
+impl Moves {
+    pub fn deadline(&self) -> Option<Time> {
+        self.go_on_at
+    }
+
+    /// Where a replica is moving to.
+    pub fn destination(&self, key: Key) -> Option<DirIndex> {
+        self.moving.get(&key).map(|moving| moving.to)
+    }
+
+    /// The future replicas in a directory, with their logs.
+    pub fn in_dir(&self, dir: DirIndex) -> impl Iterator<Item = (Key, &Log)> {
+        self.moving.iter().filter(move |(_, moving)| moving.to == dir).map(|(key, moving)| (*key, &moving.log))
+    }
+
+    /// A log directory has failed: what moved out of it or into it stays as it is.
+    pub fn forget_dir(&mut self, dir: DirIndex, offline: impl Fn(&Key) -> bool) {
+        self.moving.retain(|key, moving| moving.to != dir && !offline(key));
+    }
+}
+
+impl Broker {
+    /// Begins to move a replica, unless it is there or on its way (`ReplicaManager.alterReplicaLogDirs`).
+    pub(super) fn move_replica(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), ErrorCode> {
+        if self.offline.contains(&key) {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        self.begin_move(now, key, to).map_err(|failure| {
+            self.fail_log_dir(now, failure);
+            ErrorCode::KafkaStorageError
+        })
+    }
+
+    fn begin_move(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), DirFailure> {
+        match self.background.moves.destination(key) {
+            Some(other) if other == to => return Ok(()),
+            Some(_) => self.stop_moving(key)?,
+            None => {}
+        }
+        let hosted = &self.partitions[&key];
+        if hosted.dir == to {
+            return Ok(());
+        }
+        let (partition, config) = (hosted.partition.topic_partition(), hosted.partition.log().config().clone());
+        let directory = self.log_dirs.get_mut(to).expect("checked to be online");
+        let log = directory.create_future_log(partition, key.0, config).in_dir(to)?;
+        self.background.moves.moving.insert(key, Move { to, log, is_announced: false });
+        self.background.moves.go_on_at.get_or_insert(now);
+        Ok(())
+    }
+
+    /// Cancels a move, if there is one.
+    pub(super) fn stop_moving(&mut self, key: Key) -> Result<(), DirFailure> {
+        let Some(Move { to, is_announced, .. }) = self.background.moves.moving.remove(&key) else { return Ok(()) };
+        let Some(hosted) = self.partitions.get(&key) else { return Ok(()) };
+        if let Some(current) = self.log_dirs.id(hosted.dir).filter(|_| is_announced) {
+            self.background.assignments.assign(key, current);
+        }
+        match self.log_dirs.get_mut(to) {
+            Some(directory) => directory.delete_future_log(hosted.partition.topic_partition()).in_dir(to),
+            None => Ok(()),
+        }
+    }
+
+    /// Copies the next piece.
+    pub(super) fn go_on_moving(&mut self, now: Time) {
+        if self.background.moves.go_on_at.is_none_or(|at| at > now) {
+            return;
+        }
+        if let Some(key) = self.background.moves.moving.keys().next().copied() {
+            let moved = self.go_on_with(now, key);
+            self.or_fail(now, moved);
+        }
+        let moves = &mut self.background.moves;
+        moves.go_on_at = (!moves.moving.is_empty()).then_some(now + STEP);
+    }
+
+    fn go_on_with(&mut self, now: Time, key: Key) -> Result<(), DirFailure> {
+        let bytes_max = self.options.config.replica_alter_log_dirs_io_max_bytes_per_second;
+        let wall_clock_ms = self.world.wall_clock_ms();
+        let (hosted, moves) = (&self.partitions[&key], &mut self.background.moves);
+        if moves.copied.exceeds(now, bytes_max) {
+            return Ok(());
+        }
+        let source = hosted.partition.log();
+        let moving = moves.moving.get_mut(&key).expect("it is on its way");
+        let to = moving.to;
+        let records = match source.read(moving.log.copied_to(source), source.log_end(), STEP_BYTES, true) {
+            Ok(records) => records.into_bytes(),
+            Err(ReadError::Io(error)) => return Err(DirFailure { dir: hosted.dir, error }),
+            Err(ReadError::OutOfRange { .. }) => unreachable!("a copy goes on within its source"),
+        };
+        match moving.log.copy(source, &records, wall_clock_ms) {
+            Ok(bytes) => moves.copied.record(now, bytes as f64),
+            Err(AppendError::Io(error)) => return Err(DirFailure { dir: to, error }),
+            Err(error) => {
+                tracing::warn!(broker = self.env.id.0, %error, "a replica cannot be copied and stays where it is");
+                return self.stop_moving(key);
+            }
+        }
+        if moving.log.is_copy_of(source) { self.promote(now, key, to) } else { Ok(()) }
+    }
+
+    /// The future replica has everything: it takes the place of the other one, once the metadata says so too.
+    fn promote(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), DirFailure> {
+        let directory_id = self.log_dirs.id(to).expect("moves out of directories that fail are forgotten");
+        let assigned = self.env.image.topics.get(&key.0).and_then(|topic| topic.partitions.get(&key.1));
+        if assigned.is_none_or(|state| state.directory_of(self.env.id) != directory_id) {
+            let moving = self.background.moves.moving.get_mut(&key).expect("it is on its way");
+            if !std::mem::replace(&mut moving.is_announced, true) {
+                self.background.assignments.assign(key, directory_id);
+            }
+            return Ok(());
+        }
+        let Move { mut log, .. } = self.background.moves.moving.remove(&key).expect("it is on its way");
+        let hosted = self.partitions.get_mut(&key).expect("it moves here");
+        let (from, partition) = (hosted.dir, *hosted.partition.topic_partition());
+        let source = hosted.partition.log();
+        log.set_config(source.config().clone());
+        log.finish_copy(source).in_dir(to)?;
+        let directory = self.log_dirs.get_mut(to).expect("online");
+        let log = directory.adopt_log(&partition, log).in_dir(to)?;
+        let flushed_to = log.recovery_point();
+        hosted.partition.replace_log(log);
+        hosted.dir = to;
+        hosted.partition.observe_flushed(now, &self.env, Some(flushed_to));
+        let left = self.log_dirs.get_mut(from).expect("hosted partitions are in directories online");
+        let cleaned_to = left.cleaned_to(&partition);
+        left.delete_log(&partition).in_dir(from)?;
+        if let Some(cleaned_to) = cleaned_to {
+            self.log_dirs.get_mut(to).expect("online").checkpoint_cleaned(partition, cleaned_to).in_dir(to)?;
+        }
+        self.checkpoint_truncation(now);
+        Ok(())
+    }
+}

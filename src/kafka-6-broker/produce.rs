@@ -1,0 +1,436 @@
+//! Produce (`KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`, `DelayedProduce`).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use faultline_log::batch::Header;
+use faultline_log::record::{Record, Records};
+use faultline_log::{Appender, Log, LogConfig};
+use faultline_protocol::defect::Defect;
+use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
+use faultline_protocol::produce::{
+    PartitionResponse, ProduceRequest, ProduceResponse, Rejection, TopicData, TopicResponse,
+};
+use faultline_protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
+use faultline_server::ReplyTo;
+use faultline_world::{Endpoint, Time};
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::produce_response::NodeEndpoint;
+use kafka_protocol::protocol::StrBytes;
+
+use super::delayed::{Delayed, note_waiting};
+use super::log_dirs::not_here;
+use super::quotas::Limited;
+use super::transactions::Verified;
+use super::{Broker, Key, Partitions, Touched};
+use crate::replica::{Acknowledgement, Environment, ReplicaError};
+
+/// From this version on Produce has the ids of topics instead of their names (KIP-516).
+const NAMES_NO_TOPICS: i16 = 13;
+
+/// An acks=all request whose records wait for their replicas.
+pub(super) struct DelayedProduce {
+    to: ReplyTo,
+    response: ProduceResponse,
+    appended: Few<AppendedPartition>,
+    pub deadline: Time,
+}
+
+/// One partition of a request, appended.
+struct AppendedPartition {
+    key: Key,
+    partition: TopicPartition,
+    /// Position of its response: topic, partition.
+    at: (usize, usize),
+    base_offset: Offset,
+    last_offset: Offset,
+    log_append_time: Option<i64>,
+    is_pending: bool,
+}
+
+/// Why records are not appended. An idempotent producer tells by the log start what became of earlier ones; not every refusal
+/// has it (`ReplicaManager.appendToLocalLog`).
+struct Refusal {
+    error: ErrorCode,
+    log_start: Offset,
+    /// What is wrong with single records, by their index.
+    records: Vec<(i32, String)>,
+}
+
+impl From<ErrorCode> for Refusal {
+    fn from(error: ErrorCode) -> Refusal {
+        Refusal { error, log_start: Offset(-1), records: Vec::new() }
+    }
+}
+
+impl DelayedProduce {
+    pub fn keys(&self) -> impl Iterator<Item = Key> {
+        self.appended.iter().map(|a| a.key)
+    }
+
+    /// Settles what can be settled; true once nothing is pending. A settled partition stays settled, even if others are
+    /// still pending.
+    pub fn is_complete(
+        &mut self,
+        now: Time,
+        partitions: &Partitions,
+        offline: &BTreeSet<Key>,
+        env: &Environment,
+    ) -> bool {
+        for appended in self.appended.iter_mut().filter(|a| a.is_pending) {
+            let acknowledgement = match partitions.get(&appended.key) {
+                Some(hosted) => hosted.partition.acknowledgement(appended.last_offset + 1),
+                // The replica has moved away, or its topic is gone (`ReplicaManager.getPartitionOrError`).
+                None => {
+                    let exists = env.image.topics.contains_key(&appended.key.0);
+                    let error =
+                        if exists { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition };
+                    Acknowledgement::Failed(not_here(offline, appended.key, error))
+                }
+            };
+            let settled = match acknowledgement {
+                Acknowledgement::Waiting => continue,
+                Acknowledgement::Done => Ok(()),
+                Acknowledgement::Failed(error) => Err(error),
+            };
+            appended.is_pending = false;
+            self.response.topics[appended.at.0].partitions[appended.at.1].error = settled.err();
+            env.observe(now, appended.observation(-1, settled));
+        }
+        self.appended.iter().all(|a| !a.is_pending)
+    }
+}
+
+impl AppendedPartition {
+    /// The response to its request.
+    fn observation(&self, required_acks: i16, settled: Result<(), ErrorCode>) -> Observation {
+        let partition = self.partition;
+        match settled {
+            Ok(()) => Observation::Response(
+                partition,
+                ResponseEvent::Acknowledged {
+                    required_acks,
+                    base_offset: self.base_offset,
+                    last_offset: self.last_offset,
+                },
+            ),
+            Err(error) => Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }),
+        }
+    }
+}
+
+impl Broker {
+    pub(super) fn handle_produce(&mut self, now: Time, to: ReplyTo, mut request: ProduceRequest, net: &mut Endpoint) {
+        if to.api_version >= NAMES_NO_TOPICS {
+            for TopicData { topic, id, .. } in &mut request.topics {
+                let known = self.env.image.topics.get(id);
+                *topic = TopicName(known.map_or_else(StrBytes::default, |of| StrBytes::from_string(of.name.clone())));
+            }
+        }
+        let request = &request;
+        if request.transactional_id.is_none() || !self.verify_produce(now, to, request, net) {
+            self.produce(now, to, request, &Verified::default(), net);
+        }
+    }
+
+    /// Appends the records, and responds as soon as `acks` allows. `verified`: the result of asking the transaction's
+    /// coordinator.
+    pub(super) fn produce(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        request: &ProduceRequest,
+        verified: &Verified,
+        net: &mut Endpoint,
+    ) {
+        self.connections.work_for(Some(to.conn));
+        let (mut response, appended) = self.append_to_logs(now, to.api_version, request, verified);
+        self.connections.work_for(None);
+        if self.is_finished {
+            return;
+        }
+        let responds_at_once = self.options.config.defects.has(Defect::AckAfterLeader);
+        if request.acks != -1 || appended.is_empty() || responds_at_once {
+            appended.iter().for_each(|one| self.env.observe(now, one.observation(request.acks, Ok(()))));
+            return self.respond_to_produce(to, request.acks, (&mut response, &appended), net);
+        }
+        for appended in &appended {
+            // What remains if the request expires.
+            response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
+        }
+        let deadline = now + duration_of(request.timeout_ms);
+        let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline });
+        if delayed.is_complete(now, &self.partitions, &self.offline, &self.env) {
+            return self.finish_produce(now, delayed, net);
+        }
+        let id = self.purgatory.next_id();
+        for key in delayed.keys() {
+            // Another partition of the request may have taken its directory offline since.
+            match self.partitions.get_mut(&key) {
+                Some(hosted) => note_waiting(&mut hosted.waiting_produce, id),
+                None => self.purgatory.orphan([id].into_iter()),
+            }
+        }
+        self.purgatory.add(id, Delayed::Produce(delayed));
+    }
+
+    /// Appends every partition's records. The response is complete for acks 0 and 1.
+    fn append_to_logs(
+        &mut self,
+        now: Time,
+        api_version: i16,
+        request: &ProduceRequest,
+        verified: &Verified,
+    ) -> (ProduceResponse, Few<AppendedPartition>) {
+        let mut appended = Few::new();
+        let mut rejections = Vec::new();
+        let mut topics = Few::with_capacity(request.topics.len());
+        for TopicData { topic, id, partitions: data } in &request.topics {
+            let topic_id = self.env.image.topic_ids.get(topic.as_str()).copied();
+            let has_no_name = topic_id.is_none() && api_version >= NAMES_NO_TOPICS;
+            let mut partitions = Few::with_capacity(data.len());
+            for data in data {
+                let at = (topics.len(), partitions.len());
+                let key = topic_id.map(|id| (id, data.index));
+                let mut response = PartitionResponse {
+                    index: data.index,
+                    error: None,
+                    base_offset: Offset(-1),
+                    log_append_time_ms: -1,
+                    log_start: Offset(-1),
+                    current_leader: None,
+                };
+                match self.append_one(now, api_version, request.acks, (key, verified), data.records.as_ref()) {
+                    Ok(partition) => {
+                        let log = self.partitions.get(&partition.key).map(|hosted| hosted.partition.log());
+                        response.log_start = log.map_or(Offset(-1), Log::log_start);
+                        response.base_offset = partition.base_offset;
+                        response.log_append_time_ms = partition.log_append_time.unwrap_or(-1);
+                        appended.push(AppendedPartition { at, ..partition });
+                    }
+                    Err(_) if has_no_name => response.error = Some(ErrorCode::UnknownTopicId),
+                    Err(Refusal { error, log_start, records }) => {
+                        (response.error, response.log_start) = (Some(error), log_start);
+                        if !records.is_empty() {
+                            rejections.push(Rejection { at, message: rejection_message(error, &records), records });
+                        }
+                        let partition = TopicPartition::new(topic, data.index);
+                        self.env.observe(
+                            now,
+                            Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }),
+                        );
+                    }
+                }
+                partitions.push(response);
+            }
+            topics.push(TopicResponse { topic: topic.clone(), id: *id, partitions });
+        }
+        (ProduceResponse { topics, rejections, ..ProduceResponse::default() }, appended)
+    }
+
+    fn append_one(
+        &mut self,
+        now: Time,
+        api_version: i16,
+        acks: i16,
+        (key, verified): (Option<Key>, &Verified),
+        records: Option<&Bytes>,
+    ) -> Result<AppendedPartition, Refusal> {
+        if !(-1..=1).contains(&acks) {
+            return Err(ErrorCode::InvalidRequiredAcks.into());
+        }
+        let key = self.known_partition(key)?;
+        // Kafka lets its admin clients do it.
+        if self.is_of_coordinator(key) {
+            return Err(ErrorCode::InvalidTopicException.into());
+        }
+        let records = records.ok_or(ErrorCode::InvalidRecord)?;
+        validate_records(api_version, records)?;
+        if !self.partitions.contains_key(&key) {
+            return Err(self.why_not_here(key).into());
+        }
+        let appender = Appender { guard: verified.of(key)?, ..Appender::CLIENT };
+        let hosted = &mut self.partitions[&key];
+        let wall_clock_ms = self.world.wall_clock_ms();
+        match hosted.partition.append_as_leader(now, &self.env, records, (appender, acks), wall_clock_ms) {
+            Ok(append) => {
+                let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
+                self.touched.push((key, touched));
+                Ok(AppendedPartition {
+                    key,
+                    partition: *hosted.partition.topic_partition(),
+                    at: (0, 0),
+                    base_offset: append.appended.base_offset,
+                    last_offset: append.appended.last_offset,
+                    log_append_time: append.appended.log_append_time,
+                    is_pending: true,
+                })
+            }
+            Err(ReplicaError::Refused(error)) => {
+                if error == ErrorCode::OutOfOrderSequenceNumber
+                    && let Ok(Header { crc, .. }) = Header::parse(records)
+                {
+                    let partition = *hosted.partition.topic_partition();
+                    self.env.observe(now, Observation::Response(partition, ResponseEvent::OutOfSequence { crc }));
+                }
+                let is_known = !matches!(
+                    error,
+                    ErrorCode::NotLeaderOrFollower
+                        | ErrorCode::MessageTooLarge
+                        | ErrorCode::RecordListTooLarge
+                        | ErrorCode::CorruptMessage
+                );
+                let log_start = if is_known { hosted.partition.log().log_start() } else { Offset(-1) };
+                let partition = *hosted.partition.topic_partition();
+                let bad = bad_records(records, &partition, hosted.partition.log().config(), (error, wall_clock_ms));
+                Err(Refusal { error, log_start, records: bad })
+            }
+            Err(ReplicaError::Io(error)) => Err(self.storage_failed(now, key, error).into()),
+        }
+    }
+
+    /// Whether a coordinator keeps its state there.
+    pub(super) fn is_of_coordinator(&self, key: Key) -> bool {
+        self.groups.is_of_topic(key) || self.background.transactions.is_of_topic(key)
+    }
+
+    /// The partition if the metadata has it, whether or not we host it.
+    pub(super) fn known_partition(&self, key: Option<Key>) -> Result<Key, ErrorCode> {
+        let is_in_image =
+            |(id, index): &Key| self.env.image.topics.get(id).is_some_and(|t| t.partitions.contains_key(index));
+        // Mostly it is one of ours, which is found faster.
+        key.filter(|key| self.partitions.contains_key(key) || is_in_image(key))
+            .ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+
+    pub(super) fn finish_produce(&mut self, now: Time, mut produce: Box<DelayedProduce>, net: &mut Endpoint) {
+        for expired in produce.appended.iter().filter(|one| one.is_pending) {
+            self.env.observe(now, expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
+        }
+        self.respond_to_produce(produce.to, -1, (&mut produce.response, &produce.appended), net);
+    }
+
+    fn respond_to_produce(
+        &mut self,
+        to: ReplyTo,
+        acks: i16,
+        (response, appended): (&mut ProduceResponse, &[AppendedPartition]),
+        net: &mut Endpoint,
+    ) {
+        if self.has_quotas() {
+            let (_, bytes) = self.connections.client(to.conn);
+            response.throttle_ms = self.throttle(to, Limited::Produced, bytes);
+        }
+        if acks == 0 {
+            // No response is expected: only a closed connection can tell the producer of an error.
+            let mut partitions = response.topics.iter().flat_map(|t| &t.partitions);
+            if partitions.any(|p| p.error.is_some()) {
+                self.connections.close(to.conn, net);
+            } else {
+                self.connections.finish_silently(to.conn, net);
+            }
+            return;
+        }
+        if let Some(observe) = &self.client_observer {
+            let acknowledged =
+                appended.iter().filter(|one| response.topics[one.at.0].partitions[one.at.1].error.is_none());
+            let batches = acknowledged.map(|one| (one.partition, one.base_offset..one.last_offset + 1)).collect();
+            let (client_id, _) = self.connections.client(to.conn);
+            observe(&client_id, ClientActivity::Acknowledged { broker: self.env.id, conn: to.conn, batches });
+        }
+        if to.api_version >= 10 {
+            self.add_leader_hints(response);
+        }
+        self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id).into(), net);
+    }
+
+    /// Tells a producer that came to the wrong broker where the leader is (KIP-951).
+    fn add_leader_hints(&self, response: &mut ProduceResponse) {
+        let mut leaders = Vec::new();
+        for TopicResponse { topic, partitions, .. } in &mut response.topics {
+            for partition in partitions {
+                if partition.error != Some(ErrorCode::NotLeaderOrFollower) {
+                    continue;
+                }
+                let state = self.env.image.topic(topic.as_str()).and_then(|t| t.partitions.get(&partition.index));
+                if let Some(state) = state {
+                    leaders.push(state.leader);
+                    partition.current_leader = Some((state.leader, state.leader_epoch));
+                }
+            }
+        }
+        leaders.sort();
+        leaders.dedup();
+        let registered = leaders.iter().filter_map(|id| self.env.image.brokers.get(id));
+        response.node_endpoints = registered
+            .map(|broker| {
+                NodeEndpoint::default()
+                    .with_node_id(broker.id.0.into())
+                    .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
+                    .with_port(i32::from(broker.endpoint.port))
+            })
+            .collect();
+    }
+}
+
+/// What is wrong with each record of a batch that a log refused with this error (`LogValidator.validateRecord`).
+fn bad_records(
+    records: &Bytes,
+    partition: &TopicPartition,
+    config: &LogConfig,
+    (error, wall_clock_ms): (ErrorCode, i64),
+) -> Vec<(i32, String)> {
+    let checks_keys = error == ErrorCode::InvalidRecord && config.cleanup_policy.compacts();
+    if !checks_keys && error != ErrorCode::InvalidTimestamp {
+        return Vec::new();
+    }
+    let opened = Header::parse(records).and_then(|header| Ok((header, Records::open(&header, records)?)));
+    let Ok((header, mut opened)) = opened else { return Vec::new() };
+    let (earliest, latest) = config.timestamps(wall_clock_ms).unwrap_or((i64::MIN, i64::MAX));
+    let wrong = |(index, record): (i32, Record)| {
+        let (timestamp, offset) =
+            (header.base_timestamp + record.timestamp_delta, header.base_offset + record.offset_delta);
+        if checks_keys && record.key.is_none() {
+            let message = "Compacted topic cannot accept message without key in topic partition";
+            Some((index, format!("{message} {partition}")))
+        } else if !checks_keys && !(earliest..=latest).contains(&timestamp) {
+            let message = format!("Timestamp {timestamp} of message with offset {offset} is out of range.");
+            Some((index, format!("{message} The timestamp should be within [{earliest}, {latest}]")))
+        } else {
+            None
+        }
+    };
+    (0..).zip(std::iter::from_fn(|| opened.next()?.ok())).filter_map(wrong).collect()
+}
+
+/// `LogValidator.processRecordErrors`
+fn rejection_message(error: ErrorCode, records: &[(i32, String)]) -> String {
+    if error == ErrorCode::InvalidTimestamp {
+        return "One or more records have been rejected due to invalid timestamp".to_owned();
+    }
+    let first = records.iter().take(3).map(|(index, why)| format!("RecordError(batchIndex={index}, message='{why}')"));
+    format!(
+        "One or more records have been rejected due to {} record errors in total, and only showing the first three \
+         errors at most: [{}]",
+        records.len(),
+        first.collect::<Vec<_>>().join(", ")
+    )
+}
+
+/// What every produced record set must be (`ProduceRequest.validateRecords`); the log checks the batch itself.
+fn validate_records(api_version: i16, records: &Bytes) -> Result<(), ErrorCode> {
+    const MAGIC_AT: usize = 16;
+    const ATTRIBUTES_AT: usize = 22;
+    const COMPRESSION_MASK: u8 = 0x07;
+    const ZSTD: u8 = 4;
+    let length = records.get(8..12).ok_or(ErrorCode::InvalidRecord)?;
+    let batch_bytes = 12 + i64::from(i32::from_be_bytes(length.try_into().expect("four bytes")));
+    let is_one_batch = batch_bytes >= i64::try_from(records.len()).expect("a frame's length fits");
+    if !is_one_batch || records.get(MAGIC_AT) != Some(&2) {
+        return Err(ErrorCode::InvalidRecord);
+    }
+    if api_version < 7 && records.get(ATTRIBUTES_AT).is_some_and(|a| a & COMPRESSION_MASK == ZSTD) {
+        return Err(ErrorCode::UnsupportedCompressionType);
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! Compaction of a replica's own log, which leader and followers do each for themselves.
+
+use faultline_log::{CleanError, Dirt, OFFSET_MAP_KEYS, Rewritten};
+use faultline_protocol::Offset;
+use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_world::Time;
+
+use super::Environment;
+use super::partition::Partition;
+
+impl Partition {
+    /// Compacts what `dirt` found in our log; returns up to where it is clean now.
+    pub fn clean(
+        &mut self,
+        now: Time,
+        env: &Environment,
+        dirt: &Dirt,
+        wall_clock_ms: i64,
+    ) -> Result<Offset, CleanError> {
+        let cleaned = self.log.clean(dirt, wall_clock_ms, OFFSET_MAP_KEYS)?;
+        let Rewritten { from, to, batches } = cleaned.rewritten;
+        let partition = self.topic_partition;
+        let delete_retention_ms = self.log.config().compaction.delete_retention.as_millis() as i64;
+        let tombstones = cleaned.tombstones;
+        env.observe(
+            now,
+            Observation::Log(partition, LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones }),
+        );
+        Ok(cleaned.end)
+    }
+}

@@ -1,0 +1,77 @@
+//! Replication that is held back on purpose, so that a reassignment leaves room for clients (KIP-73,
+//! `ReplicationQuotaManager`). A topic names its throttled replicas, and a broker has a rate for what it sends as their leader
+//! and one for what it fetches as a follower.
+
+use faultline_config::ThrottledReplicas;
+use faultline_protocol::BrokerId;
+use faultline_protocol::fetch::{FetchResponse, FetchedTopic};
+use faultline_world::Time;
+
+use super::quotas::Rate;
+use super::{Broker, Hosted};
+use crate::replica::Reader;
+
+/// Whether this broker's replica of a partition is throttled, in each role.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Throttled {
+    pub as_leader: bool,
+    pub as_follower: bool,
+}
+
+impl Throttled {
+    pub fn of(leaders: &ThrottledReplicas, followers: &ThrottledReplicas, partition: i32, own: BrokerId) -> Throttled {
+        Throttled { as_leader: leaders.contains(partition, own.0), as_follower: followers.contains(partition, own.0) }
+    }
+}
+
+/// Bytes of throttled replicas, by the role in which this broker copied them.
+#[derive(Default)]
+pub(super) struct ReplicationRates {
+    pub sent: Rate,
+    pub fetched: Rate,
+}
+
+impl Hosted {
+    /// Whether a follower gets nothing of this partition while its leader is over its rate. One in the ISR gets all there is, or it
+    /// would soon leave it (`ReplicaManager.shouldLeaderThrottle`).
+    pub(super) fn is_held_back(&self, reader: Reader) -> bool {
+        let Reader::Follower { id, .. } = reader else { return false };
+        self.throttled.as_leader && !self.partition.isr_state().is_some_and(|isr| isr.isr().contains(&id))
+    }
+}
+
+impl Broker {
+    /// Whether throttled replicas were sent more than `leader.replication.throttled.rate`.
+    pub(super) fn sends_too_much(&self, now: Time) -> bool {
+        self.replication_rates.sent.exceeds(now, self.options.config.leader_replication_throttled_rate)
+    }
+
+    /// Whether our throttled replicas fetched more than `follower.replication.throttled.rate`.
+    pub(super) fn fetches_too_much(&self, now: Time) -> bool {
+        self.replication_rates.fetched.exceeds(now, self.options.config.follower_replication_throttled_rate)
+    }
+
+    /// Counts what a response has for throttled replicas, those in the ISR too (`KafkaApis.sizeOfThrottledPartitions`).
+    /// Kafka's fetch sessions leave out partitions without records. If those counted, waiting followers could use up the rate.
+    pub(super) fn count_replicated(&mut self, now: Time, api_version: i16, response: &FetchResponse) {
+        let mut partitions = response.partitions.iter();
+        let mut throttled = FetchResponse::default();
+        for topic in &response.topics {
+            let before = throttled.partitions.len();
+            for partition in partitions.by_ref().take(topic.partitions) {
+                let hosted = self.partitions.get(&(topic.id, partition.index));
+                if !partition.records.is_empty() && hosted.is_some_and(|hosted| hosted.throttled.as_leader) {
+                    throttled.partitions.push(partition.clone());
+                }
+            }
+            let partitions = throttled.partitions.len() - before;
+            if partitions > 0 {
+                throttled.topics.push(FetchedTopic { partitions, ..topic.clone() });
+            }
+        }
+        if !throttled.partitions.is_empty() {
+            let bytes = throttled.encode(api_version, 0).len();
+            self.replication_rates.sent.record(now, bytes as f64);
+        }
+    }
+}

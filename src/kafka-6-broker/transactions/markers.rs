@@ -1,0 +1,208 @@
+//! Markers on their way to the leaders of partitions (`TransactionMarkerChannelManager`): sent until they are written,
+//! wherever the leaders move.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_coordinator::{Markers, TopicAndPartition};
+use faultline_protocol::defect::Defect;
+use faultline_protocol::markers::{Marker, WriteMarkers};
+use faultline_protocol::rpc::{Completion, RpcClient};
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch};
+use faultline_world::{Endpoint, Time, World};
+use kafka_protocol::messages::{TopicName, WriteTxnMarkersResponse};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::{Broker, BrokerOptions, rpc_config};
+
+/// Until a marker is sent again that has no leader, or was not written. Kafka sends it again at once.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+const VERSION: i16 = 2;
+
+/// The marker of one transaction for one partition.
+#[derive(Clone, Debug)]
+struct Pending {
+    coordinator: (i32, LeaderEpoch),
+    transactional_id: StrBytes,
+    producer: (i64, i16),
+    is_commit: bool,
+    transaction_version: i16,
+    partition: TopicAndPartition,
+}
+
+pub(crate) struct MarkerSender {
+    pub rpc: RpcClient<u64>,
+    request_timeout: Duration,
+    waiting: Vec<Pending>,
+    in_flight: BTreeMap<u64, Vec<Pending>>,
+    last_request: u64,
+    retry_at: Option<Time>,
+}
+
+/// Where a partition's marker goes.
+enum Destination {
+    Leader(BrokerId),
+    /// There is none at the moment.
+    Nowhere,
+    /// The partition does not exist any more.
+    Gone,
+}
+
+impl MarkerSender {
+    pub fn new(world: &World, options: &BrokerOptions) -> MarkerSender {
+        let config = rpc_config(options, "txn-markers", Duration::from_millis(50));
+        MarkerSender {
+            rpc: RpcClient::new(config, world.rng("txn-markers")),
+            request_timeout: options.config.transactions.request_timeout,
+            waiting: Vec::new(),
+            in_flight: BTreeMap::new(),
+            last_request: 0,
+            retry_at: None,
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.rpc.deadline(), self.retry_at])
+    }
+
+    /// Takes on the markers of a transaction, to be sent at once.
+    pub fn add(&mut self, markers: Markers) {
+        let Markers { coordinator, transactional_id, producer, is_commit, transaction_version, partitions } = markers;
+        self.retry_at = None;
+        self.waiting.extend(partitions.into_iter().map(|partition| Pending {
+            coordinator,
+            transactional_id: transactional_id.clone(),
+            producer,
+            is_commit,
+            transaction_version,
+            partition,
+        }));
+    }
+}
+
+impl Broker {
+    fn destination(&self, (topic, index): &TopicAndPartition) -> Destination {
+        let state = self.env.image.topic(topic.as_str()).and_then(|topic| topic.partitions.get(index));
+        match state {
+            None => Destination::Gone,
+            Some(state) if self.env.image.is_active(state.leader) => Destination::Leader(state.leader),
+            Some(_) => Destination::Nowhere,
+        }
+    }
+
+    /// Sends every marker that waits, unless it is too early for another try.
+    pub(super) fn send_markers(&mut self, now: Time, net: &mut Endpoint) {
+        let sender = &self.background.transactions.markers;
+        if sender.waiting.is_empty() || sender.retry_at.is_some_and(|at| at > now) {
+            return;
+        }
+        let sender = &mut self.background.transactions.markers;
+        sender.retry_at = None;
+        let waiting = std::mem::take(&mut sender.waiting);
+        let mut by_leader: BTreeMap<BrokerId, Vec<Pending>> = BTreeMap::new();
+        let (mut homeless, mut gone) = (Vec::new(), Vec::new());
+        for pending in waiting {
+            if !self.background.transactions.coordinator.is_current(pending.coordinator) {
+                // Another coordinator writes them.
+                continue;
+            }
+            match self.destination(&pending.partition) {
+                Destination::Leader(leader) => by_leader.entry(leader).or_default().push(pending),
+                Destination::Nowhere => homeless.push(pending),
+                Destination::Gone => gone.push(pending),
+            }
+        }
+        self.put_off_markers(now, homeless);
+        for (leader, markers) in by_leader {
+            let address = self.env.image.brokers[&leader].endpoint.clone();
+            let sender = &mut self.background.transactions.markers;
+            sender.last_request += 1;
+            let (request, peer) = (request_of(&markers), sender.rpc.peer(&address));
+            sender.in_flight.insert(sender.last_request, markers);
+            let (timeout, tag) = (sender.request_timeout, sender.last_request);
+            sender.rpc.send(now, peer, VERSION, &request, timeout, tag, net);
+        }
+        self.on_marked(now, &gone, net);
+    }
+
+    fn put_off_markers(&mut self, now: Time, mut markers: Vec<Pending>) {
+        if !markers.is_empty() {
+            let sender = &mut self.background.transactions.markers;
+            sender.waiting.append(&mut markers);
+            sender.retry_at = Some(now + RETRY_BACKOFF);
+        }
+    }
+
+    fn on_marked(&mut self, now: Time, marked: &[Pending], net: &mut Endpoint) {
+        for of_transaction in marked.chunk_by(|a, b| a.transactional_id == b.transactional_id) {
+            let first = &of_transaction[0];
+            let partitions: Vec<_> = of_transaction.iter().map(|pending| pending.partition.clone()).collect();
+            self.coordinate_transactions(now, net, |coordinator, moment, logs| {
+                coordinator.on_marked(moment, first.coordinator, &first.transactional_id, &partitions, logs);
+            });
+        }
+    }
+
+    /// `TransactionMarkerRequestCompletionHandler`
+    pub(crate) fn on_marker_replies(&mut self, now: Time, replies: Vec<Completion<u64>>, net: &mut Endpoint) {
+        for reply in replies {
+            let Some(sent) = self.background.transactions.markers.in_flight.remove(&reply.tag) else { continue };
+            let Some(response) = reply.result.ok().and_then(|reply| reply.decode_markers().ok()) else {
+                self.put_off_markers(now, sent);
+                continue;
+            };
+            let defects = self.options.config.defects;
+            let (mut marked, mut again) = (Vec::new(), Vec::new());
+            for pending in sent {
+                match error_of(&response, &pending) {
+                    None | Some(ErrorCode::UnsupportedForMessageFormat | ErrorCode::UnsupportedVersion) => {
+                        marked.push(pending);
+                    }
+                    // The producer or the coordinator has a successor, who ends the transaction.
+                    Some(error @ (ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced)) => {
+                        let id = pending.transactional_id.as_str();
+                        tracing::info!(id, %error, "a transaction is not ended any more");
+                    }
+                    Some(ErrorCode::NotLeaderOrFollower) if defects.has(Defect::RejectedMarkerForgotten) => {}
+                    Some(_) => again.push(pending),
+                }
+            }
+            self.put_off_markers(now, again);
+            self.on_marked(now, &marked, net);
+        }
+    }
+}
+
+/// One marker for all partitions of a transaction.
+fn request_of(markers: &[Pending]) -> WriteMarkers {
+    let of_transaction = markers.chunk_by(|a, b| a.transactional_id == b.transactional_id && a.producer == b.producer);
+    let marker = |of_transaction: &[Pending]| {
+        let by_topic = of_transaction.chunk_by(|a, b| a.partition.0 == b.partition.0);
+        let topic = |of_topic: &[Pending]| {
+            let partitions = of_topic.iter().map(|pending| pending.partition.1).collect();
+            (TopicName(of_topic[0].partition.0.clone()), partitions)
+        };
+        let first = &of_transaction[0];
+        Marker {
+            producer_id: first.producer.0,
+            producer_epoch: first.producer.1,
+            is_commit: first.is_commit,
+            topics: by_topic.map(topic).collect(),
+            coordinator_epoch: first.coordinator.1,
+            transaction_version: first.transaction_version as i8,
+        }
+    };
+    WriteMarkers { markers: of_transaction.map(marker).collect() }
+}
+
+/// What became of a marker; one that the response does not name is taken for not written.
+fn error_of(response: &WriteTxnMarkersResponse, pending: &Pending) -> Option<ErrorCode> {
+    let (topic, index) = &pending.partition;
+    let of_producer = response.markers.iter().filter(|marker| marker.producer_id.0 == pending.producer.0);
+    let topics = of_producer.flat_map(|marker| &marker.topics).filter(|of| of.name.0 == *topic);
+    let mut partitions = topics.flat_map(|topic| &topic.partitions).filter(|of| of.partition_index == *index);
+    match partitions.next() {
+        Some(partition) => ErrorCode::try_from_code(partition.error_code),
+        None => Some(ErrorCode::UnknownServerError),
+    }
+}

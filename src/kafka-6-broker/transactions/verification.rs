@@ -1,0 +1,296 @@
+//! A leader asks the coordinator before it takes a transaction's first batch (`AddPartitionsToTxnManager`,
+//! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`, KIP-890): whether the partition belongs to the transaction, or,
+//! for producers of `transaction.version` 2, that it shall from now on. So a batch that comes late cannot open a transaction
+//! that nobody will end.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_log::VerificationGuard;
+use faultline_log::batch::Header;
+use faultline_protocol::ErrorCode;
+use faultline_protocol::coordinators::{TRANSACTION_TOPIC, partition_for};
+use faultline_protocol::produce::ProduceRequest;
+use faultline_protocol::rpc::{Completion, Reply, RpcClient};
+use faultline_server::ReplyTo;
+use faultline_world::{Endpoint, HostPort, Time, World};
+use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::groups::TransactionalCommit;
+use crate::{Broker, BrokerOptions, Key, rpc_config};
+
+const VERSION: i16 = 5;
+
+/// What the coordinator said of the partitions of one request. Of one that it was not asked about nothing is known.
+#[derive(Default)]
+pub(crate) struct Verified {
+    partitions: Vec<(Key, Result<Option<VerificationGuard>, ErrorCode>)>,
+}
+
+impl Verified {
+    /// The guard to append with, or why nothing may be appended.
+    pub fn of(&self, key: Key) -> Result<Option<VerificationGuard>, ErrorCode> {
+        self.partitions.iter().find(|(of, _)| *of == key).map_or(Ok(None), |(_, verified)| *verified)
+    }
+
+    /// Sets an error for each partition that the coordinator was asked about and has one for.
+    fn note(&mut self, error_of: impl Fn(Key) -> Option<ErrorCode>) {
+        for (key, verified) in self.partitions.iter_mut().filter(|(_, verified)| matches!(verified, Ok(Some(_)))) {
+            if let Some(error) = error_of(*key) {
+                *verified = Err(error);
+            }
+        }
+    }
+}
+
+/// A request that waits for the coordinator.
+enum Subject {
+    Produce(ReplyTo, ProduceRequest),
+    Commit(Box<TransactionalCommit>),
+}
+
+struct Verifying {
+    subject: Subject,
+    transactional_id: StrBytes,
+    producer: (i64, i16),
+    /// The producer has `transaction.version` 2: the partitions are added.
+    adds: bool,
+    /// It knows TRANSACTION_ABORTABLE.
+    knows_abortable: bool,
+    /// With the sequence of the first batch; -1: none.
+    partitions: Vec<(Key, i32)>,
+    since: Time,
+    verified: Verified,
+}
+
+pub(crate) struct Verifications {
+    pub rpc: RpcClient<u64>,
+    request_timeout: Duration,
+    retry_backoff: Duration,
+    retry_backoff_max: Duration,
+    in_flight: BTreeMap<u64, Verifying>,
+    last_request: u64,
+    /// In the order of their times.
+    retries: Vec<(Time, Verifying)>,
+}
+
+impl Verifications {
+    pub fn new(world: &World, options: &BrokerOptions) -> Verifications {
+        let config = &options.config.transactions;
+        let rpc = rpc_config(options, "txn-verification", Duration::from_millis(50));
+        Verifications {
+            rpc: RpcClient::new(rpc, world.rng("txn-verification")),
+            request_timeout: config.request_timeout,
+            retry_backoff: config.add_partitions_retry_backoff,
+            retry_backoff_max: config.add_partitions_retry_backoff_max,
+            in_flight: BTreeMap::new(),
+            last_request: 0,
+            retries: Vec::new(),
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.rpc.deadline(), self.retries.first().map(|(at, _)| *at)])
+    }
+}
+
+impl Broker {
+    /// Asks about the transactional batches of a Produce request. False: it has none.
+    pub(crate) fn verify_produce(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        request: &ProduceRequest,
+        net: &mut Endpoint,
+    ) -> bool {
+        const ADDS_PARTITIONS: i16 = 12;
+        const KNOWS_ABORTABLE: i16 = 11;
+        let Some(transactional_id) = request.transactional_id.clone() else { return false };
+        let (mut partitions, mut producer) = (Vec::new(), None);
+        for topic in &request.topics {
+            let id = self.env.image.topic_ids.get(topic.topic.as_str()).copied();
+            for data in &topic.partitions {
+                let header = data.records.as_ref().and_then(|records| Header::parse(records).ok());
+                let header = header.filter(|header| header.is_transactional() && header.producer_id >= 0);
+                if let (Some(id), Some(header)) = (id, header) {
+                    // A request is of one producer; another's batch is refused for want of a guard.
+                    let own = *producer.get_or_insert((header.producer_id, header.producer_epoch));
+                    if own == (header.producer_id, header.producer_epoch) {
+                        partitions.push(((id, data.index), header.base_sequence));
+                    }
+                }
+            }
+        }
+        let Some(producer) = producer else { return false };
+        let verifying = Verifying {
+            subject: Subject::Produce(to, request.clone()),
+            transactional_id,
+            producer,
+            adds: to.api_version >= ADDS_PARTITIONS,
+            knows_abortable: to.api_version >= KNOWS_ABORTABLE,
+            partitions,
+            since: now,
+            verified: Verified::default(),
+        };
+        self.verify(now, verifying, net);
+        true
+    }
+
+    /// Asks about the partition of `__consumer_offsets` that a transactional commit goes to.
+    pub(crate) fn verify_commit(&mut self, now: Time, key: Key, commit: TransactionalCommit, net: &mut Endpoint) {
+        const ADDS_PARTITIONS: i16 = 5;
+        const KNOWS_ABORTABLE: i16 = 4;
+        let (api_version, request) = (commit.to.api_version, &commit.request);
+        let verifying = Verifying {
+            transactional_id: request.transactional_id.0.clone(),
+            producer: (request.producer_id.0, request.producer_epoch),
+            adds: api_version >= ADDS_PARTITIONS,
+            knows_abortable: api_version >= KNOWS_ABORTABLE,
+            partitions: vec![(key, -1)],
+            since: now,
+            verified: Verified::default(),
+            subject: Subject::Commit(Box::new(commit)),
+        };
+        self.verify(now, verifying, net);
+    }
+
+    fn verify(&mut self, now: Time, mut verifying: Verifying, net: &mut Endpoint) {
+        verifying.verified = Verified::default();
+        if !verifying.adds && !self.options.config.log.transaction_verification {
+            return self.on_verified(now, verifying, net);
+        }
+        let wall_ms = self.world.wall_clock_ms();
+        let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
+        for &(key, sequence) in &verifying.partitions {
+            let guard = match self.partitions.get_mut(&key) {
+                None => Err(self.why_not_here(key)),
+                Some(hosted) if !hosted.partition.is_leader() => Err(ErrorCode::NotLeaderOrFollower),
+                Some(hosted) => {
+                    let producers = hosted.partition.log_mut().producers_mut();
+                    let guard = producers.verify(verifying.producer, sequence, verifying.adds, wall_ms);
+                    guard.map_err(|error| error.error_code())
+                }
+            };
+            verifying.verified.partitions.push((key, guard));
+            if let Ok(Some(_)) = guard {
+                let name = TopicName(StrBytes::from_string(self.env.image.topics[&key.0].name.clone()));
+                match topics.iter_mut().find(|topic| topic.name == name) {
+                    Some(topic) => topic.partitions.push(key.1),
+                    None => {
+                        topics.push(AddPartitionsToTxnTopic::default().with_name(name).with_partitions(vec![key.1]));
+                    }
+                }
+            }
+        }
+        if topics.is_empty() {
+            return self.on_verified(now, verifying, net);
+        }
+        let Some(address) = self.transaction_coordinator(&verifying.transactional_id) else {
+            verifying.verified.note(|_| Some(ErrorCode::CoordinatorNotAvailable));
+            return self.on_verified(now, verifying, net);
+        };
+        let transaction = AddPartitionsToTxnTransaction::default()
+            .with_transactional_id(verifying.transactional_id.clone().into())
+            .with_producer_id(verifying.producer.0.into())
+            .with_producer_epoch(verifying.producer.1)
+            .with_verify_only(!verifying.adds)
+            .with_topics(topics);
+        let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
+        let verifications = &mut self.background.transactions.verifications;
+        verifications.last_request += 1;
+        let (tag, peer) = (verifications.last_request, verifications.rpc.peer(&address));
+        verifications.in_flight.insert(tag, verifying);
+        verifications.rpc.send(now, peer, VERSION, &request, verifications.request_timeout, tag, net);
+    }
+
+    /// Where the coordinator of a transactional id is, as far as we know.
+    fn transaction_coordinator(&self, transactional_id: &str) -> Option<HostPort> {
+        let topic = self.env.image.topic(TRANSACTION_TOPIC)?;
+        let partition = topic.partitions.get(&partition_for(transactional_id, self.transaction_partitions()))?;
+        let leader = Some(partition.leader).filter(|leader| self.env.image.is_active(*leader))?;
+        Some(self.env.image.brokers.get(&leader)?.endpoint.clone())
+    }
+
+    pub(crate) fn on_verification_replies(&mut self, now: Time, replies: Vec<Completion<u64>>, net: &mut Endpoint) {
+        for reply in replies {
+            let Some(mut verifying) = self.background.transactions.verifications.in_flight.remove(&reply.tag) else {
+                continue;
+            };
+            self.note_verified(&mut verifying, reply.result.ok());
+            let verifications = &mut self.background.transactions.verifications;
+            // The producer's last transaction is still ending. It would only ask again.
+            let is_busy = |(_, verified): &(Key, _)| matches!(verified, Err(ErrorCode::ConcurrentTransactions));
+            let may_retry = verifying.adds
+                && matches!(verifying.subject, Subject::Produce(..))
+                && now.since(verifying.since) < verifications.retry_backoff_max;
+            if may_retry && verifying.verified.partitions.iter().any(is_busy) {
+                verifications.retries.push((now + verifications.retry_backoff, verifying));
+            } else {
+                self.on_verified(now, verifying, net);
+            }
+        }
+    }
+
+    fn note_verified(&self, verifying: &mut Verifying, reply: Option<Reply>) {
+        let response = reply.and_then(|reply| reply.decode::<AddPartitionsToTxnRequest>().ok());
+        let Some(response) = response else {
+            return verifying.verified.note(|_| Some(ErrorCode::NetworkException));
+        };
+        if let Some(error) = ErrorCode::try_from_code(response.error_code) {
+            return verifying.verified.note(|_| Some(error));
+        }
+        let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+        let topics: Vec<_> = topics.collect();
+        let knows_abortable = verifying.knows_abortable;
+        verifying.verified.note(|(id, index)| {
+            let name = self.env.image.topics.get(&id).map(|topic| topic.name.as_str());
+            let topic = topics.iter().find(|topic| Some(topic.name.as_str()) == name);
+            let results = topic.map(|topic| &topic.results_by_partition)?;
+            let result = results.iter().find(|result| result.partition_index == index)?;
+            match ErrorCode::try_from_code(result.partition_error_code) {
+                Some(ErrorCode::ProducerFenced) => Some(ErrorCode::InvalidProducerEpoch),
+                Some(ErrorCode::TransactionAbortable) if !knows_abortable => Some(ErrorCode::InvalidTxnState),
+                error => error,
+            }
+        });
+    }
+
+    pub(super) fn retry_verifications(&mut self, now: Time, net: &mut Endpoint) {
+        if self.background.transactions.verifications.retries.first().is_some_and(|(at, _)| *at <= now) {
+            let retries = &mut self.background.transactions.verifications.retries;
+            let due = retries.partition_point(|(at, _)| *at <= now);
+            for (_, verifying) in retries.drain(..due).collect::<Vec<_>>() {
+                self.verify(now, verifying, net);
+            }
+        }
+    }
+
+    fn on_verified(&mut self, now: Time, verifying: Verifying, net: &mut Endpoint) {
+        let Verifying { subject, adds, partitions, mut verified, .. } = verifying;
+        match subject {
+            Subject::Produce(to, request) => {
+                for (_, verified) in &mut verified.partitions {
+                    *verified = verified.map_err(|error| match error {
+                        // Errors of the coordinator that producers do not expect here; this one they retry.
+                        ErrorCode::NetworkException
+                        | ErrorCode::CoordinatorLoadInProgress
+                        | ErrorCode::CoordinatorNotAvailable
+                        | ErrorCode::NotCoordinator => ErrorCode::NotEnoughReplicas,
+                        ErrorCode::ConcurrentTransactions if !adds => ErrorCode::NotEnoughReplicas,
+                        error => error,
+                    });
+                }
+                self.produce(now, to, &request, &verified, net);
+            }
+            Subject::Commit(commit) => {
+                let verified = verified.of(partitions[0].0).map_err(|error| match error {
+                    ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
+                    error => error,
+                });
+                self.commit_in_transaction(now, *commit, verified, net);
+            }
+        }
+    }
+}

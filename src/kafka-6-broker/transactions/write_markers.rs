@@ -1,0 +1,172 @@
+//! WriteTxnMarkers (`KafkaApis.handleWriteTxnMarkersRequest`): the leader of partitions ends a producer's transaction there.
+//! The response waits until the markers are committed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use faultline_log::{Appender, EndMarker};
+use faultline_protocol::markers::{Marker, WriteMarkers};
+use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::{ErrorCode, Offset};
+use faultline_server::ReplyTo;
+use faultline_world::{Endpoint, Time};
+use kafka_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+
+use super::ACKS_ALL;
+use crate::delayed::Delayed;
+use crate::log_dirs::not_here;
+use crate::replica::{Acknowledgement, ReplicaError};
+use crate::{Broker, Key, Partitions, Touched};
+
+/// `request.timeout.ms` of the broker.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A request whose markers wait for their replicas.
+pub(crate) struct DelayedMarkers {
+    to: ReplyTo,
+    written: Vec<Written>,
+    pub deadline: Time,
+}
+
+/// One marker in one partition.
+struct Written {
+    producer_id: i64,
+    topic: TopicName,
+    index: i32,
+    state: MarkerState,
+}
+
+enum MarkerState {
+    /// Until everything below that offset is committed.
+    Waits(Key, Offset),
+    Done(Option<ErrorCode>),
+}
+
+impl DelayedMarkers {
+    pub fn keys(&self) -> impl Iterator<Item = Key> {
+        self.written.iter().filter_map(|written| match written.state {
+            MarkerState::Waits(key, _) => Some(key),
+            MarkerState::Done(_) => None,
+        })
+    }
+
+    /// Settles what can be settled; true once nothing is pending.
+    pub fn is_complete(&mut self, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
+        for written in &mut self.written {
+            let MarkerState::Waits(key, required) = written.state else { continue };
+            let acknowledgement = match partitions.get(&key) {
+                Some(hosted) => hosted.partition.acknowledgement(required),
+                None => Acknowledgement::Failed(not_here(offline, key, ErrorCode::UnknownTopicOrPartition)),
+            };
+            match acknowledgement {
+                Acknowledgement::Waiting => {}
+                Acknowledgement::Done => written.state = MarkerState::Done(None),
+                Acknowledgement::Failed(error) => written.state = MarkerState::Done(Some(error)),
+            }
+        }
+        self.written.iter().all(|written| matches!(written.state, MarkerState::Done(_)))
+    }
+
+    fn response(self) -> WriteTxnMarkersResponse {
+        let mut response = WriteTxnMarkersResponse::default();
+        for Written { producer_id, topic, index, state } in self.written {
+            let error = match state {
+                MarkerState::Done(error) => error,
+                MarkerState::Waits(..) => Some(ErrorCode::RequestTimedOut),
+            };
+            let partition = WritableTxnMarkerPartitionResult::default()
+                .with_partition_index(index)
+                .with_error_code(error.map_or(0, |error| error.code()));
+            let is_next = response.markers.last().is_none_or(|marker| marker.producer_id.0 != producer_id);
+            if is_next {
+                response.markers.push(WritableTxnMarkerResult::default().with_producer_id(producer_id.into()));
+            }
+            let topics = &mut response.markers.last_mut().expect("there is one now").topics;
+            if topics.last().is_none_or(|last| last.name != topic) {
+                topics.push(WritableTxnMarkerTopicResult::default().with_name(topic));
+            }
+            topics.last_mut().expect("there is one now").partitions.push(partition);
+        }
+        response
+    }
+}
+
+impl Broker {
+    pub(crate) fn handle_write_markers(&mut self, now: Time, to: ReplyTo, request: &WriteMarkers, net: &mut Endpoint) {
+        let mut written = Vec::new();
+        for marker in &request.markers {
+            for (topic, partitions) in &marker.topics {
+                for &index in partitions {
+                    let id = self.env.image.topic_ids.get(topic.as_str()).copied();
+                    let state = match self.write_marker(now, marker, id.map(|id| (id, index))) {
+                        Ok((key, end)) => MarkerState::Waits(key, end),
+                        Err(error) => MarkerState::Done(Some(error)),
+                    };
+                    written.push(Written { producer_id: marker.producer_id, topic: topic.clone(), index, state });
+                }
+            }
+        }
+        if self.is_finished {
+            return;
+        }
+        let mut delayed = DelayedMarkers { to, written, deadline: now + TIMEOUT };
+        if delayed.is_complete(&self.partitions, &self.offline) {
+            return self.finish_markers(delayed, net);
+        }
+        let id = self.purgatory.next_id();
+        for key in delayed.keys() {
+            match self.partitions.get_mut(&key) {
+                Some(hosted) => hosted.waiting_produce.push(id),
+                None => self.purgatory.orphan([id].into_iter()),
+            }
+        }
+        self.purgatory.add(id, Delayed::Markers(Box::new(delayed)));
+    }
+
+    /// Appends a marker; returns where the log ends then. In `__consumer_offsets` the group coordinator does it, for which
+    /// committed offsets count from there on.
+    fn write_marker(&mut self, now: Time, marker: &Marker, key: Option<Key>) -> Result<(Key, Offset), ErrorCode> {
+        let key = key.filter(|key| self.partitions.contains_key(key)).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let end = EndMarker { is_commit: marker.is_commit, coordinator_epoch: marker.coordinator_epoch.0 };
+        let producer = (marker.producer_id, marker.producer_epoch);
+        let transaction_version = i16::from(marker.transaction_version);
+        let end = if self.groups.is_of_topic(key) {
+            let end = self.end_group_transaction(now, key.1, producer, (end, transaction_version));
+            end.map_err(|error| match error {
+                ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::CoordinatorLoadInProgress
+                | ErrorCode::NotCoordinator => ErrorCode::NotLeaderOrFollower,
+                error => error,
+            })?
+        } else {
+            let wall_ms = self.world.wall_clock_ms();
+            let batch = end.batch(producer.0, producer.1, wall_ms);
+            let appender = Appender { transaction_version, ..Appender::COORDINATOR };
+            let partition = &mut self.partitions[&key].partition;
+            match partition.append_as_leader(now, &self.env, &batch, (appender, ACKS_ALL), wall_ms) {
+                Ok(append) => {
+                    let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
+                    self.touched.push((key, touched));
+                    append.appended.last_offset + 1
+                }
+                Err(ReplicaError::Refused(error)) => return Err(error),
+                Err(ReplicaError::Io(error)) => return Err(self.storage_failed(now, key, error)),
+            }
+        };
+        let (offset, (producer_id, _), is_commit) = (end + -1, producer, marker.is_commit);
+        let partition = *self.partitions[&key].partition.topic_partition();
+        let ended = LogEvent::TransactionEnded { offset, producer_id, is_commit };
+        self.env.observe(now, Observation::Log(partition, ended));
+        Ok((key, end))
+    }
+
+    pub(crate) fn finish_markers(&mut self, delayed: DelayedMarkers, net: &mut Endpoint) {
+        /// The response did not change with version 2.
+        const VERSION: i16 = 1;
+        let to = ReplyTo { api_version: VERSION, ..delayed.to };
+        self.connections.respond::<WriteTxnMarkersRequest>(to, &delayed.response(), net);
+    }
+}

@@ -1,0 +1,94 @@
+//! What a controller responds whether it is active or not: it describes itself and its quorum to tools with
+//! `--bootstrap-controller` (KIP-919), and it rejects requests that only the active controller serves.
+
+use bytes::Bytes;
+use faultline_protocol::wire::{RequestFrame, encode_response};
+use faultline_protocol::{BrokerId, ErrorCode, Voter};
+use faultline_server::{EndpointType, Node, Rejectable};
+use faultline_world::HostPort;
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, ApiKey, AssignReplicasToDirsRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+    EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, RemoveRaftVoterRequest,
+    UnregisterBrokerRequest, UpdateFeaturesRequest,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::{Asked, Controller, ControllerConfig, SERVED, ServeError, Served, envelope};
+
+impl Controller {
+    pub(super) fn node(&self) -> Node<'_> {
+        let ControllerConfig { cluster_id, node_id, broker: config, .. } = &self.config;
+        Node { served: &SERVED, cluster_id, id: *node_id, image: &self.state.image, config }
+    }
+
+    /// Names the configured controllers, and the leader among them. Kafka names those that have registered.
+    pub(super) fn describe_cluster(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let controller = |(id, address): &(BrokerId, HostPort)| {
+            DescribeClusterBroker::default()
+                .with_broker_id(id.0.into())
+                .with_host(StrBytes::from_string(address.host.clone()))
+                .with_port(address.port.into())
+                .with_rack(None)
+        };
+        let controllers = self.config.controllers.iter().map(controller).collect();
+        let leader = self.quorum.leader().unwrap_or(BrokerId::NONE);
+        let response = self.node().describe_cluster(&frame.body()?, EndpointType::Controller, controllers, leader);
+        let response = encode_response::<DescribeClusterRequest>(&response, frame.api_version, frame.correlation_id)?;
+        Ok(Served::Response(response.into()))
+    }
+
+    pub(super) fn describe_configs(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let ControllerConfig { node_id, controllers, listen, log_dir, .. } = &self.config;
+        let mut identity = faultline_server::identity(*node_id, controllers);
+        identity.extend([
+            ("process.roles", "controller".to_owned()),
+            ("listeners", format!("{}://{}:{}", Voter::LISTENER, listen.host, listen.port)),
+            ("log.dirs", self.disk.volume(log_dir).path),
+        ]);
+        let response = self.node().describe_configs(&frame.body()?, identity);
+        let response = encode_response::<DescribeConfigsRequest>(&response, frame.api_version, frame.correlation_id)?;
+        Ok(Served::Response(response.into()))
+    }
+}
+
+/// The response of a controller that is not active. `None` if the request cannot be read.
+pub(super) fn not_controller(Asked { key, request, .. }: &Asked) -> Option<Bytes> {
+    let reject = match key {
+        ApiKey::Envelope => {
+            let response = EnvelopeResponse::default().with_error_code(ErrorCode::NotController.code());
+            return Some(envelope(&response, request.correlation_id));
+        }
+        ApiKey::AddRaftVoter => rejected::<AddRaftVoterRequest>,
+        ApiKey::AllocateProducerIds => rejected::<AllocateProducerIdsRequest>,
+        ApiKey::AlterClientQuotas => rejected::<AlterClientQuotasRequest>,
+        ApiKey::AlterConfigs => rejected::<AlterConfigsRequest>,
+        ApiKey::AlterPartition => rejected::<AlterPartitionRequest>,
+        ApiKey::AlterPartitionReassignments => rejected::<AlterPartitionReassignmentsRequest>,
+        ApiKey::AssignReplicasToDirs => rejected::<AssignReplicasToDirsRequest>,
+        ApiKey::BrokerHeartbeat => rejected::<BrokerHeartbeatRequest>,
+        ApiKey::BrokerRegistration => rejected::<BrokerRegistrationRequest>,
+        ApiKey::CreatePartitions => rejected::<CreatePartitionsRequest>,
+        ApiKey::CreateTopics => rejected::<CreateTopicsRequest>,
+        ApiKey::DeleteTopics => rejected::<DeleteTopicsRequest>,
+        ApiKey::DescribeQuorum => rejected::<DescribeQuorumRequest>,
+        ApiKey::ElectLeaders => rejected::<ElectLeadersRequest>,
+        ApiKey::IncrementalAlterConfigs => rejected::<IncrementalAlterConfigsRequest>,
+        ApiKey::ListPartitionReassignments => rejected::<ListPartitionReassignmentsRequest>,
+        ApiKey::RemoveRaftVoter => rejected::<RemoveRaftVoterRequest>,
+        ApiKey::UnregisterBroker => rejected::<UnregisterBrokerRequest>,
+        ApiKey::UpdateFeatures => rejected::<UpdateFeaturesRequest>,
+        _ => return None,
+    };
+    // In Kafka, the raft client responds to these and not the controller.
+    let is_of_quorum = matches!(key, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter | ApiKey::DescribeQuorum);
+    reject(request, if is_of_quorum { ErrorCode::NotLeaderOrFollower } else { ErrorCode::NotController })
+}
+
+fn rejected<R: Rejectable>(request: &RequestFrame, error: ErrorCode) -> Option<Bytes> {
+    let response = request.body::<R>().ok()?.rejected(error, request.api_version);
+    encode_response::<R>(&response, request.api_version, request.correlation_id).ok()
+}

@@ -1,0 +1,849 @@
+//! The controller: owner of the cluster's metadata (Kafka's `QuorumController` with its managers, over
+//! `KafkaRaftClient`). It registers brokers, watches their sessions, elects leaders and keeps topics.
+//!
+//! Every change takes the same steps: *decide* (plain functions on [`state::ControllerState`] that return records),
+//! *append* to the metadata log, *flush*, *commit* (the high watermark passes the records), *replay* them into the
+//! state, *answer*.
+//!
+//! One of the controllers is active: the leader of their [`quorum`](crate::quorum), to which `raft` is the way. The others
+//! replay what is committed, and take over when they are elected. A decision waits until the one before it is committed.
+//! Kafka decides on what is not committed yet, and goes back when it is deposed.
+//!
+//! It knows nothing of producers, consumers or replicas' logs. Brokers read its log with Fetch.
+
+mod clients;
+mod cluster;
+mod configs;
+mod features;
+mod heartbeats;
+mod metadata_log;
+mod observed;
+mod partition_change;
+mod partitions;
+mod placement;
+mod producer_ids;
+pub mod quorum;
+mod quotas;
+mod raft;
+mod reassignments;
+mod replication;
+mod state;
+mod topics;
+mod voters;
+
+#[cfg(test)]
+mod script_tests;
+#[cfg(test)]
+mod simulation_tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_config::BrokerConfig;
+use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
+use faultline_log::batch::crc32c;
+use faultline_protocol::observe::{BrokerEvent, Observation, Observer, QuorumEvent};
+use faultline_protocol::wire::{RequestFrame, WireError, encode_response};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ReplicaKey, Voter};
+use faultline_server::metadata::{CLUSTER_ID, ImageChanges, MetadataImage, MetadataRecord, Snapshot};
+use faultline_server::{Connections, ReplyTo};
+use faultline_world::name::Name;
+use faultline_world::{BytesList, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World};
+use heartbeats::BrokerControlState;
+use kafka_protocol::messages::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
+    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse, EnvelopeRequest,
+    EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
+};
+use kafka_protocol::protocol::Request;
+pub use metadata_log::inspect;
+use metadata_log::{LoggedRecord, MetadataLog};
+pub use observed::Before;
+use raft::{MetadataFetch, Peers};
+use rand::RngExt;
+use state::{ControllerState, Decision};
+use uuid::Uuid;
+
+use crate::quorum::{Identity, LogEnd, Outgoing, Quorum};
+
+/// `Topic.CLUSTER_METADATA_TOPIC_NAME`
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+/// `Uuid.METADATA_TOPIC_ID`
+pub const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
+
+/// Served APIs: (key, lowest, highest version).
+const SERVED: [(ApiKey, i16, i16); 29] = [
+    (ApiKey::Envelope, 0, 0),
+    (ApiKey::Fetch, 12, 18),
+    (ApiKey::FetchSnapshot, 0, 1),
+    (ApiKey::Vote, 0, 2),
+    (ApiKey::BeginQuorumEpoch, 0, 1),
+    (ApiKey::EndQuorumEpoch, 0, 1),
+    (ApiKey::AddRaftVoter, 0, 1),
+    (ApiKey::RemoveRaftVoter, 0, 0),
+    (ApiKey::UpdateRaftVoter, 0, 0),
+    (ApiKey::ApiVersions, 0, 5),
+    (ApiKey::CreateTopics, 2, 7),
+    (ApiKey::DeleteTopics, 1, 6),
+    (ApiKey::CreatePartitions, 0, 3),
+    (ApiKey::IncrementalAlterConfigs, 0, 1),
+    (ApiKey::AlterPartitionReassignments, 0, 1),
+    (ApiKey::ListPartitionReassignments, 0, 0),
+    (ApiKey::AlterConfigs, 0, 2),
+    (ApiKey::ElectLeaders, 0, 2),
+    (ApiKey::AlterPartition, 2, 3),
+    (ApiKey::BrokerRegistration, 0, 4),
+    (ApiKey::BrokerHeartbeat, 0, 1),
+    (ApiKey::AllocateProducerIds, 0, 0),
+    (ApiKey::AssignReplicasToDirs, 0, 0),
+    (ApiKey::DescribeQuorum, 0, 2),
+    (ApiKey::UpdateFeatures, 0, 2),
+    (ApiKey::UnregisterBroker, 0, 0),
+    (ApiKey::AlterClientQuotas, 0, 1),
+    (ApiKey::DescribeCluster, 0, 2),
+    (ApiKey::DescribeConfigs, 1, 4),
+];
+
+/// A check that had more to do than fits into one batch goes on after this (`QuorumController`).
+const CHECK_AGAIN_AFTER: Duration = Duration::from_millis(10);
+
+/// How one controller is set up.
+#[derive(Clone, Debug)]
+pub struct ControllerConfig {
+    pub cluster_id: String,
+    pub node_id: BrokerId,
+    /// Where it listens. The host is the machine's name in observations.
+    pub listen: HostPort,
+    /// It listens elsewhere after the next start, so the metadata log keeps the address that it has.
+    pub is_address_temporary: bool,
+    /// All controllers, this one included. With `kraft.version` 0 they are the voters (`controller.quorum.voters`).
+    pub controllers: Vec<(BrokerId, HostPort)>,
+    /// Cluster-wide settings: of these the controller uses sessions, elections and topic defaults.
+    pub broker: BrokerConfig,
+    /// Directory of the metadata log (`metadata.log.dir`).
+    pub log_dir: String,
+    /// All brokers that the log names have ended, so nobody waits for the end of their sessions.
+    pub are_brokers_dead: bool,
+}
+
+impl ControllerConfig {
+    /// For one of `controllers`, in a cluster of our own.
+    pub fn new(node_id: BrokerId, controllers: &[(BrokerId, HostPort)], broker: BrokerConfig, log_dir: &str) -> Self {
+        let (_, listen) = controllers.iter().find(|(id, _)| *id == node_id).expect("it is one of the controllers");
+        ControllerConfig {
+            cluster_id: CLUSTER_ID.to_owned(),
+            node_id,
+            listen: listen.clone(),
+            is_address_temporary: false,
+            controllers: controllers.to_vec(),
+            broker,
+            log_dir: log_dir.to_owned(),
+            are_brokers_dead: false,
+        }
+    }
+
+    fn open_log(&self, world: &World, directory: Option<Uuid>) -> io::Result<MetadataLog> {
+        let new_id = || directory.unwrap_or_else(|| random_uuid(&mut world.rng("directory-id")));
+        let place = (&world.disk(), self.log_dir.as_str());
+        MetadataLog::open(place, world.now(), new_id, &self.broker.metadata_log, self.broker.defects)
+    }
+
+    /// Prepares the directory of a new cluster, as `kafka-storage format` does. `voters`: those of `kraft.version` 1.
+    pub fn format(&self, world: &World, voters: Option<Vec<Voter>>) -> io::Result<()> {
+        let own = voters.iter().flatten().find(|voter| voter.id == self.node_id).map(|voter| voter.directory);
+        let mut records = features::initial_levels(&self.broker);
+        for feature in [GROUP_VERSION, TRANSACTION_VERSION] {
+            records.push(features::feature_level(feature, MetadataImage::default().level_of(feature, &self.broker)));
+        }
+        self.open_log(world, own)?.write_bootstrap(&Snapshot {
+            last_timestamp_ms: world.wall_clock_ms(),
+            voters,
+            records,
+        })
+    }
+}
+
+/// These controllers with new directory ids (`kafka-storage format --initial-controllers`).
+pub fn initial_voters(controllers: &[(BrokerId, HostPort)], mut rng: Rng) -> Vec<Voter> {
+    let voter = |(id, endpoint)| Voter { id, directory: random_uuid(&mut rng), endpoint };
+    controllers.iter().cloned().map(voter).collect()
+}
+
+/// What a response needs to know of its request.
+struct Asked {
+    key: ApiKey,
+    to: ReplyTo,
+    request: RequestFrame,
+}
+
+/// A response that is given once everything up to `offset` is committed (`DeferredEventQueue`).
+struct Deferred {
+    offset: Offset,
+    conn: ConnId,
+    response: BytesList,
+}
+
+/// A Fetch at the end of the log that waits for records (`fetchPurgatory`).
+struct ParkedFetch {
+    conn: ConnId,
+    wanted: MetadataFetch,
+    api_version: i16,
+    correlation_id: i32,
+    deadline: Time,
+}
+
+/// What became of a request.
+enum Served {
+    Response(BytesList),
+    /// The response comes later.
+    Later,
+    /// It is served once the last decision is committed.
+    Waits,
+    /// Only the active controller serves it.
+    NotController,
+}
+
+/// Why a request got no response.
+#[derive(Debug, thiserror::Error)]
+enum ServeError {
+    /// The connection is closed.
+    #[error(transparent)]
+    Wire(#[from] WireError),
+    /// The controller stops: it must not decide on what it cannot write down.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// The controller process.
+pub struct Controller {
+    world: World,
+    disk: Disk,
+    config: ControllerConfig,
+    /// Name in observations.
+    machine: Name,
+    observer: Observer,
+    log: MetadataLog,
+    quorum: Quorum,
+    peers: Peers,
+    /// The voters, unless the log names others.
+    initial_voters: Vec<Voter>,
+    /// The request that waits for a change of the voters.
+    changing: Option<voters::Changing>,
+    state: ControllerState,
+    /// It has begun an epoch of the quorum, and has not been deposed.
+    is_elected: bool,
+    /// It leads the quorum, and has replayed all that was committed before.
+    is_active: bool,
+    topic_ids: Rng,
+    /// In the log, and not replayed: not committed, as far as it knows.
+    uncommitted: VecDeque<LoggedRecord>,
+    /// Changes by records before this one were observed by an earlier run.
+    observes_from: Offset,
+    deferred: VecDeque<Deferred>,
+    /// Requests to other controllers that wait for the disk, in the order in which they leave.
+    held: VecDeque<(Outgoing, IoWait)>,
+    fetches: Vec<ParkedFetch>,
+    connections: Connections,
+    /// The request of each connection that is being served.
+    asked: BTreeMap<ConnId, Asked>,
+    /// Requests that wait for a commit.
+    waiting: Vec<(ConnId, Bytes)>,
+    /// When leaders are balanced and unclean leaders elected next; `None`: nothing to do, or switched off.
+    balance_at: Option<Time>,
+    elect_unclean_at: Option<Time>,
+    /// Something changed that the two checks depend on.
+    reschedule_checks: bool,
+    is_finished: bool,
+}
+
+impl Controller {
+    /// Opens the metadata log and takes its place in the quorum. The only voter is active at once, in a new leader epoch.
+    /// Every broker known to a new active controller gets a fresh session: it takes a whole session timeout until a dead
+    /// broker is fenced.
+    pub fn open(world: World, config: ControllerConfig, observer: Observer) -> io::Result<Controller> {
+        let (now, log) = (world.now(), config.open_log(&world, None)?);
+        let (settings, rng) = (config.broker.quorum.clone(), world.rng("quorum"));
+        let mut state = ControllerState::new(config.broker.clone());
+        if config.are_brokers_dead {
+            state.dead_before = log.end_offset();
+        }
+        let snapshot =
+            log.latest_snapshot().map(|end| log.load_snapshot(end).map(|snapshot| (end, snapshot))).transpose()?;
+        if let Some((end, snapshot)) = &snapshot {
+            state.load(MetadataImage::of_snapshot(snapshot, end.offset, end.epoch));
+        }
+        let uncommitted = log.read_from(Offset(state.image.next_offset))?.into();
+        let initial_voters =
+            log.bootstrap()?.and_then(|formatted| formatted.voters).unwrap_or_else(|| voters::configured(&config));
+        let identity = Identity {
+            key: ReplicaKey { id: config.node_id, directory: log.directory_id },
+            endpoint: (!config.is_address_temporary).then(|| config.listen.clone()),
+            bootstrap: config.controllers.iter().map(|(id, _)| *id).collect(),
+        };
+        let voters = voters::latest(&uncommitted, &state.image, &initial_voters);
+        let quorum = Quorum::open(now, identity, voters, log.election(), log.end(), settings, rng);
+        // A single thread waits for the disk, and requests are read meanwhile.
+        let mut connections = Connections::new(world.disk(), usize::MAX);
+        connections.enable();
+        let mut controller = Controller {
+            topic_ids: world.rng("topic-id"),
+            disk: world.disk(),
+            machine: config.listen.host.as_str().into(),
+            observer,
+            state,
+            is_elected: false,
+            is_active: false,
+            // Several controllers may each know of a change first. A single one has observed all of it.
+            observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
+            peers: Peers::new(&world, &config),
+            initial_voters,
+            changing: None,
+            world,
+            config,
+            log,
+            quorum,
+            uncommitted,
+            deferred: VecDeque::new(),
+            held: VecDeque::new(),
+            fetches: Vec::new(),
+            connections,
+            asked: BTreeMap::new(),
+            waiting: Vec::new(),
+            balance_at: None,
+            elect_unclean_at: None,
+            reschedule_checks: true,
+            is_finished: false,
+        };
+        controller.store_election()?;
+        if let Some((end, snapshot)) = snapshot {
+            controller.observe_snapshot(now, end, snapshot);
+        }
+        controller.observe_log(now);
+        if controller.quorum.is_leader() {
+            controller.begin_epoch(now)?;
+            controller.commit(now)?;
+        }
+        controller.schedule_checks(now);
+        // Nobody waits for what a start takes.
+        controller.disk.take_wait();
+        Ok(controller)
+    }
+
+    /// It may decide: everything before is committed.
+    fn can_decide(&self) -> bool {
+        self.is_active && self.uncommitted.is_empty()
+    }
+
+    /// Step two: appends the records of one decision. No-op for none.
+    fn append(&mut self, records: Vec<MetadataRecord>) -> io::Result<()> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        assert!(self.can_decide(), "a decision sees the effects of all before it");
+        self.append_in_epoch(records)
+    }
+
+    fn append_in_epoch(&mut self, records: Vec<MetadataRecord>) -> io::Result<()> {
+        let epoch = self.quorum.epoch();
+        let base_offset = self.log.append(&records, epoch, self.world.wall_clock_ms())?;
+        let records = (base_offset.0..).map(Offset).zip(records);
+        self.uncommitted.extend(records.map(|(offset, record)| (offset, epoch, record)));
+        Ok(())
+    }
+
+    /// Steps three to five: flushes, and replays what is known to be committed.
+    fn commit(&mut self, now: Time) -> io::Result<()> {
+        if self.log.is_dirty() {
+            self.log.flush()?;
+            self.quorum.appended(self.log.end());
+            self.observe_log(now);
+        }
+        let high_watermark = self.committed();
+        self.log.commit(high_watermark);
+        while let Some((offset, epoch, record)) = self.uncommitted.pop_front_if(|(offset, ..)| *offset < high_watermark)
+        {
+            self.observe_commit(now, offset, epoch);
+            let before = Before::of(&self.state.image, &record);
+            let mut changes = ImageChanges::default();
+            self.state.replay(offset, epoch, &record, &mut changes);
+            if offset >= self.observes_from {
+                let observe = |event| self.observe(now, Observation::Controller(event));
+                before.state_change(&self.state.image, &record, &changes, observe);
+            }
+        }
+        if self.log.is_snapshot_due(now) && self.state.image.next_offset == high_watermark.0 {
+            self.write_snapshot(now)?;
+        }
+        if !self.is_active && self.quorum.is_leader() && self.quorum.high_watermark().is_some() {
+            self.is_active = true;
+            self.state.activate(now);
+        }
+        self.reschedule_checks = true;
+        Ok(())
+    }
+
+    /// Everything committed is in the image, so that a snapshot of it can stand for the log before.
+    fn write_snapshot(&mut self, now: Time) -> io::Result<()> {
+        let image = &self.state.image;
+        let end = LogEnd { epoch: LeaderEpoch(image.last_epoch), offset: Offset(image.next_offset) };
+        let wall_clock_ms = self.world.wall_clock_ms();
+        let voters = image.voters.clone();
+        let snapshot = Snapshot { last_timestamp_ms: wall_clock_ms, voters, records: image.records() };
+        self.log.write_snapshot(now, end, &snapshot, wall_clock_ms)?;
+        self.observe_snapshot(now, end, snapshot);
+        Ok(())
+    }
+
+    /// Begins with what a snapshot says instead of the records that it stands for.
+    fn load_snapshot(&mut self, now: Time, end: LogEnd) -> io::Result<()> {
+        let snapshot = self.log.load_snapshot(end)?;
+        self.state.load(MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch));
+        self.observe_snapshot(now, end, snapshot);
+        Ok(())
+    }
+
+    fn observe_snapshot(&self, now: Time, end: LogEnd, snapshot: Snapshot) {
+        if self.is_alone() {
+            return;
+        }
+        // Other controllers write the same at another time.
+        let content = Snapshot { last_timestamp_ms: 0, ..snapshot }.encode(end.epoch, 0);
+        let LogEnd { offset, epoch: last_epoch } = end;
+        self.observe_quorum(now, QuorumEvent::Snapshot { offset, last_epoch, crc: crc32c(&content) });
+    }
+
+    /// Records before it are committed, as far as it knows.
+    fn committed(&self) -> Offset {
+        self.quorum.high_watermark().unwrap_or(Offset::ZERO)
+    }
+
+    fn has_to_commit(&self) -> bool {
+        let committed = self.committed();
+        self.log.is_dirty() || self.uncommitted.front().is_some_and(|(offset, ..)| *offset < committed)
+    }
+
+    fn observe(&self, now: Time, observation: Observation) {
+        (self.observer)(now, self.machine, observation);
+    }
+
+    /// Serves and commits until nothing is left to do now.
+    fn advance(&mut self, net: &mut Endpoint) {
+        while !self.is_finished {
+            let now = self.world.now();
+            if let Err(e) = self.follow_quorum(now, net) {
+                return self.halt(&e);
+            }
+            if self.has_to_commit() {
+                match self.commit(now) {
+                    Ok(()) => self.respond_to_committed(net),
+                    Err(e) => self.halt(&e),
+                }
+            } else if let Some((conn, frame)) = self.connections.next_runnable() {
+                self.serve_next(now, conn, frame, net);
+            } else {
+                self.schedule_checks(now);
+                return;
+            }
+        }
+    }
+
+    /// A controller that cannot write its log halts, as Kafka's does on a fatal fault.
+    fn halt(&mut self, error: &dyn std::error::Error) {
+        tracing::error!("controller {} halts: {error}", self.config.node_id);
+        self.is_finished = true;
+    }
+
+    /// Step six: answers, and fetches that have something to read now.
+    fn respond_to_committed(&mut self, net: &mut Endpoint) {
+        let high_watermark = self.committed();
+        while let Some(deferred) = self.deferred.pop_front_if(|d| d.offset < high_watermark) {
+            self.respond(deferred.conn, deferred.response, net);
+        }
+        if self.uncommitted.is_empty() {
+            self.resume_waiting();
+        }
+        let (end, high_watermark) = (self.log.end_offset(), self.high_watermark());
+        self.complete_fetches(net, |fetch| fetch.wanted.has_news(end, high_watermark));
+    }
+
+    fn complete_fetches(&mut self, net: &mut Endpoint, is_due: impl Fn(&ParkedFetch) -> bool) {
+        let (due, parked) = std::mem::take(&mut self.fetches).into_iter().partition(is_due);
+        self.fetches = parked;
+        for fetch in due {
+            match self.read(self.world.now(), &fetch.wanted) {
+                Ok(read) => {
+                    let response = self.fetch_response(&fetch.wanted, read, fetch.api_version, fetch.correlation_id);
+                    self.respond(fetch.conn, response, net);
+                }
+                Err(e) => return self.halt(&e),
+            }
+        }
+    }
+
+    /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an envelope
+    /// gets its response in an envelope.
+    fn respond(&mut self, conn: ConnId, response: impl Into<BytesList>, net: &mut Endpoint) {
+        let Some(Asked { key, to, .. }) = self.asked.remove(&conn) else { return };
+        let mut response = response.into();
+        if key == ApiKey::Envelope {
+            let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
+            response = envelope(&data, to.correlation_id).into();
+        }
+        self.connections.delay(to.conn, self.take_backlog());
+        self.connections.respond_with(to, response, net);
+    }
+
+    /// Responds that this controller is not active. The sender has to find the active one, and to ask again.
+    fn refuse(&mut self, conn: ConnId, net: &mut Endpoint) {
+        let Some(asked) = self.asked.remove(&conn) else { return };
+        let Some(response) = clients::not_controller(&asked) else { return self.close(conn, net) };
+        self.connections.delay(conn, self.take_backlog());
+        self.connections.respond_with(asked.to, response.into(), net);
+    }
+
+    /// What the next message waits for: all disk calls so far, and earlier messages. Kafka's raft client appends, flushes and
+    /// responds in one thread.
+    fn take_backlog(&self) -> Option<IoWait> {
+        let earlier = IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait));
+        IoWait::both(earlier, self.disk.take_wait())
+    }
+
+    fn send_after_disk(&mut self, request: Outgoing, net: &mut Endpoint) {
+        match self.take_backlog() {
+            None => self.send(request, net),
+            Some(wait) => self.held.push_back((request, wait)),
+        }
+    }
+
+    /// Sends the messages that no longer wait for the disk.
+    fn release(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        self.connections.release(now, net);
+        while let Some((request, _)) = self.held.pop_front_if(|(_, wait)| self.disk.is_over(now, *wait)) {
+            self.send(request, net);
+        }
+    }
+
+    fn resume_waiting(&mut self) {
+        self.waiting.drain(..).for_each(|(conn, frame)| self.connections.put_back(conn, frame));
+    }
+
+    fn receive(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
+        self.connections.put_off(conn, frame, net);
+        // It had sent too many requests.
+        if !self.connections.owns(conn) {
+            self.forget(conn);
+        }
+    }
+
+    fn close(&mut self, conn: ConnId, net: &mut Endpoint) {
+        net.close(conn);
+        self.forget(conn);
+    }
+
+    fn forget(&mut self, conn: ConnId) {
+        self.connections.forget(conn);
+        self.asked.remove(&conn);
+        self.fetches.retain(|f| f.conn != conn);
+        self.deferred.retain(|d| d.conn != conn);
+    }
+
+    fn serve_next(&mut self, now: Time, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
+        match self.serve(now, conn, frame.clone()) {
+            Ok(Served::Response(response)) => self.respond(conn, response, net),
+            Ok(Served::Later) => {}
+            Ok(Served::Waits) => {
+                self.asked.remove(&conn);
+                self.waiting.push((conn, frame));
+            }
+            Ok(Served::NotController) => self.refuse(conn, net),
+            Err(ServeError::Wire(e)) => {
+                tracing::warn!("controller {} closes a connection: {e}", self.config.node_id);
+                self.close(conn, net);
+            }
+            Err(ServeError::Io(e)) => self.halt(&e),
+        }
+    }
+
+    fn serve(&mut self, now: Time, conn: ConnId, frame: Bytes) -> Result<Served, ServeError> {
+        let request = RequestFrame::decode(frame)?;
+        let unserved = || WireError { what: "request", reason: format!("API key {}", request.api_key) };
+        let key = faultline_server::api_of(&SERVED, &request).ok_or_else(unserved)?;
+        let to = ReplyTo { conn, api_version: request.api_version, correlation_id: request.correlation_id };
+        let is_in_envelope = self.asked.contains_key(&conn);
+        self.asked.entry(conn).or_insert_with(|| Asked { key, to, request: request.clone() });
+        match key {
+            ApiKey::ApiVersions => Ok(Served::Response(self.node().api_versions(&request)?.into())),
+            ApiKey::DescribeCluster => self.describe_cluster(&request),
+            ApiKey::DescribeConfigs => self.describe_configs(&request),
+            // What a client has asked a broker (KIP-590).
+            ApiKey::Envelope if !is_in_envelope => {
+                let envelope: EnvelopeRequest = request.body()?;
+                self.serve(now, conn, envelope.request_data)
+            }
+            ApiKey::Fetch => self.fetch(now, conn, &request),
+            ApiKey::FetchSnapshot => self.fetch_snapshot(now, &request),
+            ApiKey::Vote | ApiKey::BeginQuorumEpoch | ApiKey::EndQuorumEpoch => self.serve_voter(now, key, &request),
+            ApiKey::UpdateRaftVoter => self.update_voter(now, &request),
+            _ if !self.is_active => Ok(Served::NotController),
+            ApiKey::AddRaftVoter => self.add_voter(now, conn, &request),
+            ApiKey::RemoveRaftVoter => self.remove_voter(now, conn, &request),
+            _ if !self.can_decide() => Ok(Served::Waits),
+            ApiKey::BrokerRegistration => self.broker_registration(now, conn, &request),
+            ApiKey::BrokerHeartbeat => self.broker_heartbeat(now, conn, &request),
+            ApiKey::AlterPartition => self.alter_partition(conn, &request),
+            ApiKey::AssignReplicasToDirs => self.assign_replicas_to_dirs(conn, &request),
+            ApiKey::AllocateProducerIds => self.allocate_producer_ids(conn, &request),
+            ApiKey::ElectLeaders => self.elect_leaders(conn, &request),
+            ApiKey::CreateTopics => self.create_topics(conn, &request),
+            ApiKey::DeleteTopics => self.delete_topics(conn, &request),
+            ApiKey::CreatePartitions => self.create_partitions(conn, &request),
+            ApiKey::IncrementalAlterConfigs => {
+                let decision = configs::incremental_alter_configs(&self.state, &request.body()?);
+                self.submit::<IncrementalAlterConfigsRequest>(conn, &request, decision)
+            }
+            ApiKey::AlterConfigs => {
+                let decision = configs::alter_configs(&self.state, &request.body()?);
+                self.submit::<AlterConfigsRequest>(conn, &request, decision)
+            }
+            ApiKey::AlterPartitionReassignments => {
+                let decision = reassignments::alter_partition_reassignments(&self.state, &request.body()?);
+                self.submit::<AlterPartitionReassignmentsRequest>(conn, &request, decision)
+            }
+            ApiKey::ListPartitionReassignments => {
+                let decision = reassignments::list_partition_reassignments(&self.state, &request.body()?);
+                self.submit::<ListPartitionReassignmentsRequest>(conn, &request, decision)
+            }
+            ApiKey::DescribeQuorum => {
+                let response = self.describe_quorum(now, &request.body()?, request.api_version);
+                self.submit::<DescribeQuorumRequest>(conn, &request, Decision::read_only(response))
+            }
+            ApiKey::UpdateFeatures => self.update_features(now, conn, &request),
+            ApiKey::UnregisterBroker => {
+                let decision = cluster::unregister_broker(&self.state, &request.body()?);
+                self.submit::<UnregisterBrokerRequest>(conn, &request, decision)
+            }
+            ApiKey::AlterClientQuotas => {
+                let decision = quotas::alter_client_quotas(&self.state, &request.body()?);
+                self.submit::<AlterClientQuotasRequest>(conn, &request, decision)
+            }
+            _ => Err(ServeError::Wire(unserved())),
+        }
+    }
+
+    /// Appends a decision's records and defers its response until they are committed; without records the response waits
+    /// for what is not committed yet (`ControllerWriteEvent.run`).
+    fn submit<R: Request>(
+        &mut self,
+        conn: ConnId,
+        request: &RequestFrame,
+        decision: Decision<R::Response>,
+    ) -> Result<Served, ServeError> {
+        let encoded = encode_response::<R>(&decision.response, request.api_version, request.correlation_id)?;
+        self.append(decision.records)?;
+        let Some((offset, ..)) = self.uncommitted.back() else {
+            return Ok(Served::Response(encoded.into()));
+        };
+        assert!(self.deferred.back().is_none_or(|last| last.offset <= *offset), "answers wait in order");
+        self.deferred.push_back(Deferred { offset: *offset, conn, response: encoded.into() });
+        Ok(Served::Later)
+    }
+
+    fn broker_registration(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let request: BrokerRegistrationRequest = frame.body()?;
+        let decision = cluster::register_broker(&mut self.state, now, self.log.end_offset(), &request);
+        let decision = decision
+            .unwrap_or_else(|e| Decision::read_only(BrokerRegistrationResponse::default().with_error_code(e.code())));
+        self.submit::<BrokerRegistrationRequest>(conn, frame, decision)
+    }
+
+    fn broker_heartbeat(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let request: BrokerHeartbeatRequest = frame.body()?;
+        match replication::process_broker_heartbeat(&mut self.state, now, &request) {
+            Ok(Decision { records, response: heartbeat }) => {
+                let decision = Decision { records, response: heartbeat.response };
+                let served = self.submit::<BrokerHeartbeatRequest>(conn, frame, decision)?;
+                if heartbeat.next == BrokerControlState::ControlledShutdown {
+                    let last_offset = self.log.end_offset() + -1;
+                    let broker = BrokerId(request.broker_id.0);
+                    self.state.heartbeats.maybe_update_controlled_shutdown_offset(broker, last_offset);
+                }
+                Ok(served)
+            }
+            Err(e) => {
+                let response = BrokerHeartbeatResponse::default().with_error_code(e.code());
+                self.submit::<BrokerHeartbeatRequest>(conn, frame, Decision::read_only(response))
+            }
+        }
+    }
+
+    fn alter_partition(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = replication::alter_partition(&self.state, &frame.body()?, frame.api_version);
+        let decision = decision
+            .unwrap_or_else(|e| Decision::read_only(AlterPartitionResponse::default().with_error_code(e.code())));
+        self.submit::<AlterPartitionRequest>(conn, frame, decision)
+    }
+
+    fn assign_replicas_to_dirs(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = replication::assign_replicas_to_dirs(&self.state, &frame.body()?);
+        let decision = decision
+            .unwrap_or_else(|e| Decision::read_only(AssignReplicasToDirsResponse::default().with_error_code(e.code())));
+        self.submit::<AssignReplicasToDirsRequest>(conn, frame, decision)
+    }
+
+    fn allocate_producer_ids(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = producer_ids::allocate_producer_ids(&self.state, &frame.body()?);
+        let decision = decision
+            .unwrap_or_else(|e| Decision::read_only(AllocateProducerIdsResponse::default().with_error_code(e.code())));
+        self.submit::<AllocateProducerIdsRequest>(conn, frame, decision)
+    }
+
+    fn elect_leaders(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = replication::elect_leaders(&self.state, &frame.body()?);
+        let decision =
+            decision.unwrap_or_else(|e| Decision::read_only(ElectLeadersResponse::default().with_error_code(e.code())));
+        self.submit::<ElectLeadersRequest>(conn, frame, decision)
+    }
+
+    fn create_topics(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let topic_ids = &mut self.topic_ids;
+        let decision = topics::create_topics(&self.state, &frame.body()?, || random_uuid(topic_ids));
+        self.submit::<CreateTopicsRequest>(conn, frame, decision)
+    }
+
+    fn delete_topics(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = topics::delete_topics(&self.state, &frame.body()?, frame.api_version);
+        self.submit::<DeleteTopicsRequest>(conn, frame, decision)
+    }
+
+    fn create_partitions(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let decision = partitions::create_partitions(&self.state, &frame.body()?);
+        self.submit::<CreatePartitionsRequest>(conn, frame, decision)
+    }
+
+    /// As after every write event of `QuorumController`: both checks run only while there is something for them to do.
+    fn schedule_checks(&mut self, now: Time) {
+        if !std::mem::take(&mut self.reschedule_checks) || !self.is_active {
+            return;
+        }
+        let config = &self.config.broker;
+        if self.balance_at.is_none()
+            && config.auto_leader_rebalance_enable
+            && replication::are_partition_leaders_imbalanced(&self.state)
+        {
+            self.balance_at = Some(now + config.leader_imbalance_check_interval);
+        }
+        if self.elect_unclean_at.is_none() && replication::are_some_partitions_leaderless(&self.state) {
+            self.elect_unclean_at = Some(now + config.unclean_leader_election_interval);
+        }
+    }
+
+    /// Fences brokers whose session has ended, one by one, and runs the two checks when they are due.
+    fn run_due(&mut self, now: Time) -> io::Result<()> {
+        while self.can_decide() {
+            let records = replication::maybe_fence_one_stale_broker(&mut self.state, now);
+            if records.is_empty() {
+                break;
+            }
+            self.append(records)?;
+            self.commit(now)?;
+        }
+        if self.can_decide() && self.balance_at.take_if(|at| *at <= now).is_some() {
+            let records = replication::maybe_balance_partition_leaders(&self.state);
+            self.balance_at = check_again(now, &records);
+            self.append(records)?;
+            self.commit(now)?;
+        }
+        if self.can_decide() && self.elect_unclean_at.take_if(|at| *at <= now).is_some() {
+            let records = replication::maybe_elect_unclean_leaders(&self.state);
+            self.elect_unclean_at = check_again(now, &records);
+            self.append(records)?;
+            self.commit(now)?;
+        }
+        Ok(())
+    }
+
+    fn shut_down(&mut self, now: Time) {
+        match self.log.close() {
+            Ok(()) => {
+                self.observe(now, Observation::Broker(BrokerEvent::CleanShutdown));
+                self.is_finished = true;
+            }
+            Err(e) => self.halt(&e),
+        }
+    }
+}
+
+fn check_again(now: Time, records: &[MetadataRecord]) -> Option<Time> {
+    (records.len() >= replication::MAX_ELECTIONS_PER_CHECK).then(|| now + CHECK_AGAIN_AFTER)
+}
+
+/// An envelope with a response, or with why there is none.
+fn envelope(response: &EnvelopeResponse, correlation_id: i32) -> Bytes {
+    encode_response::<EnvelopeRequest>(response, 0, correlation_id).expect("it has room for any response")
+}
+
+fn random_uuid(rng: &mut Rng) -> Uuid {
+    uuid::Builder::from_random_bytes(rng.random()).into_uuid()
+}
+
+impl Process for Controller {
+    fn start(&mut self, net: &mut Endpoint) {
+        self.advance(net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        let now = self.world.now();
+        if !self.on_voter_event(now, &mut event, net) {
+            match event {
+                Event::Accepted(conn) => self.connections.open(conn, net),
+                Event::Frame(conn, frame) => self.receive(conn, frame.into_bytes(), net),
+                Event::Closed(conn) => self.forget(conn),
+                Event::Connected(_) => {}
+                Event::IoReady => self.release(net),
+                Event::Terminate => self.quorum.shut_down(now),
+            }
+        }
+        if self.quorum.is_shut_down(now) {
+            return self.shut_down(now);
+        }
+        self.advance(net);
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        self.release(net);
+        self.on_voters_timer(now, net);
+        if self.quorum.is_shut_down(now) {
+            return self.shut_down(now);
+        }
+        match self.run_due(now) {
+            Ok(()) => {
+                self.respond_to_committed(net);
+                self.complete_fetches(net, |fetch| fetch.deadline <= now);
+                self.advance(net);
+            }
+            Err(e) => self.halt(&e),
+        }
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        let fetches = self.fetches.iter().map(|f| f.deadline);
+        // While a decision waits for its commit, there is no other.
+        let checks = [self.state.heartbeats.next_check(), self.balance_at, self.elect_unclean_at];
+        let checks = checks.into_iter().flatten().filter(|_| self.can_decide());
+        // Those behind the first one wait for at least as long.
+        let first = self.held.front().and_then(|(_, wait)| self.disk.over_at(*wait));
+        let others = [self.quorum.deadline(), self.peers.deadline(), self.connections.deadline(), first];
+        fetches.chain(checks).chain(others.into_iter().flatten()).min()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.is_finished
+    }
+}

@@ -1,0 +1,590 @@
+//! `__cluster_metadata-0` on this controller's disk, with its snapshots, and the quorum's state beside it (`KafkaRaftLog`,
+//! `FileQuorumStateStore`). Who leads, and what is committed, is decided in [`quorum`](crate::quorum).
+
+use std::collections::BTreeMap;
+use std::io;
+
+use bytes::Bytes;
+use faultline_config::MetadataLogConfig;
+use faultline_log::{AppendError, Log, LogConfig, METADATA_LOG, ReadError, open_metadata_log, uuid_text};
+use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::observe::LogStartReason;
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, ReplicaKey};
+use faultline_server::metadata::{
+    ImageChanges, MetadataImage, MetadataRecord, Snapshot, decode_records, encode_records, split_batch,
+};
+use faultline_world::{BytesList, Disk, Time};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::quorum::{ElectionState, LogEnd, VoterSet};
+
+/// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES` and `MAX_FETCH_SIZE_BYTES`
+const MAX_BATCH_BYTES: usize = 8 << 20;
+
+/// The log with its snapshots, and what was last stored of the quorum's state.
+pub struct MetadataLog {
+    disk: Disk,
+    /// Path of the log's directory.
+    dir: String,
+    config: MetadataLogConfig,
+    quorum_state: QuorumStateFile,
+    election: Option<ElectionState>,
+    pub directory_id: Uuid,
+    log: Log,
+    /// By where the log ended that they stand for.
+    snapshots: BTreeMap<LogEnd, SnapshotFile>,
+    /// Appended since the last snapshot.
+    new_bytes: u64,
+    snapshot_at: Time,
+    /// Records were appended since the last flush.
+    is_dirty: bool,
+    defects: Defects,
+}
+
+#[derive(Clone, Copy)]
+struct SnapshotFile {
+    bytes: u64,
+    /// Of the last record that it stands for.
+    last_timestamp_ms: i64,
+}
+
+/// A piece of a snapshot's file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SnapshotPiece {
+    /// Of the whole file.
+    pub file_bytes: u64,
+    pub content: Bytes,
+}
+
+/// A record with where it stands.
+pub type LoggedRecord = (Offset, LeaderEpoch, MetadataRecord);
+
+/// What a follower or observer gets for its fetch offset.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Fetched {
+    /// Whole batches; empty at the end of the log.
+    Records(BytesList),
+    /// The fetcher's log is not a prefix of ours: the last of its epochs that we know ends at `end_offset`.
+    Diverging { epoch: LeaderEpoch, end_offset: Offset },
+    /// What the fetcher lacks is only in a snapshot.
+    Snapshot(LogEnd),
+}
+
+impl MetadataLog {
+    /// Opens the log in `path`, creating it on first use. `new_id` makes the directory's id.
+    pub fn open(
+        (disk, path): (&Disk, &str),
+        now: Time,
+        new_id: impl FnOnce() -> Uuid,
+        config: &MetadataLogConfig,
+        defects: Defects,
+    ) -> io::Result<MetadataLog> {
+        let log_config = LogConfig {
+            max_message_bytes: MAX_BATCH_BYTES as u64,
+            segment_bytes: config.segment_bytes,
+            segment_ms: config.segment_ms,
+            // The log is shortened only after a snapshot.
+            retention_bytes: -1,
+            retention_ms: -1,
+            file_delete_delay_ms: 0,
+            ..LogConfig::default()
+        };
+        let (log, directory_id) = open_metadata_log(disk, path, super::METADATA_TOPIC_ID, log_config, new_id)?;
+        let dir = format!("{path}/{METADATA_LOG}");
+        let quorum_state = QuorumStateFile { disk: disk.clone(), dir: dir.clone() };
+        let election = quorum_state.read()?.map(|state| state.election());
+        let snapshots = recover_snapshots(disk, &dir, log.log_start())?;
+        let mut log = MetadataLog {
+            disk: disk.clone(),
+            dir,
+            config: config.clone(),
+            quorum_state,
+            election,
+            directory_id,
+            log,
+            snapshots,
+            new_bytes: 0,
+            snapshot_at: now,
+            is_dirty: false,
+            defects,
+        };
+        // It was fetched, and the process ended before the log was cut.
+        log.truncate_to_latest_snapshot()?;
+        let (start, latest) = (log.start_offset(), log.latest_snapshot());
+        if start > Offset::ZERO && latest.is_none_or(|latest| latest.offset < start) {
+            let reason = format!("{}: the log begins at {start}, and there is no snapshot of what was before", log.dir);
+            return Err(invalid_data(reason));
+        }
+        Ok(log)
+    }
+
+    /// What was last stored of the quorum's state; `None`: nothing ever.
+    pub fn election(&self) -> Option<ElectionState> {
+        self.election
+    }
+
+    /// Stores the quorum's state durably, if it has changed.
+    pub fn store_election(&mut self, election: ElectionState, voters: &VoterSet) -> io::Result<()> {
+        if self.election != Some(election) {
+            self.quorum_state.write(&QuorumState::new(election, voters))?;
+            self.election = Some(election);
+        }
+        Ok(())
+    }
+
+    /// An empty log continues its snapshot (`lastFetchedEpoch`).
+    pub fn end(&self) -> LogEnd {
+        let epoch = match self.log.latest_epoch() {
+            LeaderEpoch::NONE => self.latest_snapshot().map_or(LeaderEpoch(0), |latest| latest.epoch),
+            epoch => epoch,
+        };
+        LogEnd { epoch, offset: self.log.log_end() }
+    }
+
+    /// Offset that the next record gets.
+    pub fn end_offset(&self) -> Offset {
+        self.log.log_end()
+    }
+
+    pub fn start_offset(&self) -> Offset {
+        self.log.log_start()
+    }
+
+    /// Records were appended since the last flush.
+    pub fn is_dirty(&self) -> bool {
+        self.is_dirty
+    }
+
+    /// Appends `records`, at least one, as one batch: a decision is never half in the log. Returns the offset of the
+    /// first one.
+    pub fn append(&mut self, records: &[MetadataRecord], epoch: LeaderEpoch, timestamp_ms: i64) -> io::Result<Offset> {
+        let base_offset = self.end_offset();
+        assert!(self.log.latest_epoch() <= epoch, "each leader begins a new epoch");
+        let batch = encode_records(records, base_offset, epoch, timestamp_ms);
+        let appended = self.log.append_as_leader(&batch, epoch, timestamp_ms).map_err(append_error)?;
+        assert_eq!(appended.base_offset, base_offset, "offsets are given out here");
+        self.new_bytes += batch.len() as u64;
+        self.is_dirty = true;
+        Ok(base_offset)
+    }
+
+    /// Appends and flushes what the leader sent, and returns the new records.
+    pub fn append_as_follower(&mut self, batches: &Bytes, timestamp_ms: i64) -> io::Result<Vec<LoggedRecord>> {
+        let end = self.end_offset();
+        self.log.append_as_follower(batches, timestamp_ms).map_err(append_error)?;
+        self.new_bytes += batches.len() as u64;
+        self.flush()?;
+        let records = decode_records(batches).map_err(invalid_data)?;
+        Ok(records.into_iter().filter(|(offset, ..)| (end..self.end_offset()).contains(offset)).collect())
+    }
+
+    /// Removes what the leader does not have. One truncation may not suffice (`KafkaRaftLog.truncateToEndOffset`).
+    pub fn truncate_to_end_of(&mut self, epoch: LeaderEpoch, end_offset: Offset) -> io::Result<()> {
+        let to = match self.log.epochs().end_offset_for(epoch, self.end_offset()) {
+            Some((known, end)) if known == epoch => end.min(end_offset),
+            Some((_, end)) => end,
+            None => self.end_offset(),
+        };
+        self.log.truncate_to(to).map(drop)
+    }
+
+    /// Makes everything appended durable.
+    pub fn flush(&mut self) -> io::Result<()> {
+        // What is answered before it is on disk may be taken back.
+        if !self.defects.has(Defect::MetadataNoFsync) {
+            self.log.flush()?;
+        }
+        self.is_dirty = false;
+        Ok(())
+    }
+
+    /// Everything before `offset` is committed.
+    pub fn commit(&mut self, offset: Offset) {
+        self.log.maybe_increment_high_watermark(offset);
+    }
+
+    /// What follows `fetch_offset`, for a fetcher whose last record has `last_fetched_epoch`
+    /// (`RaftLog.validateOffsetAndEpoch`). [`LeaderEpoch::NONE`]: it does not say, and divergence is found only
+    /// when it has more than we have. It gets nothing from `up_to` on.
+    pub fn read(&self, fetch_offset: Offset, last_fetched_epoch: LeaderEpoch, up_to: Offset) -> io::Result<Fetched> {
+        if let (Some(earliest), Some(latest)) = (self.snapshots.keys().next(), self.latest_snapshot()) {
+            let start = self.start_offset();
+            let is_other = last_fetched_epoch != LeaderEpoch::NONE
+                && (last_fetched_epoch < earliest.epoch
+                    || fetch_offset == start && last_fetched_epoch != earliest.epoch);
+            // With an empty log, a snapshot is always the shorter way (`KafkaRaftClient.tryCompleteFetchRequest`).
+            if fetch_offset == Offset::ZERO || fetch_offset < start || is_other {
+                return Ok(Fetched::Snapshot(latest));
+            }
+        }
+        let end = self.end();
+        let known_end = match last_fetched_epoch {
+            _ if fetch_offset == Offset::ZERO => None,
+            LeaderEpoch::NONE if fetch_offset <= end.offset => None,
+            LeaderEpoch::NONE => Some(end),
+            epoch => {
+                let known = self.log.epochs().end_offset_for(epoch, end.offset);
+                let known = known.map_or(end, |(epoch, offset)| LogEnd { epoch, offset });
+                (known.epoch != epoch || known.offset < fetch_offset).then_some(known)
+            }
+        };
+        if let Some(LogEnd { epoch, offset }) = known_end {
+            return Ok(Fetched::Diverging { epoch, end_offset: offset });
+        }
+        if fetch_offset >= up_to {
+            return Ok(Fetched::Records(BytesList::new()));
+        }
+        self.log.read(fetch_offset, up_to, MAX_BATCH_BYTES, true).map(Fetched::Records).map_err(read_error)
+    }
+
+    /// Every record from `from` on.
+    pub fn read_from(&self, mut from: Offset) -> io::Result<Vec<LoggedRecord>> {
+        let (mut records, log) = (Vec::new(), &self.log);
+        while from < log.log_end() {
+            let bytes = log.read(from, log.log_end(), MAX_BATCH_BYTES, true).map_err(read_error)?;
+            let batch = decode_records(&bytes.into_bytes()).map_err(invalid_data)?;
+            let last = batch.last().ok_or_else(|| invalid_data(format!("no record at offset {from}")))?;
+            from = last.0 + 1;
+            records.extend(batch);
+        }
+        Ok(records)
+    }
+
+    // Snapshots (KIP-630).
+
+    pub fn latest_snapshot(&self) -> Option<LogEnd> {
+        self.snapshots.keys().next_back().copied()
+    }
+
+    pub fn load_snapshot(&self, snapshot: LogEnd) -> io::Result<Snapshot> {
+        let file = self.disk.open(&self.snapshot_path(snapshot))?;
+        let content = file.read_at(0, file.len() as usize)?;
+        Snapshot::decode(&content).map_err(|reason| invalid_data(format!("{}: {reason}", self.snapshot_path(snapshot))))
+    }
+
+    /// There is so much new metadata that it is time for a snapshot (`SnapshotGenerator.publishLogDelta`).
+    pub fn is_snapshot_due(&self, now: Time) -> bool {
+        let interval = self.config.snapshot_interval;
+        self.new_bytes >= self.config.bytes_between_snapshots
+            || self.new_bytes > 0 && !interval.is_zero() && now.since(self.snapshot_at) >= interval
+    }
+
+    /// Writes the snapshot that stands for the log before `end`, and deletes what need not be kept any more. Nobody waits for
+    /// the disk: in Kafka a thread of its own does this.
+    pub fn write_snapshot(
+        &mut self,
+        now: Time,
+        end: LogEnd,
+        snapshot: &Snapshot,
+        wall_clock_ms: i64,
+    ) -> io::Result<()> {
+        (self.new_bytes, self.snapshot_at) = (0, now);
+        if self.snapshots.contains_key(&end) {
+            return Ok(());
+        }
+        self.disk.clone().in_background(|| {
+            self.write_partial(end, snapshot, wall_clock_ms)?;
+            self.keep_snapshot(end)?;
+            self.delete_oldest(now, wall_clock_ms)
+        })
+    }
+
+    fn write_partial(&self, end: LogEnd, snapshot: &Snapshot, wall_clock_ms: i64) -> io::Result<()> {
+        let mut file = self.disk.create(&self.partial_path(end))?;
+        file.append(&snapshot.encode(end.epoch, wall_clock_ms))?;
+        file.sync()
+    }
+
+    /// The voters and features that the directory was formatted with.
+    pub fn bootstrap(&self) -> io::Result<Option<Snapshot>> {
+        self.disk.exists(&self.snapshot_path(BOOTSTRAP)).then(|| self.load_snapshot(BOOTSTRAP)).transpose()
+    }
+
+    pub fn write_bootstrap(&mut self, snapshot: &Snapshot) -> io::Result<()> {
+        self.write_partial(BOOTSTRAP, snapshot, snapshot.last_timestamp_ms)?;
+        self.keep_snapshot(BOOTSTRAP)?;
+        self.snapshots.remove(&BOOTSTRAP);
+        Ok(())
+    }
+
+    /// The file is complete and durable: gives it its name.
+    fn keep_snapshot(&mut self, end: LogEnd) -> io::Result<()> {
+        self.disk.rename(&self.partial_path(end), &self.snapshot_path(end))?;
+        self.disk.sync_dir(&self.dir)?;
+        self.snapshots.insert(end, SnapshotFile::read(&self.disk, &self.snapshot_path(end))?);
+        Ok(())
+    }
+
+    /// Deletes the oldest snapshots, and the log before the next one, while there is too much or they are too old
+    /// (`KafkaRaftLog.maybeClean`). The latest snapshot stays.
+    fn delete_oldest(&mut self, now: Time, wall_clock_ms: i64) -> io::Result<()> {
+        let MetadataLogConfig { retention_bytes, retention_ms, .. } = self.config;
+        loop {
+            let mut snapshots = self.snapshots.iter();
+            let (Some((_, &oldest)), Some((&next, _))) = (snapshots.next(), snapshots.next()) else { return Ok(()) };
+            let bytes = self.log.size_bytes() + self.snapshots.values().map(|snapshot| snapshot.bytes).sum::<u64>();
+            let is_too_much = u64::try_from(retention_bytes).is_ok_and(|max| bytes > max);
+            let is_too_old = retention_ms >= 0 && wall_clock_ms.saturating_sub(oldest.last_timestamp_ms) > retention_ms;
+            if !is_too_much && !is_too_old {
+                return Ok(());
+            }
+            self.log.increment_log_start(next.offset, LogStartReason::RetentionSize)?;
+            self.log.delete_old_segments(now, wall_clock_ms)?;
+            self.log.remove_deleted_files(now)?;
+            self.forget_snapshots_before(next)?;
+        }
+    }
+
+    fn forget_snapshots_before(&mut self, kept: LogEnd) -> io::Result<()> {
+        while let Some(oldest) = self.snapshots.keys().next().copied().filter(|oldest| *oldest < kept) {
+            self.snapshots.remove(&oldest);
+            self.disk.remove_file(&self.snapshot_path(oldest))?;
+        }
+        Ok(())
+    }
+
+    /// A piece of a snapshot for a controller or broker that fetches it.
+    pub fn read_snapshot(
+        &self,
+        snapshot: LogEnd,
+        position: i64,
+        bytes_max: usize,
+    ) -> io::Result<Result<SnapshotPiece, ErrorCode>> {
+        let Some(&SnapshotFile { bytes: file_bytes, .. }) = self.snapshots.get(&snapshot) else {
+            return Ok(Err(ErrorCode::SnapshotNotFound));
+        };
+        let Some(position) = u64::try_from(position).ok().filter(|position| *position < file_bytes) else {
+            return Ok(Err(ErrorCode::PositionOutOfRange));
+        };
+        let content = self.disk.open(&self.snapshot_path(snapshot))?.read_at(position, bytes_max)?;
+        Ok(Ok(SnapshotPiece { file_bytes, content }))
+    }
+
+    /// Stores a piece of a snapshot that the leader sent, and returns where the next one begins. `None`: that was the last one,
+    /// and the log continues the snapshot now.
+    pub fn store_piece(&mut self, end: LogEnd, position: u64, piece: &SnapshotPiece) -> io::Result<Option<u64>> {
+        let path = self.partial_path(end);
+        let mut file = if position == 0 { self.disk.create(&path)? } else { self.disk.open(&path)? };
+        file.append(&piece.content)?;
+        if file.len() < piece.file_bytes {
+            return Ok(Some(file.len()));
+        }
+        if end <= self.end() {
+            // `KafkaRaftClient.handleFetchSnapshotResponse` stops as well.
+            return Err(invalid_data(format!("the leader sent a snapshot up to {}, which is in our log", end.offset)));
+        }
+        file.sync()?;
+        self.keep_snapshot(end)?;
+        self.new_bytes = 0;
+        self.truncate_to_latest_snapshot()?;
+        Ok(None)
+    }
+
+    /// A log that ends before the latest snapshot begins again behind it.
+    fn truncate_to_latest_snapshot(&mut self) -> io::Result<()> {
+        let ours = LogEnd { epoch: self.log.latest_epoch().max(LeaderEpoch(0)), offset: self.end_offset() };
+        let Some(latest) = self.latest_snapshot().filter(|latest| *latest > ours) else { return Ok(()) };
+        self.log.truncate_fully_and_start_at(latest.offset)?;
+        self.forget_snapshots_before(latest)
+    }
+
+    fn snapshot_path(&self, end: LogEnd) -> String {
+        format!("{}/{:020}-{:010}{SNAPSHOT_SUFFIX}", self.dir, end.offset.0, end.epoch.0)
+    }
+
+    fn partial_path(&self, end: LogEnd) -> String {
+        format!("{}{PARTIAL_SUFFIX}", self.snapshot_path(end))
+    }
+
+    /// Orderly stop.
+    pub fn close(&mut self) -> io::Result<()> {
+        self.log.close()
+    }
+}
+
+/// `Snapshots.SUFFIX`
+const SNAPSHOT_SUFFIX: &str = ".checkpoint";
+/// What follows [`SNAPSHOT_SUFFIX`] while a snapshot is written or fetched.
+const PARTIAL_SUFFIX: &str = ".part";
+/// And when Kafka is about to delete it.
+const DELETED_SUFFIX: &str = ".deleted";
+/// What `kafka-storage format` wrote for the first leader (`Snapshots.BOOTSTRAP_SNAPSHOT_ID`). It stands for nothing of the log.
+const BOOTSTRAP: LogEnd = LogEnd { epoch: LeaderEpoch(0), offset: Offset::ZERO };
+/// The first batch of a snapshot is shorter, unless there are hundreds of voters.
+const HEADER_BYTES_MAX: usize = 64 << 10;
+
+impl SnapshotFile {
+    fn read(disk: &Disk, path: &str) -> io::Result<SnapshotFile> {
+        let file = disk.open(path)?;
+        let last_timestamp_ms = Snapshot::read_timestamp(&file.read_at(0, HEADER_BYTES_MAX)?);
+        let last_timestamp_ms = last_timestamp_ms.ok_or_else(|| invalid_data(format!("{path} is no snapshot")))?;
+        Ok(SnapshotFile { bytes: file.len(), last_timestamp_ms })
+    }
+}
+
+/// The snapshots in the log's directory. Removes those that are not complete, or below the log's start
+/// (`KafkaRaftLog.recoverSnapshots`).
+fn recover_snapshots(disk: &Disk, dir: &str, log_start: Offset) -> io::Result<BTreeMap<LogEnd, SnapshotFile>> {
+    let mut snapshots = BTreeMap::new();
+    for name in disk.read_dir(dir)? {
+        let path = format!("{dir}/{name}");
+        let is_left_over = |suffix: &str| name.strip_suffix(suffix).is_some_and(|name| name.ends_with(SNAPSHOT_SUFFIX));
+        if is_left_over(PARTIAL_SUFFIX) || is_left_over(DELETED_SUFFIX) {
+            disk.remove_file(&path)?;
+            continue;
+        }
+        let Some(end) = snapshot_end(&name) else { continue };
+        match end {
+            BOOTSTRAP => {}
+            end if end.offset < log_start => disk.remove_file(&path)?,
+            end => drop(snapshots.insert(end, SnapshotFile::read(disk, &path)?)),
+        }
+    }
+    Ok(snapshots)
+}
+
+fn snapshot_end(file: &str) -> Option<LogEnd> {
+    let (offset, epoch) = file.strip_suffix(SNAPSHOT_SUFFIX)?.split_once('-')?;
+    Some(LogEnd { epoch: LeaderEpoch(epoch.parse().ok()?), offset: Offset(offset.parse().ok()?) })
+}
+
+/// What the metadata log in `path` says, committed or not, and the ids of the voters if it knows them. It changes no file.
+pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<BrokerId>)> {
+    let dir = format!("{path}/{METADATA_LOG}");
+    let read = |name: &str| disk.open(&format!("{dir}/{name}")).and_then(|file| file.read_at(0, file.len() as usize));
+    let mut names = disk.read_dir(&dir)?;
+    names.sort();
+    let mut image = MetadataImage::default();
+    if let Some((end, name)) = names.iter().filter_map(|name| Some((snapshot_end(name)?, name))).max() {
+        let snapshot = Snapshot::decode(&read(name)?).map_err(|reason| invalid_data(format!("{name}: {reason}")))?;
+        image = MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch);
+    }
+    for name in names.iter().filter(|name| name.ends_with(".log")) {
+        let mut rest = read(name)?;
+        // A crash may have torn the last batch. The controller recovers from that, and reports any other damage.
+        while let Ok(Some(batch)) = split_batch(&mut rest)
+            && let Ok(records) = decode_records(&batch)
+        {
+            for (offset, epoch, record) in records {
+                if offset.0 == image.next_offset {
+                    image.apply(offset, epoch, &record, &mut ImageChanges::default());
+                }
+            }
+        }
+    }
+    let configured = QuorumStateFile { disk: disk.clone(), dir }.read()?.and_then(|state| state.current_voters);
+    let voters = match &image.voters {
+        Some(voters) => voters.iter().map(|voter| voter.id).collect(),
+        None => configured.iter().flatten().map(|voter| BrokerId(voter.voter_id)).collect(),
+    };
+    Ok((image, voters))
+}
+
+fn append_error(error: AppendError) -> io::Error {
+    match error {
+        AppendError::Io(e) => e,
+        AppendError::Batch(_)
+        | AppendError::Producer(_)
+        | AppendError::TooLarge { .. }
+        | AppendError::BeyondSegment { .. }
+        | AppendError::OutOfOrder { .. } => invalid_data(error),
+    }
+}
+
+fn read_error(error: ReadError) -> io::Error {
+    match error {
+        ReadError::Io(e) => e,
+        ReadError::OutOfRange { .. } => invalid_data(error),
+    }
+}
+
+fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}
+
+/// `QuorumStateData`, version 0 as with `kraft.version` 0, where the voters are configured and do not change. Version 1 has
+/// fewer fields, and says which disk got the vote.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct QuorumState {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster_id: Option<String>,
+    leader_id: i32,
+    leader_epoch: i32,
+    voted_id: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    voted_directory_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    applied_offset: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    current_voters: Option<Vec<Voter>>,
+    #[serde(rename = "data_version")]
+    data_version: i16,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Voter {
+    voter_id: i32,
+}
+
+impl QuorumState {
+    fn new(election: ElectionState, voters: &VoterSet) -> QuorumState {
+        let id_of = |voter: Option<BrokerId>| voter.unwrap_or(BrokerId::NONE).0;
+        let is_static = !voters.is_dynamic();
+        let directory = election.voted.map_or(Uuid::nil(), |voted| voted.directory);
+        QuorumState {
+            cluster_id: is_static.then(String::new),
+            leader_id: id_of(election.leader),
+            leader_epoch: election.epoch.0,
+            voted_id: id_of(election.voted.map(|voted| voted.id)),
+            voted_directory_id: (!is_static).then(|| uuid_text::encode(directory)),
+            applied_offset: is_static.then_some(0),
+            current_voters: is_static
+                .then(|| voters.voters.iter().map(|voter| Voter { voter_id: voter.id.0 }).collect()),
+            data_version: (!is_static).into(),
+        }
+    }
+
+    fn election(&self) -> ElectionState {
+        let directory = self.voted_directory_id.as_deref().and_then(uuid_text::decode).unwrap_or_default();
+        let voter = |id| Some(BrokerId(id)).filter(|id| *id != BrokerId::NONE);
+        ElectionState {
+            epoch: LeaderEpoch(self.leader_epoch),
+            leader: voter(self.leader_id),
+            voted: voter(self.voted_id).map(|id| ReplicaKey { id, directory }),
+        }
+    }
+}
+
+/// `quorum-state` in the log's directory (`FileQuorumStateStore`).
+struct QuorumStateFile {
+    disk: Disk,
+    dir: String,
+}
+
+impl QuorumStateFile {
+    fn path(&self) -> String {
+        format!("{}/quorum-state", self.dir)
+    }
+
+    fn read(&self) -> io::Result<Option<QuorumState>> {
+        if !self.disk.exists(&self.path()) {
+            return Ok(None);
+        }
+        let file = self.disk.open(&self.path())?;
+        let content = file.read_at(0, file.len() as usize)?;
+        serde_json::from_slice(&content).map(Some).map_err(invalid_data)
+    }
+
+    /// Replaces the file at once and durably: a leader epoch must never be used twice.
+    fn write(&self, state: &QuorumState) -> io::Result<()> {
+        let temporary = format!("{}.tmp", self.path());
+        let mut file = self.disk.create(&temporary)?;
+        file.append(&serde_json::to_vec(state).map_err(invalid_data)?)?;
+        file.sync()?;
+        self.disk.rename(&temporary, &self.path())?;
+        self.disk.sync_dir(&self.dir)
+    }
+}

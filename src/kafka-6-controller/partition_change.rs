@@ -1,0 +1,231 @@
+//! One partition's next state: replicas, leader, ISR, eligible leader replicas, leader recovery (Kafka's
+//! `PartitionChangeBuilder`). Pure: state in, record out.
+
+use faultline_config::MetadataVersion;
+use faultline_protocol::BrokerId;
+use faultline_server::metadata::{MetadataRecord, PartitionChange, PartitionState, TopicImage};
+use uuid::Uuid;
+
+use super::reassignments::Reassignment;
+use super::state::ControllerState;
+
+/// How far an election may go.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Election {
+    /// The preferred replica if it is in the ISR, else whatever keeps the partition online.
+    Preferred,
+    /// The current leader if it still may lead, else the first in-sync replica in replica order.
+    Online,
+    /// As online, and as a last resort any live replica: acknowledged records may be lost.
+    Unclean,
+}
+
+/// The outcome of an election; `leader` is [`BrokerId::NONE`] if nobody may lead.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Elected {
+    leader: BrokerId,
+    unclean: bool,
+}
+
+/// Builds the record that takes a partition to its next state.
+pub struct PartitionChangeBuilder<'a, F> {
+    partition: &'a PartitionState,
+    is_acceptable_leader: F,
+    /// Below this size of the ISR those who leave it stay eligible (`min.insync.replicas`); `None` where eligible leader
+    /// replicas are off (KIP-966).
+    elr_below: Option<usize>,
+    election: Election,
+    metadata_version: MetadataVersion,
+    target_isr: Vec<BrokerId>,
+    target_elr: Vec<BrokerId>,
+    /// It came back from a stop that was not orderly, and may have lost committed records.
+    unclean_shutdown: Option<BrokerId>,
+    target_leader_recovering: bool,
+    target: Reassignment,
+    /// Log directories that differ from those that the partition has.
+    directories: Vec<(BrokerId, Uuid)>,
+}
+
+impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
+    /// `is_acceptable_leader`: the broker is alive, neither fenced nor shutting down.
+    pub fn new(
+        partition: &'a PartitionState,
+        (state, topic): (&ControllerState, &TopicImage),
+        is_acceptable_leader: F,
+    ) -> PartitionChangeBuilder<'a, F> {
+        PartitionChangeBuilder {
+            partition,
+            is_acceptable_leader,
+            elr_below: state.elr_below(topic),
+            metadata_version: state.image.metadata_version(),
+            election: Election::Online,
+            target_isr: partition.isr.clone(),
+            target_elr: partition.elr.clone(),
+            unclean_shutdown: None,
+            target_leader_recovering: partition.leader_recovering,
+            target: Reassignment::of(partition),
+            directories: Vec::new(),
+        }
+    }
+
+    pub fn election(mut self, election: Election) -> Self {
+        self.election = election;
+        self
+    }
+
+    /// The ISR that the partition shall have. If its last member goes, the partition has no leader. Without eligible leader
+    /// replicas the ISR then stays as it is, so that this member can be elected again.
+    pub fn target_isr(mut self, isr: Vec<BrokerId>) -> Self {
+        self.target_isr = isr;
+        self
+    }
+
+    pub fn unclean_shutdown(mut self, broker: BrokerId) -> Self {
+        self.unclean_shutdown = Some(broker);
+        self
+    }
+
+    /// The log directory of a replica, where it is another than before. A new replica needs one.
+    pub fn directory(mut self, replica: BrokerId, directory: Uuid) -> Self {
+        self.directories.push((replica, directory));
+        self
+    }
+
+    /// The replicas that the partition shall have, and what there is to do until it has them.
+    pub fn target(mut self, target: Reassignment) -> Self {
+        self.target = target;
+        self
+    }
+
+    pub fn target_leader_recovering(mut self, recovering: bool) -> Self {
+        self.target_leader_recovering = recovering;
+        self
+    }
+
+    /// The change, or `None` if nothing changes. The leader epoch is raised only by a change of leader: a shrinking
+    /// ISR alone does not since metadata version 3.6 (KAFKA-15021).
+    pub fn build(mut self, topic_id: Uuid, partition_id: i32) -> Option<MetadataRecord> {
+        let partition = self.partition;
+        if let Some((replicas, isr)) = self.target.completed(&self.target_isr) {
+            let is_in_sync = |replica| isr.contains(replica);
+            assert!(self.target.adding.iter().all(is_in_sync), "a reassignment ends when its new replicas are in sync");
+            self.target = Reassignment { replicas, ..Reassignment::default() };
+            self.target_isr = isr;
+        }
+        self.populate_target_elr();
+        let elected = self.elect_leader();
+        let leader = (elected.leader != partition.leader).then_some(elected.leader);
+        // An unclean leader knows nothing of the others' logs: the ISR is the leader alone (KIP-704).
+        let was_unclean = leader.is_some() && elected.unclean;
+        let is_eligible = leader.is_some() && self.target_elr.contains(&elected.leader);
+        if was_unclean || is_eligible {
+            self.target_isr = vec![elected.leader];
+            self.target_elr.retain(|replica| *replica != elected.leader);
+        }
+        if was_unclean || self.elr_below.is_none() {
+            self.target_elr.clear();
+        }
+        let may_be_empty = self.elr_below.is_some();
+        let isr = (self.target_isr != partition.isr && (may_be_empty || !self.target_isr.is_empty()))
+            .then(|| self.target_isr.clone());
+        let next_isr = isr.as_ref().unwrap_or(&partition.isr);
+        assert!(may_be_empty || !next_isr.is_empty());
+        assert!(next_isr.iter().all(|member| self.target.replicas.contains(member)));
+        assert!(elected.leader == BrokerId::NONE || next_isr.contains(&elected.leader));
+        assert!(!self.target_elr.iter().any(|eligible| next_isr.contains(eligible)), "who is in sync needs no list");
+        let leader_recovering = if self.target_leader_recovering != partition.leader_recovering {
+            Some(self.target_leader_recovering)
+        } else {
+            (was_unclean && !partition.leader_recovering).then_some(true)
+        };
+        // Replicas that go must not take part in the epoch that goes on without them
+        // (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
+        let loses_replicas = !partition.replicas.iter().all(|replica| self.target.replicas.contains(replica));
+        // `triggerLeaderEpochBumpForIsrShrinkIfNeeded`
+        let shrink_needs_epoch = self.metadata_version < MetadataVersion::SHRINK_KEEPS_EPOCH
+            && !partition.isr.iter().all(|member| next_isr.contains(member));
+        let leader = leader.or((loses_replicas || shrink_needs_epoch).then_some(partition.leader));
+        let last_known_elr = self.next_last_known(leader);
+        let directories = self.next_directories();
+        let Reassignment { replicas, adding, removing } = self.target;
+        let change = PartitionChange {
+            isr,
+            leader,
+            replicas: (replicas != partition.replicas).then_some(replicas),
+            adding: (adding != partition.adding).then_some(adding),
+            removing: (removing != partition.removing).then_some(removing),
+            leader_recovering,
+            last_known_elr,
+            elr: (self.target_elr != partition.elr).then_some(self.target_elr),
+            directories,
+        };
+        (!change.is_no_op()).then_some(MetadataRecord::PartitionChange { topic_id, partition: partition_id, change })
+    }
+
+    /// While the ISR is smaller than `min.insync.replicas` nothing is committed, so whoever leaves it holds all that is
+    /// (`maybePopulateTargetElr`).
+    fn populate_target_elr(&mut self) {
+        let Some(min_isr) = self.elr_below else { return };
+        if self.target_isr.len() >= min_isr {
+            return self.target_elr.clear();
+        }
+        self.target_elr.extend(&self.partition.isr);
+        self.target_elr.retain(|replica| !self.target_isr.contains(replica) && Some(*replica) != self.unclean_shutdown);
+        self.target_elr.sort();
+        self.target_elr.dedup();
+    }
+
+    /// The log directories of all replicas, if any is another than before.
+    fn next_directories(&self) -> Option<Vec<Uuid>> {
+        let next = |replica: &BrokerId| {
+            let changed = self.directories.iter().find(|(changed, _)| changed == replica);
+            changed.map_or_else(|| self.partition.directory_of(*replica), |(_, directory)| *directory)
+        };
+        let next: Vec<Uuid> = self.target.replicas.iter().map(next).collect();
+        let now = self.partition.replicas.iter().map(|replica| self.partition.directory_of(*replica));
+        (!next.iter().copied().eq(now)).then_some(next)
+    }
+
+    /// Who led last is known for as long as nobody leads (`maybeUpdateLastKnownLeader`).
+    fn next_last_known(&self, leader: Option<BrokerId>) -> Option<Vec<BrokerId>> {
+        self.elr_below?;
+        let known = &self.partition.last_known_elr;
+        match leader? {
+            BrokerId::NONE => known.is_empty().then(|| vec![self.partition.leader]),
+            _ => (!known.is_empty()).then(Vec::new),
+        }
+    }
+
+    fn is_valid_new_leader(&self, replica: BrokerId) -> bool {
+        let is_eligible = self.target_isr.is_empty() && self.target_elr.contains(&replica);
+        (self.target_isr.contains(&replica) || is_eligible) && (self.is_acceptable_leader)(replica)
+    }
+
+    /// With nobody in sync and nobody eligible, the last leader is the best that there is (`canElectLastKnownLeader`).
+    fn last_known_leader(&self) -> Option<BrokerId> {
+        let is_last_resort = self.elr_below.is_some() && self.target_isr.is_empty() && self.target_elr.is_empty();
+        match self.partition.last_known_elr.as_slice() {
+            [last] if is_last_resort && (self.is_acceptable_leader)(*last) => Some(*last),
+            _ => None,
+        }
+    }
+
+    fn elect_leader(&self) -> Elected {
+        let clean = |leader| Elected { leader, unclean: false };
+        let replicas = &self.target.replicas;
+        let preferred = replicas.first().filter(|_| self.election == Election::Preferred);
+        // The current leader stays if it may: an election never moves leadership without need.
+        let candidates = preferred.into_iter().chain([&self.partition.leader]).chain(replicas);
+        if let Some(leader) = candidates.copied().find(|r| self.is_valid_new_leader(*r)) {
+            return clean(leader);
+        }
+        let any = || {
+            let is_allowed = self.election == Election::Unclean;
+            replicas.iter().copied().find(|r| is_allowed && (self.is_acceptable_leader)(*r))
+        };
+        match self.last_known_leader().or_else(any) {
+            Some(leader) => Elected { leader, unclean: true },
+            None => clean(BrokerId::NONE),
+        }
+    }
+}

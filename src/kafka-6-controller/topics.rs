@@ -1,0 +1,421 @@
+//! Creation and deletion of topics (the rest of Kafka's `ReplicationControlManager`,
+//! with what `ControllerApis` checks before it).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_config::reference::{self, ConfigKey, Described, Settings, Subject};
+use faultline_config::{ConfigError, Scope};
+use faultline_protocol::wire::error_message;
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
+use faultline_server::metadata::{MetadataRecord, PartitionState, TOPIC_RESOURCE, directory};
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
+use kafka_protocol::messages::{
+    CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use super::METADATA_TOPIC;
+use super::placement::{Placer, UsableBroker};
+use super::state::{ControllerState, Decision};
+
+/// Records of one request at most (`MAX_RECORDS_PER_USER_OP`).
+pub(super) const MAX_RECORDS_PER_USER_OP: usize = 10_000;
+
+/// Partitions that one request may create (`MAX_PARTITIONS_PER_BATCH`).
+const MAX_PARTITIONS_PER_BATCH: usize = 10_000;
+
+/// Why a topic is not created, changed or deleted: an error code and a sentence for people.
+pub(super) type ApiError = (ErrorCode, String);
+
+pub(super) fn error<T>(code: ErrorCode, message: impl Into<String>) -> Result<T, ApiError> {
+    Err((code, message.into()))
+}
+
+/// Creates topics, each on its own: one that fails does not stop the others (`createTopics`). `new_topic_id` makes
+/// ids.
+pub fn create_topics(
+    state: &ControllerState,
+    request: &CreateTopicsRequest,
+    mut new_topic_id: impl FnMut() -> Uuid,
+) -> Decision<CreateTopicsResponse> {
+    let mut records = Vec::new();
+    let mut results: Vec<CreatableTopicResult> = Vec::new();
+    let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
+    let mut answered = BTreeSet::new();
+    let is_excessive = partitions_wanted(state, request) > MAX_PARTITIONS_PER_BATCH;
+    for topic in &request.topics {
+        let name = topic.name.as_str();
+        if !answered.insert(&topic.name) {
+            continue;
+        }
+        let created = if is_excessive {
+            error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.")
+        } else if repeated.contains(&topic.name) {
+            error(ErrorCode::InvalidRequest, "Duplicate topic name.")
+        } else {
+            validate_new_topic_name(state, name).and_then(|()| create_topic(state, topic, &mut new_topic_id))
+        };
+        let created = created.and_then(|(result, new)| {
+            if records.len() + new.len() > MAX_RECORDS_PER_USER_OP {
+                return error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.");
+            }
+            records.extend(new);
+            Ok(result)
+        });
+        results.push(created.unwrap_or_else(|(code, message)| {
+            CreatableTopicResult::default()
+                .with_name(topic.name.clone())
+                .with_error_code(code.code())
+                .with_error_message(Some(error_message(message)))
+                .with_configs(Some(Vec::new()))
+        }));
+    }
+    if request.validate_only {
+        records.clear();
+    }
+    Decision { records, response: CreateTopicsResponse::default().with_topics(results) }
+}
+
+/// What a request names more than once.
+pub(super) fn repeated<T: Ord + Copy>(named: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut seen = BTreeSet::new();
+    named.filter(|one| !seen.insert(*one)).collect()
+}
+
+/// `validateTotalNumberOfPartitions`
+fn partitions_wanted(state: &ControllerState, request: &CreateTopicsRequest) -> usize {
+    let of_topic = |topic: &CreatableTopic| match topic.num_partitions {
+        _ if !topic.assignments.is_empty() => topic.assignments.len(),
+        -1 => usize::try_from(state.config.num_partitions).unwrap_or(0),
+        partitions => usize::try_from(partitions).unwrap_or(0),
+    };
+    request.topics.iter().map(of_topic).sum()
+}
+
+/// `Topic.validate` and `validateNewTopicNames`.
+fn validate_new_topic_name(state: &ControllerState, name: &str) -> Result<(), ApiError> {
+    if name == METADATA_TOPIC {
+        return error(ErrorCode::InvalidRequest, format!("Creation of internal topic {name} is prohibited."));
+    }
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let reason = match name {
+        "" => "the empty string is not allowed".to_owned(),
+        "." | ".." => format!("'{name}' is not allowed"),
+        _ if name.len() > 249 => format!("the length of '{name}' is longer than the max allowed length 249"),
+        _ if !name.chars().all(is_legal) => {
+            format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'")
+        }
+        _ => String::new(),
+    };
+    if !reason.is_empty() {
+        return error(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {reason}"));
+    }
+    if state.image.topic_ids.contains_key(name) {
+        return error(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists."));
+    }
+    let unified = |name: &str| name.replace('.', "_");
+    if let Some(other) = state.image.topic_ids.keys().find(|other| unified(other) == unified(name)) {
+        let message = format!("Topic '{name}' collides with existing topic: {other}");
+        return error(ErrorCode::InvalidTopicException, message);
+    }
+    Ok(())
+}
+
+/// `LogConfig.validate` for one key. Every key that Kafka has is accepted, even if nothing here acts on it.
+pub(super) fn check_config(state: &ControllerState, key: &str, value: &str) -> Result<(), ApiError> {
+    if let Some(known) = reference::find(Subject::Topic, key) {
+        check_value(state, known, value, ErrorCode::InvalidConfig)?;
+    }
+    let message = match faultline_config::check(Scope::Topic, key, value) {
+        Ok(()) | Err(ConfigError::NotModelled { .. }) => return Ok(()),
+        Err(ConfigError::Unknown { .. }) => format!("Unknown topic config name: {key}"),
+        Err(ConfigError::Invalid { key, value, expected }) => {
+            format!("Invalid value {value} for configuration {key}: it must be {expected}")
+        }
+        Err(ConfigError::Conflict { message, .. }) => message,
+    };
+    error(ErrorCode::InvalidConfig, message)
+}
+
+/// Checks Kafka's type and bounds of a key, because Kafka may read this metadata log later.
+pub(super) fn check_value(
+    state: &ControllerState,
+    key: &ConfigKey,
+    value: &str,
+    code: ErrorCode,
+) -> Result<(), ApiError> {
+    let Some(reason) = key.rejects(value, state.config.allows_small_segments) else { return Ok(()) };
+    error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
+}
+
+/// What must hold between a topic's `own` keys and the settings of the server (`LogConfig.validateTopicLogConfigValues`).
+pub(super) fn check_together(state: &ControllerState, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
+    let defaults = &state.config.log.compaction;
+    let number = |key: &str| own.get(key)?.trim().parse::<u128>().ok();
+    let min = number("min.compaction.lag.ms").unwrap_or(defaults.min_compaction_lag.as_millis());
+    let max = number("max.compaction.lag.ms").unwrap_or(defaults.max_compaction_lag_ms.into());
+    if min > max {
+        let message =
+            format!("conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})");
+        return error(ErrorCode::InvalidConfig, message);
+    }
+    if own.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
+        let message = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote \
+                       log storage.";
+        return error(ErrorCode::InvalidConfig, message);
+    }
+    Ok(())
+}
+
+fn create_topic(
+    state: &ControllerState,
+    topic: &CreatableTopic,
+    new_topic_id: &mut impl FnMut() -> Uuid,
+) -> Result<(CreatableTopicResult, Vec<MetadataRecord>), ApiError> {
+    if let Some(config) = topic.configs.iter().find(|c| c.value.is_none()) {
+        let message = format!("Null value not supported for topic configs: {}", config.name);
+        return error(ErrorCode::InvalidConfig, message);
+    }
+    for config in &topic.configs {
+        check_config(state, &config.name, config.value.as_deref().unwrap_or_default())?;
+    }
+    let own = topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string()))).collect();
+    check_together(state, &own)?;
+    let assignments = if topic.assignments.is_empty() {
+        place_replicas(state, 0, topic.num_partitions, topic.replication_factor)?
+    } else {
+        manual_assignments(state, topic)?
+    };
+    let topic_id = new_topic_id();
+    let name = topic.name.as_str().to_owned();
+    let mut records = vec![MetadataRecord::Topic { name: name.clone(), id: topic_id }];
+    records.extend(topic.configs.iter().map(|config| MetadataRecord::Config {
+        resource_type: TOPIC_RESOURCE,
+        resource_name: name.clone(),
+        name: config.name.to_string(),
+        value: config.value.as_ref().map(|v| v.to_string()),
+    }));
+    for (partition, replicas) in (0..).zip(&assignments) {
+        records.push(new_partition(state, topic_id, partition, replicas)?);
+    }
+    let result = CreatableTopicResult::default()
+        .with_name(topic.name.clone())
+        .with_topic_id(topic_id)
+        .with_error_message(None)
+        .with_num_partitions(assignments.len() as i32)
+        .with_replication_factor(assignments[0].len() as i16)
+        .with_configs(Some(effective_configs(state, &own)));
+    Ok((result, records))
+}
+
+/// Every configuration of a new topic, of which `own` are set (`computeEffectiveTopicConfigs`).
+fn effective_configs(state: &ControllerState, own: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
+    let all_brokers = state.image.broker_configs.get("");
+    let settings = Settings { broker: None, all_brokers, file: &state.config, identity: Vec::new() };
+    let config = |config: Described| {
+        CreatableTopicConfigs::default()
+            .with_name(StrBytes::from_static_str(config.key.name))
+            .with_config_source(config.source() as i8)
+            .with_value(config.value.map(StrBytes::from_string))
+    };
+    settings.of_topic(own).into_iter().map(config).collect()
+}
+
+/// A new partition is led by its first active replica; the ISR are the active replicas.
+pub(super) fn new_partition(
+    state: &ControllerState,
+    topic_id: Uuid,
+    partition: i32,
+    replicas: &[BrokerId],
+) -> Result<MetadataRecord, ApiError> {
+    let isr: Vec<BrokerId> = replicas.iter().copied().filter(|b| state.is_active(*b)).collect();
+    let Some(leader) = isr.first().copied() else {
+        let message = format!("All replicas of partition {partition} are fenced or in controlled shutdown.");
+        return error(ErrorCode::InvalidReplicaAssignment, message);
+    };
+    let state = PartitionState {
+        replicas: replicas.to_vec(),
+        isr,
+        adding: Vec::new(),
+        removing: Vec::new(),
+        leader,
+        leader_epoch: LeaderEpoch(0),
+        partition_epoch: PartitionEpoch(0),
+        leader_recovering: false,
+        directories: replicas.iter().map(|b| default_directory(state, *b)).collect(),
+        elr: Vec::new(),
+        last_known_elr: Vec::new(),
+    };
+    Ok(MetadataRecord::Partition { topic_id, partition, state })
+}
+
+/// `ClusterControlManager.defaultDir`
+pub(super) fn default_directory(state: &ControllerState, broker: BrokerId) -> Uuid {
+    match state.image.brokers.get(&broker).map(|b| b.log_dirs.as_slice()) {
+        Some([]) => directory::MIGRATING,
+        Some([only]) => *only,
+        Some(_) | None => directory::UNASSIGNED,
+    }
+}
+
+/// Replicas of each new partition, spread over racks and brokers. `first`: how many partitions the topic has already; the
+/// stripes go on where theirs ended.
+pub(super) fn place_replicas(
+    state: &ControllerState,
+    first: usize,
+    num_partitions: i32,
+    replication_factor: i16,
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    if replication_factor < -1 || replication_factor == 0 {
+        let message = "Replication factor must be larger than 0, or -1 to use the default value.";
+        return error(ErrorCode::InvalidReplicationFactor, message);
+    }
+    if num_partitions < -1 || num_partitions == 0 {
+        return error(ErrorCode::InvalidPartitions, "Number of partitions was set to an invalid non-positive value.");
+    }
+    let num_partitions = if num_partitions == -1 { state.config.num_partitions } else { num_partitions };
+    let replication_factor = match replication_factor {
+        -1 => state.config.default_replication_factor,
+        given => given,
+    };
+    let usable = state.image.brokers.values().filter(|b| state.heartbeats.is_usable(b.id));
+    let mut placer =
+        Placer::new(usable.map(|b| UsableBroker { id: b.id, rack: b.rack.as_deref(), is_fenced: b.fenced }));
+    let unable = |why: String| {
+        let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
+        error(ErrorCode::InvalidReplicationFactor, message)
+    };
+    if placer.unfenced() == 0 {
+        return unable("All brokers are currently fenced.".to_owned());
+    }
+    let total = placer.brokers();
+    if replication_factor as usize > total {
+        return unable(format!(
+            "The target replication factor of {replication_factor} cannot be reached because only {total} broker(s) are \
+             registered or some brokers have all their log directories cordoned."
+        ));
+    }
+    if num_partitions as usize > MAX_RECORDS_PER_USER_OP {
+        return error(ErrorCode::PolicyViolation, "Excessively large number of partitions per request.");
+    }
+    let stripes = std::iter::repeat_with(|| placer.place(replication_factor as usize));
+    let assignments: Vec<_> = stripes.skip(first).take(num_partitions as usize).collect();
+    if assignments.iter().any(|replicas| !replicas.iter().any(|b| state.is_active(*b))) {
+        return unable("All brokers are currently fenced or in controlled shutdown.".to_owned());
+    }
+    Ok(assignments)
+}
+
+/// The operator's own assignment, partitions 0 to n-1 without gaps (`validateManualPartitionAssignment`).
+fn manual_assignments(state: &ControllerState, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    let numbers =
+        [("replication factor", i32::from(topic.replication_factor)), ("partition count", topic.num_partitions)];
+    if let Some((what, _)) = numbers.iter().find(|(_, number)| *number != -1) {
+        let message = format!("A manual partition assignment was specified, but {what} was not set to -1.");
+        return error(ErrorCode::InvalidRequest, message);
+    }
+    let mut partitions = BTreeMap::new();
+    let replication_factor = topic.assignments[0].broker_ids.len();
+    for assignment in &topic.assignments {
+        let replicas: Vec<BrokerId> = assignment.broker_ids.iter().map(|b| BrokerId(b.0)).collect();
+        check_replicas(state, &replicas, Some(replication_factor))?;
+        if partitions.insert(assignment.partition_index, replicas).is_some() {
+            let message = format!("Found multiple assignments for partition {}.", assignment.partition_index);
+            return error(ErrorCode::InvalidReplicaAssignment, message);
+        }
+    }
+    if !partitions.keys().copied().eq(0..partitions.len() as i32) {
+        let message = "partitions should be a consecutive 0-based integer sequence";
+        return error(ErrorCode::InvalidReplicaAssignment, message);
+    }
+    Ok(partitions.into_values().collect())
+}
+
+/// `validateManualPartitionAssignment`
+pub(super) fn check_replicas(
+    state: &ControllerState,
+    replicas: &[BrokerId],
+    replication_factor: Option<usize>,
+) -> Result<(), ApiError> {
+    let refuse =
+        |what: String| error(ErrorCode::InvalidReplicaAssignment, format!("The manual partition assignment {what}"));
+    let mut sorted = replicas.to_vec();
+    sorted.sort();
+    if sorted.is_empty() {
+        return refuse("includes an empty replica list.".to_owned());
+    }
+    for (at, broker) in sorted.iter().enumerate() {
+        if !state.image.brokers.contains_key(broker) {
+            return refuse(format!("includes broker {broker}, but no such broker is registered."));
+        }
+        if sorted[..at].last() == Some(broker) {
+            return refuse(format!("includes the broker {broker} more than once."));
+        }
+    }
+    match replication_factor {
+        Some(others) if others != replicas.len() => refuse(format!(
+            "includes a partition with {} replica(s), but this is not consistent with previous partitions, which have \
+             {others} replica(s).",
+            replicas.len()
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Deletes topics, by name or id (`ControllerApis.deleteTopics`). Answers are in the order of the request; Kafka
+/// shuffles them.
+pub fn delete_topics(
+    state: &ControllerState,
+    request: &DeleteTopicsRequest,
+    api_version: i16,
+) -> Decision<DeleteTopicsResponse> {
+    let wanted: Vec<(Option<TopicName>, Uuid)> = if api_version >= 6 {
+        request.topics.iter().map(|t| (t.name.clone(), t.topic_id)).collect()
+    } else {
+        request.topic_names.iter().map(|name| (Some(name.clone()), Uuid::nil())).collect()
+    };
+    let found: Vec<Result<Uuid, ApiError>> = wanted.iter().map(|(name, id)| find_topic(state, name, *id)).collect();
+    let mut records = Vec::new();
+    let mut responses: Vec<DeletableTopicResult> = Vec::new();
+    let repeated = repeated(found.iter().flatten());
+    let mut answered = BTreeSet::new();
+    for ((name, id), found_id) in wanted.iter().zip(&found) {
+        if !answered.insert((name, id)) {
+            continue;
+        }
+        let deleted = match found_id {
+            Ok(id) if repeated.contains(id) => error(ErrorCode::InvalidRequest, "Duplicate topic name or id."),
+            Ok(_) | Err(_) => found_id.clone(),
+        };
+        let response = DeletableTopicResult::default();
+        responses.push(match deleted {
+            Ok(id) => {
+                records.push(MetadataRecord::RemoveTopic { id });
+                let name = TopicName(StrBytes::from_string(state.image.topics[&id].name.clone()));
+                response.with_name(Some(name)).with_topic_id(id).with_error_message(None)
+            }
+            Err((code, message)) => response
+                .with_name(name.clone())
+                .with_topic_id(*id)
+                .with_error_code(code.code())
+                .with_error_message(Some(error_message(message))),
+        });
+    }
+    Decision { records, response: DeleteTopicsResponse::default().with_responses(responses) }
+}
+
+fn find_topic(state: &ControllerState, name: &Option<TopicName>, id: Uuid) -> Result<Uuid, ApiError> {
+    match (name, id.is_nil()) {
+        (Some(name), true) => match state.image.topic_ids.get(name.as_str()) {
+            Some(id) => Ok(*id),
+            None => error(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition."),
+        },
+        (None, false) if state.image.topics.contains_key(&id) => Ok(id),
+        (None, false) => error(ErrorCode::UnknownTopicId, "This server does not host this topic ID."),
+        (Some(_), false) => error(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."),
+        (None, true) => error(ErrorCode::InvalidRequest, "Neither topic name nor id were specified."),
+    }
+}

@@ -1,0 +1,272 @@
+//! What a fault does, whatever its family, and what it needs of the cluster for it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_world::sim::{DiskScope, LinkConditions, Load, MessageEffect, Ppm, Survivors};
+
+use super::super::diagnostics::Mistakes;
+use super::super::model::{Links, Target};
+use super::super::quantity;
+use super::super::render::{pair, quantity as written, quoted, time};
+use super::super::table::Section;
+use super::disk::DiskAction;
+use super::{AdminAction, ClockAction, Messages, Misfit, NetworkAction, ProcessAction, entry};
+
+/// What is done to the target: one of a family. Each family is a file.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    Process(ProcessAction),
+    Clock(ClockAction),
+    Network(NetworkAction),
+    /// [`Fault::target`](super::super::model::Fault::target) says on which machines.
+    Disk {
+        what: DiskAction,
+        on: DiskScope,
+    },
+    /// Asked of the cluster by an administrator; the fault has no target.
+    Admin(AdminAction),
+}
+
+/// Whom an action says to be aimed at, in addition to the fault's own target.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Subject<'a> {
+    /// Nobody else: machines, disks or clocks of the fault's own target, or everything.
+    Target,
+    /// The links between the fault's target and everybody else.
+    Surroundings,
+    Links(&'a Links),
+    /// The links between them.
+    Groups {
+        groups: &'a [Vec<Target>],
+        one_way: bool,
+    },
+    Messages(&'a Messages),
+}
+
+/// A directed link by the names of its machines.
+pub type Link = (String, String);
+
+/// Whom a fault strikes in a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Strike<'a> {
+    /// The fault's place in the schedule, from 0.
+    pub fault: usize,
+    pub machines: &'a [String],
+    pub links: &'a [Link],
+}
+
+/// What faults can do to a cluster. Machines go by their names.
+pub trait Machines {
+    /// Kills the process if it runs. What it wrote stays in the page cache.
+    fn kill(&mut self, machine: &str);
+    /// What was not synced is gone, except the survivors.
+    fn cut_power(&mut self, machine: &str, survivors: Survivors);
+    /// Starts the process if it does not run.
+    fn start(&mut self, machine: &str);
+    /// Brokers read these Kafka properties when they start the next time.
+    fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>);
+    /// Nobody responds at the machine's address any more. It has another one, which a broker tells others when it starts.
+    fn change_address(&mut self, machine: &str);
+    /// All addresses that the machine ever had lead to it again.
+    fn restore_addresses(&mut self, machine: &str);
+    /// Asks the process to stop (SIGTERM).
+    fn shut_down(&mut self, machine: &str);
+    /// Starts a process that was asked to stop, as soon as it has.
+    fn start_after_shutdown(&mut self, machine: &str);
+    fn pause(&mut self, machine: &str);
+    fn resume(&mut self, machine: &str);
+    /// A fault adds this load to a process, or no longer adds any.
+    fn set_load(&mut self, fault: usize, machine: &str, load: Option<Load>);
+    fn step_clock(&mut self, machine: &str, by_ns: i64);
+    fn add_clock_drift(&mut self, machine: &str, ppm: i64);
+    fn freeze_clock(&mut self, machine: &str);
+    fn thaw_clock(&mut self, machine: &str);
+    /// Nothing passes a link until it is mended as often as it was cut.
+    fn cut(&mut self, link: &Link);
+    fn mend(&mut self, link: &Link);
+    /// A fault adds these conditions to its links, or no longer adds any.
+    fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>);
+    /// From now on this happens to the messages, until [`Machines::stop_aiming`].
+    fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect);
+    fn stop_aiming(&mut self, fault: usize);
+    /// Ends all faults of the network.
+    fn heal_network(&mut self);
+}
+
+impl Action {
+    /// As the file names it.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Action::Process(action) => action.name(),
+            Action::Clock(action) => action.name(),
+            Action::Network(action) => action.name(),
+            Action::Disk { what, on: _ } => what.name(),
+            Action::Admin(action) => action.name(),
+        }
+    }
+
+    /// Writes its keys as a file has them.
+    pub(in super::super) fn write(&self, out: &mut String) {
+        match self {
+            Action::Process(action) => action.write(out),
+            Action::Clock(action) => action.write(out),
+            Action::Network(action) => action.write(out),
+            Action::Disk { what, on: _ } => what.write(out),
+            Action::Admin(action) => action.write(out),
+        }
+    }
+
+    pub fn subject(&self) -> Subject<'_> {
+        if let Action::Network(action) = self { action.subject() } else { Subject::Target }
+    }
+
+    /// Each target that the action names itself.
+    pub fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
+        if let Action::Network(action) = self {
+            action.each_target(change);
+        }
+    }
+
+    /// Why this cannot be done to the target, if it cannot.
+    pub(super) fn misfit(&self, target: &Target, controllers: u32) -> Option<Misfit> {
+        match self {
+            Action::Process(action) => action.misfit(target, controllers),
+            Action::Network(action) => action.misfit(target),
+            Action::Clock(_) | Action::Disk { .. } | Action::Admin(_) => None,
+        }
+    }
+
+    /// Begins what lasts, and does what happens at once. Disks and administrators are not in [`Machines`].
+    pub fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        match self {
+            Action::Process(action) => action.begin(strike, cluster),
+            Action::Clock(action) => action.begin(strike, cluster),
+            Action::Network(action) => action.begin(strike, cluster),
+            Action::Disk { .. } | Action::Admin(_) => {}
+        }
+    }
+
+    /// Undoes what [`Action::begin`] did.
+    pub fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        match self {
+            Action::Process(action) => action.end(strike, cluster),
+            Action::Clock(action) => action.end(strike, cluster),
+            Action::Network(action) => action.end(strike, cluster),
+            Action::Disk { .. } | Action::Admin(_) => {}
+        }
+    }
+
+    /// Whether it leaves a state behind that its end, a later fault or the end of the run undoes.
+    pub fn lasts(&self) -> bool {
+        let may_last = entry(self.name()).is_some_and(|entry| entry.optional.contains(&"for"));
+        may_last && !matches!(self, Action::Clock(ClockAction::Step { .. }))
+    }
+
+    /// What `heal` ends.
+    pub fn is_of_network(&self) -> bool {
+        matches!(self, Action::Network(action) if *action != NetworkAction::Heal)
+    }
+
+    /// Makes a wall clock wrong.
+    pub fn is_of_clocks(&self) -> bool {
+        matches!(self, Action::Clock(_))
+    }
+
+    /// The rhythm of an action that switches on and off: it begins and ends in each period.
+    pub fn cycle(&self) -> Option<Cycle> {
+        match self {
+            Action::Process(action) => action.cycle(),
+            Action::Clock(action) => action.cycle(),
+            Action::Network(action) => action.cycle(),
+            Action::Disk { .. } | Action::Admin(_) => None,
+        }
+    }
+
+    /// Smaller actions of which one may do as much harm, for the same target.
+    pub fn simpler(&self) -> Vec<Action> {
+        match self {
+            Action::Process(action) => action.simpler().into_iter().map(Action::Process).collect(),
+            Action::Network(action) => action.simpler().into_iter().map(Action::Network).collect(),
+            Action::Disk { what, on } if *on != DiskScope::default() && !matches!(what, DiskAction::BitRot(_)) => {
+                vec![Action::Disk { what: what.clone(), on: DiskScope::default() }]
+            }
+            Action::Admin(action) => action.simpler().into_iter().map(Action::Admin).collect(),
+            Action::Clock(_) | Action::Disk { .. } => Vec::new(),
+        }
+    }
+
+    /// The time that says how bad it is, if it has one.
+    pub fn severity(&mut self) -> Option<&mut Duration> {
+        match self {
+            Action::Process(action) => action.severity(),
+            Action::Clock(action) => action.severity(),
+            Action::Network(action) => action.severity(),
+            Action::Disk { .. } | Action::Admin(_) => None,
+        }
+    }
+}
+
+impl From<ProcessAction> for Action {
+    fn from(action: ProcessAction) -> Action {
+        Action::Process(action)
+    }
+}
+
+impl From<ClockAction> for Action {
+    fn from(action: ClockAction) -> Action {
+        Action::Clock(action)
+    }
+}
+
+impl From<NetworkAction> for Action {
+    fn from(action: NetworkAction) -> Action {
+        Action::Network(action)
+    }
+}
+
+/// On for the first part of each period, off for the rest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cycle {
+    pub period: Duration,
+    /// How much of a period it is on.
+    pub duty: Ppm,
+    /// How many periods; `None`: until the fault's end.
+    pub count: Option<u32>,
+}
+
+impl Cycle {
+    /// How long it is on.
+    pub fn on(&self) -> Duration {
+        self.duty.of(self.period)
+    }
+
+    /// `period`, `duty` and `count`, with the text that a report shows.
+    pub(super) fn read(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Cycle, String)> {
+        let period = section.needed_duration("period", "2s", mistakes);
+        let duty = section.needed_text("duty", "25%", mistakes);
+        let duty = duty.and_then(|text| text.read(quantity::share, mistakes));
+        let count = section.optional(Section::whole, "count", mistakes);
+        let (period, duty, count) = (period?, duty?, count?.map(|count| count.value as u32));
+        let cycle = Cycle { period, duty: duty.value, count };
+        if cycle.on().is_zero() || cycle.on() == cycle.period {
+            let message = "a cycle is on for a part of its period, and off for the rest";
+            mistakes.add(&duty.span, message).help("for example `duty = \"25%\"`");
+            return None;
+        }
+        let mut text = format!("{:?} of {:?}", cycle.on(), cycle.period);
+        if let Some(count) = count {
+            text += &format!(" x{count}");
+        }
+        Some((cycle, text))
+    }
+
+    pub(super) fn write(&self, out: &mut String) {
+        let Cycle { period, duty, count } = self;
+        time(out, "period", *period);
+        pair(out, "duty", &quoted(&written::share(*duty)));
+        if let Some(count) = count {
+            pair(out, "count", &count.to_string());
+        }
+    }
+}

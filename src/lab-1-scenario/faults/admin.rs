@@ -1,0 +1,460 @@
+//! What an administrator does to a running cluster, at a moment that a scenario chooses. This file has
+//! their keys, and reads, writes and simplifies them. The runner sends them. To add one, add a variant of
+//! [`AdminAction`], and follow the compiler.
+
+use std::collections::BTreeMap;
+
+use faultline_config::Scope;
+use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
+use faultline_protocol::TopicPartition;
+
+use super::super::catalogue::PARTITIONS_MAX;
+use super::super::diagnostics::Mistakes;
+use super::super::draft::{replication_factor, settings};
+use super::super::expression;
+use super::super::model::{Fault, Target, Topic, Variant};
+use super::super::render::{inline_config, pair, quoted};
+use super::super::table::{Section, Text};
+use super::{Action, Entry, Names, Read, note};
+
+/// Asked of the cluster by a client of its own. Their `target` is what the request is about.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AdminAction {
+    /// Moves leadership of every partition of a topic (or of one partition) to its preferred replica.
+    ElectPreferred { of: String },
+    /// CreatePartitions (KIP-195): the topic gets so many.
+    CreatePartitions { topic: String, count: i32 },
+    /// DeleteRecords (KIP-107) for every partition of a topic, or for one: what lies before the offset goes; without one,
+    /// what lies before the high watermark.
+    DeleteRecords { of: String, before: Option<u64> },
+    /// DeleteTopics, and with it all of its records and what groups have committed.
+    DeleteTopic { topic: String },
+    /// CreateTopics of a topic that was deleted: as the scenario has it, except for what is given.
+    CreateTopic { topic: String, partitions: Option<i32>, replication_factor: Option<i16> },
+    /// AlterPartitionReassignments (KIP-455): a partition, or every partition of a topic, moves to these brokers.
+    Reassign { of: String, replicas: Vec<u32> },
+    /// The same request without replicas: what moves goes back to where it was.
+    CancelReassignment { of: String },
+    /// IncrementalAlterConfigs (KIP-339) of a topic, or without one of all brokers: Kafka's names and values.
+    AlterConfig { topic: Option<String>, config: BTreeMap<String, String> },
+    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the log directory with this number.
+    MoveReplica { of: String, broker: u32, log_dir: u32 },
+    /// UnregisterBroker
+    UnregisterBroker(u32),
+    /// AddRaftVoter (KIP-853) of the controller with this number, and the disk that it has now.
+    AddController(u32),
+    /// RemoveRaftVoter
+    RemoveController(u32),
+    /// UpdateFeatures (KIP-584): names and levels.
+    Upgrade(BTreeMap<String, String>),
+}
+
+/// The `target` of [`AdminAction::AlterConfig`] that stands for all brokers.
+const BROKERS: &str = "brokers";
+
+/// The features that can change while a cluster runs.
+const FEATURES: [&str; 4] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION, TRANSACTION_VERSION];
+
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::new("elect-preferred", &["target"], &[]),
+    Entry::new("delete-records", &["target"], &["before-offset"]),
+    Entry::new("create-partitions", &["target", "count"], &[]),
+    Entry::new("delete-topic", &["target"], &[]),
+    Entry::new("create-topic", &["target"], &["partitions", "replication-factor"]),
+    Entry::new("reassign", &["target", "replicas"], &[]),
+    Entry::new("cancel-reassignment", &["target"], &[]),
+    Entry::new("alter-config", &["target", "config"], &[]),
+    Entry::new("move-replica", &["target", "broker", "log-dir"], &[]),
+    Entry::new("unregister-broker", &["target"], &[]),
+    Entry::new("add-controller", &["target"], &[]),
+    Entry::new("remove-controller", &["target"], &[]),
+    Entry::new("upgrade", &["config"], &[]),
+];
+
+pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Read> {
+    let (action, text) = match what.value.as_str() {
+        "elect-preferred" => {
+            let of = topic_or_partition(section, what, names, mistakes)?;
+            (AdminAction::ElectPreferred { of: of.clone() }, of)
+        }
+        "delete-records" => {
+            let before = section.optional(Section::whole, "before-offset", mistakes);
+            let of = topic_or_partition(section, what, names, mistakes)?;
+            let before = before?.map(|before| before.value.unsigned_abs());
+            let text = before.map_or(of.clone(), |offset| format!("{of} before {offset}"));
+            (AdminAction::DeleteRecords { of, before }, text)
+        }
+        "create-partitions" => {
+            let count = section.integer("count", 1..=PARTITIONS_MAX, mistakes);
+            let topic = topic(section, what, names, mistakes)?;
+            let count = count?.value as i32;
+            let text = format!("{topic} to {count}");
+            (AdminAction::CreatePartitions { topic, count }, text)
+        }
+        "delete-topic" => {
+            let topic = topic(section, what, names, mistakes)?;
+            (AdminAction::DeleteTopic { topic: topic.clone() }, topic)
+        }
+        "create-topic" => {
+            let partitions = section.optional(Section::whole, "partitions", mistakes);
+            let brokers = names.draft.cluster.brokers;
+            let factor = |section: &Section<'_>, _: &str, mistakes: &mut Mistakes| {
+                replication_factor(section, brokers, mistakes)
+            };
+            let replication_factor = section.optional(factor, "replication-factor", mistakes);
+            let topic = topic(section, what, names, mistakes)?;
+            let partitions = partitions?.map(|count| count.value as i32);
+            let replication_factor = replication_factor?.map(|factor| factor.value);
+            let mut text = topic.clone();
+            text.extend(partitions.map(|count| format!(", {count} partitions")));
+            text.extend(replication_factor.map(|factor| format!(", replication factor {factor}")));
+            (AdminAction::CreateTopic { topic, partitions, replication_factor }, text)
+        }
+        "reassign" => {
+            let replicas = replicas(section, names, mistakes);
+            let of = topic_or_partition(section, what, names, mistakes)?;
+            let replicas = replicas?;
+            let text = format!("{of} to brokers {}", list(&replicas));
+            (AdminAction::Reassign { of, replicas }, text)
+        }
+        "cancel-reassignment" => {
+            let of = topic_or_partition(section, what, names, mistakes)?;
+            (AdminAction::CancelReassignment { of: of.clone() }, of)
+        }
+        "alter-config" => {
+            let is_of_brokers = section.text("target", &mut Mistakes::default()).is_some_and(|of| of.value == BROKERS);
+            let scope = if is_of_brokers { Scope::Broker } else { Scope::Topic };
+            if !section.has("config") {
+                section.missing("config", "config = { \"min.insync.replicas\" = 2 }", mistakes);
+            }
+            let before = mistakes.len();
+            let settings = settings(section, "the fault's config", scope, mistakes);
+            let topic = if is_of_brokers { None } else { Some(topic(section, what, names, mistakes)?) };
+            if mistakes.len() > before || settings.is_empty() {
+                return None;
+            }
+            let config: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+            let pairs: String = config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+            let text = format!("{}{pairs}", topic.as_deref().unwrap_or(BROKERS));
+            (AdminAction::AlterConfig { topic, config }, text)
+        }
+        "move-replica" => move_replica(section, what, names, mistakes)?,
+        "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, mistakes)?,
+        "upgrade" => upgrade(section, mistakes)?,
+        other => unreachable!("`{other}` is no entry of this family"),
+    };
+    Some((Action::Admin(action), None, text))
+}
+
+fn move_replica(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(AdminAction, String)> {
+    let cluster = &names.draft.cluster;
+    if cluster.log_dirs == 1 {
+        mistakes.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
+        return None;
+    }
+    let [broker, log_dir] = [("broker", cluster.brokers), ("log-dir", cluster.log_dirs)].map(|(key, max)| {
+        if !section.has(key) {
+            section.missing(key, &format!("{key} = {max}"), mistakes);
+        }
+        section.integer(key, 1..=max.into(), mistakes).map(|number| number.value as u32)
+    });
+    let (of, broker, log_dir) = (topic_or_partition(section, what, names, mistakes)?, broker?, log_dir?);
+    let text = format!("{of} to data-{log_dir} of broker {broker}");
+    Some((AdminAction::MoveReplica { of, broker, log_dir }, text))
+}
+
+fn of_node(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(AdminAction, String)> {
+    let role = if what.value.ends_with("broker") { "broker" } else { "controller" };
+    let text = section.needed_text("target", &format!("{role}(3)"), mistakes)?;
+    let action = match (what.value.as_str(), text.read(expression::target, mistakes)?.value) {
+        ("unregister-broker", Target::Broker(n)) => names.broker(n).map(|()| AdminAction::UnregisterBroker(n)),
+        ("add-controller", Target::ControllerNode(n)) => names.controller(n).map(|()| AdminAction::AddController(n)),
+        ("remove-controller", Target::ControllerNode(n)) => {
+            names.controller(n).map(|()| AdminAction::RemoveController(n))
+        }
+        (what, _) => {
+            Err((format!("`{what}` is for one {role}, by its number"), Some(format!("for example `{role}(3)`"))))
+        }
+    };
+    Some((action.map_err(|mistake| note(mistake, &text.span, mistakes)).ok()?, text.value))
+}
+
+fn upgrade(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(AdminAction, String)> {
+    let before = mistakes.len();
+    let settings = settings(section, "the fault's config", Scope::Broker, mistakes);
+    if settings.is_empty() && mistakes.len() == before {
+        section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", mistakes);
+    }
+    for key in settings.iter().map(|setting| &setting.key).filter(|key| !FEATURES.contains(&key.value.as_str())) {
+        mistakes
+            .add(&key.span, format!("`{}` cannot be upgraded", key.value))
+            .help(format!("these can: {}", FEATURES.join(", ")));
+    }
+    let levels: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+    let text = levels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
+    (mistakes.len() == before).then_some((AdminAction::Upgrade(levels), text))
+}
+
+/// What can be said only when the topics' configurations are known.
+pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: &Section<'_>, mistakes: &mut Mistakes) {
+    match action {
+        // A broker deletes no records of topics that are only compacted (`Partition.deleteRecordsOnLeader`).
+        AdminAction::DeleteRecords { of, before: _ } => {
+            let is_meant = |topic: &&Topic| {
+                topic.name == *of || TopicPartition::parse(of).is_some_and(|p| p.topic.0.as_str() == topic.name)
+            };
+            let Some(topic) = variant.topics.iter().find(is_meant) else { return };
+            if !topic.effective_config(&variant.cluster.config).log.cleanup_policy.deletes() {
+                let message = format!("topic `{}` is compacted, and its records are not deleted by offset", topic.name);
+                let found = mistakes.add(&section.span_of("target"), message);
+                found.help("a broker refuses it unless the topic's `cleanup.policy` includes `delete`");
+            }
+        }
+        // A controller takes no partitions away (`ReplicationControlManager.createPartitions`).
+        AdminAction::CreatePartitions { topic: name, count } => {
+            let topic = variant.topics.iter().find(|topic| topic.name == *name);
+            if let Some(topic) = topic.filter(|topic| topic.partitions >= *count) {
+                let message = format!("topic `{name}` has {} partitions already", topic.partitions);
+                mistakes.add(&section.span_of("count"), message).help("`count` says how many there shall be in all");
+            }
+        }
+        AdminAction::DeleteTopic { topic } => {
+            if variant.workloads.iter().any(|workload| workload.uses_in_transactions(topic)) {
+                let message = format!("`{topic}` is used in transactions, and cannot be deleted here");
+                mistakes.add(&section.span_of("target"), message).help("use clients without transactions");
+            }
+        }
+        AdminAction::CreateTopic { topic: name, .. } => {
+            let deletes = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::DeleteTopic { topic }) if topic == name);
+            if !variant.faults.iter().any(deletes) {
+                let found = mistakes.add(&section.span_of("target"), format!("topic `{name}` exists from the start"));
+                found.help("`create-topic` is for a topic that a `delete-topic` has deleted");
+            } else if variant.cluster.config.auto_create_topics_enable {
+                let message = format!("clients create `{name}` before this fault does, with the brokers' defaults");
+                let found = mistakes.add(&section.span_of("target"), message);
+                found.help("set `\"auto.create.topics.enable\" = false` in [cluster.config]");
+            }
+        }
+        AdminAction::ElectPreferred { .. }
+        | AdminAction::Reassign { .. }
+        | AdminAction::CancelReassignment { .. }
+        | AdminAction::MoveReplica { .. }
+        | AdminAction::UnregisterBroker(_)
+        | AdminAction::Upgrade(_)
+        | AdminAction::AlterConfig { .. } => {}
+        AdminAction::AddController(_) | AdminAction::RemoveController(_) => {
+            let upgrades = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::Upgrade(levels)) if levels.contains_key(KRAFT_VERSION));
+            if variant.cluster.config.kraft_version == 0 && !variant.faults.iter().any(upgrades) {
+                let found = mistakes.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
+                found.help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
+            }
+        }
+    }
+}
+
+impl AdminAction {
+    /// As the file names it.
+    pub(in super::super) fn name(&self) -> &'static str {
+        match self {
+            AdminAction::ElectPreferred { .. } => "elect-preferred",
+            AdminAction::CreatePartitions { .. } => "create-partitions",
+            AdminAction::DeleteRecords { .. } => "delete-records",
+            AdminAction::DeleteTopic { .. } => "delete-topic",
+            AdminAction::CreateTopic { .. } => "create-topic",
+            AdminAction::Reassign { .. } => "reassign",
+            AdminAction::CancelReassignment { .. } => "cancel-reassignment",
+            AdminAction::AlterConfig { .. } => "alter-config",
+            AdminAction::MoveReplica { .. } => "move-replica",
+            AdminAction::UnregisterBroker(_) => "unregister-broker",
+            AdminAction::AddController(_) => "add-controller",
+            AdminAction::RemoveController(_) => "remove-controller",
+            AdminAction::Upgrade(_) => "upgrade",
+        }
+    }
+
+    /// Writes its keys as a file has them.
+    pub(in super::super) fn write(&self, out: &mut String) {
+        match self {
+            AdminAction::ElectPreferred { of } | AdminAction::CancelReassignment { of } => {
+                pair(out, "target", &quoted(of));
+            }
+            AdminAction::Reassign { of, replicas } => {
+                pair(out, "target", &quoted(of));
+                pair(out, "replicas", &format!("[{}]", list(replicas)));
+            }
+            AdminAction::CreatePartitions { topic, count } => {
+                pair(out, "target", &quoted(topic));
+                pair(out, "count", &count.to_string());
+            }
+            AdminAction::MoveReplica { of, broker, log_dir } => {
+                pair(out, "target", &quoted(of));
+                pair(out, "broker", &broker.to_string());
+                pair(out, "log-dir", &log_dir.to_string());
+            }
+            AdminAction::UnregisterBroker(number) => pair(out, "target", &quoted(&format!("broker({number})"))),
+            AdminAction::AddController(number) | AdminAction::RemoveController(number) => {
+                pair(out, "target", &quoted(&format!("controller({number})")));
+            }
+            AdminAction::Upgrade(levels) => {
+                inline_config(out, levels.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+            }
+            AdminAction::DeleteTopic { topic } => pair(out, "target", &quoted(topic)),
+            AdminAction::CreateTopic { topic, partitions, replication_factor } => {
+                pair(out, "target", &quoted(topic));
+                if let Some(partitions) = partitions {
+                    pair(out, "partitions", &partitions.to_string());
+                }
+                if let Some(replication_factor) = replication_factor {
+                    pair(out, "replication-factor", &replication_factor.to_string());
+                }
+            }
+            AdminAction::DeleteRecords { of, before } => {
+                pair(out, "target", &quoted(of));
+                if let Some(before) = before {
+                    pair(out, "before-offset", &before.to_string());
+                }
+            }
+            AdminAction::AlterConfig { topic, config } => {
+                pair(out, "target", &quoted(topic.as_deref().unwrap_or(BROKERS)));
+                inline_config(out, config.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+            }
+        }
+    }
+
+    /// The topic or partition whose partitions the request names.
+    pub fn partitions_of(&self) -> Option<&str> {
+        match self {
+            AdminAction::ElectPreferred { of }
+            | AdminAction::DeleteRecords { of, .. }
+            | AdminAction::Reassign { of, .. }
+            | AdminAction::MoveReplica { of, .. }
+            | AdminAction::CancelReassignment { of } => Some(of),
+            AdminAction::CreatePartitions { .. }
+            | AdminAction::DeleteTopic { .. }
+            | AdminAction::CreateTopic { .. }
+            | AdminAction::UnregisterBroker(_)
+            | AdminAction::AddController(_)
+            | AdminAction::RemoveController(_)
+            | AdminAction::Upgrade(_)
+            | AdminAction::AlterConfig { .. } => None,
+        }
+    }
+
+    /// Smaller actions of which one may do as much harm.
+    pub fn simpler(&self) -> Vec<AdminAction> {
+        match self {
+            AdminAction::AlterConfig { topic, config } if config.len() > 1 => {
+                let without = |gone: &String| {
+                    let config = config.iter().filter(|(key, _)| *key != gone);
+                    let config = config.map(|(key, value)| (key.clone(), value.clone())).collect();
+                    AdminAction::AlterConfig { topic: topic.clone(), config }
+                };
+                config.keys().map(without).collect()
+            }
+            AdminAction::CreateTopic { topic, partitions, replication_factor }
+                if partitions.is_some() || replication_factor.is_some() =>
+            {
+                vec![AdminAction::CreateTopic { topic: topic.clone(), partitions: None, replication_factor: None }]
+            }
+            AdminAction::ElectPreferred { .. }
+            | AdminAction::CreatePartitions { .. }
+            | AdminAction::DeleteTopic { .. }
+            | AdminAction::CreateTopic { .. }
+            | AdminAction::DeleteRecords { .. }
+            | AdminAction::Reassign { .. }
+            | AdminAction::CancelReassignment { .. }
+            | AdminAction::UnregisterBroker(_)
+            | AdminAction::AddController(_)
+            | AdminAction::RemoveController(_)
+            | AdminAction::Upgrade(_)
+            | AdminAction::MoveReplica { .. }
+            | AdminAction::AlterConfig { .. } => Vec::new(),
+        }
+    }
+}
+
+/// The ids of `replicas`, in the order that they are to have.
+fn replicas(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Vec<u32>> {
+    const EXPECTED: &str = "a list of broker ids";
+    if !section.has("replicas") {
+        section.missing("replicas", "replicas = [2, 3, 4]", mistakes);
+        return None;
+    }
+    let mut replicas = Vec::new();
+    for value in section.array("replicas", EXPECTED, mistakes)? {
+        let span = value.span().unwrap_or_else(|| section.span_of("replicas"));
+        let id = value.as_integer().and_then(|id| u32::try_from(id).ok());
+        let mistake = match id {
+            None => ("`replicas` takes broker ids".to_owned(), Some("for example `replicas = [2, 3, 4]`".to_owned())),
+            Some(id) if replicas.contains(&id) => (format!("broker {id} is there twice"), None),
+            Some(id) => match names.broker(id) {
+                Ok(()) => {
+                    replicas.push(id);
+                    continue;
+                }
+                Err(dangling) => dangling,
+            },
+        };
+        note(mistake, &span, mistakes);
+        return None;
+    }
+    if replicas.is_empty() {
+        let found = mistakes.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
+        found.help("`cancel-reassignment` takes a move back");
+        return None;
+    }
+    Some(replicas)
+}
+
+fn list(ids: &[u32]) -> String {
+    ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// The `target` of an action on a whole topic.
+fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<String> {
+    let topic = topic_or_partition(section, what, names, mistakes)?;
+    if names.draft.topics.iter().any(|known| known.name == topic) {
+        return Some(topic);
+    }
+    let message = format!("`{}` is for a topic, not for one of its partitions", what.value);
+    mistakes.add(&section.span_of("target"), message).help("for example `target = \"orders\"`");
+    None
+}
+
+fn topic_or_partition(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<String> {
+    if !section.has("target") {
+        section.missing("target", "target = \"orders\"", mistakes);
+        return None;
+    }
+    let of = section.text("target", mistakes)?;
+    if of.value.contains('(') {
+        mistakes
+            .add(&of.span, format!("`{}` is for a topic or a partition, not for a machine", what.value))
+            .help("for example `target = \"orders\"` or `target = \"orders-0\"`");
+        return None;
+    }
+    // The first member of a group creates this topic. It has to move too before its brokers can go.
+    if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
+        return Some(of.value);
+    }
+    if let Err(dangling) = names.topic_or_partition(&of.value) {
+        note(dangling, &of.span, mistakes);
+        return None;
+    }
+    Some(of.value)
+}

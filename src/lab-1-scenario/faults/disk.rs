@@ -1,0 +1,522 @@
+//! Faults of disks. Everything about them is here. To add one that lasts, add it to [`DiskFault`], where the simulated disk
+//! obeys it, and a row to `ENTRIES`, and follow the compiler.
+
+use std::fmt;
+
+use faultline_world::sim::{DiskFault, DiskScope, Numbers, Survival, Survivors};
+use glob::Pattern;
+
+use super::super::expression::{self, Slip};
+use super::super::model::Target;
+use super::super::render::{pair, quantity as written, quoted, time};
+use super::super::table::{Section, Text};
+use super::super::vocabulary::DISK_TARGETS;
+use super::network::needed_bandwidth;
+use super::{Action, Entry, Names, Read, note, target};
+use crate::diagnostics::Mistakes;
+
+/// What is done to the disks that [`DiskScope`] names on the machines of [`Fault::target`](crate::Fault::target).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DiskAction {
+    /// Lasts: something goes wrong with what is done on the disk.
+    Fault(DiskFault),
+    /// One byte of each file changes.
+    BitRot(BitRot),
+    /// The page cache forgets its clean pages.
+    DropCache,
+    /// The machine loses power and finds an empty disk, or an empty log directory. With a duration: power returns
+    /// after it.
+    Replace,
+}
+
+impl DiskAction {
+    /// As the file names it.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            DiskAction::Fault(DiskFault::SyncSlow(_)) => "fsync-slow",
+            DiskAction::Fault(DiskFault::SyncFail) => "fsync-fail",
+            DiskAction::Fault(DiskFault::SyncLie) => "fsync-lie",
+            DiskAction::Fault(DiskFault::ReadSlow(_)) => "read-slow",
+            DiskAction::Fault(DiskFault::ReadFail) => "read-fail",
+            DiskAction::Fault(DiskFault::ReadShort) => "read-short",
+            DiskAction::Fault(DiskFault::WriteSlow(_)) => "write-slow",
+            DiskAction::Fault(DiskFault::WriteFail) => "write-fail",
+            DiskAction::Fault(DiskFault::WriteLost) => "write-lost",
+            DiskAction::Fault(DiskFault::WriteMisdirected) => "write-misdirected",
+            DiskAction::Fault(DiskFault::Stall) => "disk-stall",
+            DiskAction::Fault(DiskFault::Throttle { .. }) => "disk-throttle",
+            DiskAction::Fault(DiskFault::Full { .. }) => "disk-full",
+            DiskAction::BitRot(_) => "bit-rot",
+            DiskAction::DropCache => "drop-cache",
+            DiskAction::Replace => "disk-replace",
+        }
+    }
+
+    /// Writes its keys as a file has them.
+    pub(super) fn write(&self, out: &mut String) {
+        match self {
+            DiskAction::Fault(DiskFault::SyncSlow(by) | DiskFault::ReadSlow(by) | DiskFault::WriteSlow(by)) => {
+                time(out, "by", *by);
+            }
+            DiskAction::Fault(DiskFault::Throttle { bytes_per_second }) => {
+                pair(out, "bandwidth", &quoted(&written::bandwidth(*bytes_per_second)));
+            }
+            DiskAction::Fault(DiskFault::Full { free_bytes }) => pair(out, "free-bytes", &free_bytes.to_string()),
+            DiskAction::BitRot(BitRot { segment, place, bit }) => {
+                if let Some(segment) = segment {
+                    pair(out, "segment", &quoted(name_of(SEGMENTS, segment)));
+                }
+                match place {
+                    RotPlace::Byte(byte) => pair(out, "byte", &byte.to_string()),
+                    RotPlace::Field(batch, field) => {
+                        pair(out, "batch", &quoted(name_of(BATCHES, batch)));
+                        pair(out, "field", &quoted(name_of(BatchField::NAMES, field)));
+                    }
+                }
+                if *bit != 0 {
+                    pair(out, "bit", &bit.to_string());
+                }
+            }
+            DiskAction::Fault(
+                DiskFault::SyncFail
+                | DiskFault::SyncLie
+                | DiskFault::ReadFail
+                | DiskFault::ReadShort
+                | DiskFault::WriteFail
+                | DiskFault::WriteLost
+                | DiskFault::WriteMisdirected
+                | DiskFault::Stall,
+            )
+            | DiskAction::DropCache
+            | DiskAction::Replace => {}
+        }
+    }
+}
+
+/// Which byte of a file rots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BitRot {
+    /// Of the files that match: the last by name, or the first if there are others behind it. `None`: all of them.
+    pub segment: Option<SegmentChoice>,
+    pub place: RotPlace,
+    /// 0 to 7, from the lowest.
+    pub bit: u8,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SegmentChoice {
+    Active,
+    Sealed,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RotPlace {
+    /// From the beginning of the file, or, negative, from its end: -1 is the last.
+    Byte(i64),
+    /// The last byte of a field of a record batch: its lowest in a number.
+    Field(BatchChoice, BatchField),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BatchChoice {
+    First,
+    Middle,
+    Last,
+}
+
+/// Fields of a record batch. The CRC covers what comes behind it: not the first four.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BatchField {
+    BaseOffset,
+    BatchLength,
+    LeaderEpoch,
+    Magic,
+    Crc,
+    LastOffsetDelta,
+    MaxTimestamp,
+    /// The payload: the batch's last byte.
+    Records,
+}
+
+impl BatchField {
+    /// As scenario files name them.
+    pub const NAMES: &[(&str, BatchField)] = &[
+        ("base-offset", BatchField::BaseOffset),
+        ("batch-length", BatchField::BatchLength),
+        ("leader-epoch", BatchField::LeaderEpoch),
+        ("magic", BatchField::Magic),
+        ("crc", BatchField::Crc),
+        ("last-offset-delta", BatchField::LastOffsetDelta),
+        ("max-timestamp", BatchField::MaxTimestamp),
+        ("records", BatchField::Records),
+    ];
+
+    /// Position of the field's last byte in a batch of `size_bytes`.
+    pub fn last_byte(self, size_bytes: u64) -> u64 {
+        match self {
+            BatchField::BaseOffset => 7,
+            BatchField::BatchLength => 11,
+            BatchField::LeaderEpoch => 15,
+            BatchField::Magic => 16,
+            BatchField::Crc => 20,
+            BatchField::LastOffsetDelta => 26,
+            BatchField::MaxTimestamp => 42,
+            BatchField::Records => size_bytes - 1,
+        }
+    }
+}
+
+/// As scenario files name them, apart from lists of numbers.
+pub const SURVIVALS: &[(&str, Survival)] = &[
+    ("nothing", Survival::Nothing),
+    ("prefix", Survival::Prefix),
+    ("subset", Survival::Subset),
+    ("everything", Survival::Everything),
+];
+
+pub const SEGMENTS: &[(&str, SegmentChoice)] = &[("active", SegmentChoice::Active), ("sealed", SegmentChoice::Sealed)];
+
+pub const BATCHES: &[(&str, BatchChoice)] =
+    &[("first", BatchChoice::First), ("middle", BatchChoice::Middle), ("last", BatchChoice::Last)];
+
+/// The name of a value in one of these tables.
+pub fn name_of<T: PartialEq>(names: &[(&'static str, T)], value: &T) -> &'static str {
+    names.iter().find(|(_, named)| named == value).map(|(name, _)| *name).expect("every value has a name")
+}
+
+/// Where a disk fault strikes, as scenario files write it: `disk(1)`, `file(leader(orders-0), "orders-0/*.log")`.
+pub struct Aim<'a> {
+    pub machines: &'a Target,
+    pub scope: &'a DiskScope,
+}
+
+impl fmt::Display for Aim<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let machines = match self.machines {
+            Target::Broker(id) => id.to_string(),
+            role => role.to_string(),
+        };
+        match (&self.scope.files, &self.scope.log_dir) {
+            (Some(files), _) => write!(f, "file({machines}, \"{files}\")"),
+            (None, Some(log_dir)) => write!(f, "disk({machines}, {log_dir})"),
+            (None, None) => write!(f, "disk({machines})"),
+        }
+    }
+}
+
+/// The word for it, or the list of numbers.
+pub fn survival_text(survival: Survival) -> String {
+    match survival {
+        Survival::Chosen(numbers) => numbers_text(numbers),
+        Survival::Nothing | Survival::Everything | Survival::Prefix | Survival::Subset => {
+            name_of(SURVIVALS, &survival).to_owned()
+        }
+    }
+}
+
+/// `[0, 2]`
+pub fn numbers_text(numbers: Numbers) -> String {
+    format!("{:?}", numbers.iter().collect::<Vec<_>>())
+}
+
+/// What a power loss leaves, for reports: empty if it leaves nothing.
+pub fn survivors_text(survivors: Survivors) -> String {
+    if survivors == Survivors::NOTHING {
+        return String::new();
+    }
+    let (pages, entries) = (survival_text(survivors.pages), survival_text(survivors.entries));
+    format!(" leaving pages: {pages}, entries: {entries}")
+}
+
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::new("fsync-slow", &["target", "by"], &["for"]),
+    Entry::new("fsync-fail", &["target"], &["for"]),
+    Entry::new("fsync-lie", &["target"], &["for"]),
+    Entry::new("read-slow", &["target", "by"], &["for"]),
+    Entry::new("read-fail", &["target"], &["for"]),
+    Entry::new("read-short", &["target"], &["for"]),
+    Entry::new("write-slow", &["target", "by"], &["for"]),
+    Entry::new("write-fail", &["target"], &["for"]),
+    Entry::new("write-lost", &["target"], &["for"]),
+    Entry::new("write-misdirected", &["target"], &["for"]),
+    Entry::new("disk-stall", &["target"], &["for"]),
+    Entry::new("disk-throttle", &["target", "bandwidth"], &["for"]),
+    Entry::new("disk-full", &["target", "free-bytes"], &["for"]),
+    Entry::new("disk-replace", &["target"], &["for"]),
+    Entry::new("drop-cache", &["target"], &[]),
+    Entry::new("bit-rot", &["target"], &["segment", "batch", "field", "byte", "bit"]),
+];
+
+/// Reads an action on disks.
+pub(super) fn read(
+    section: &Section<'_>,
+    what: &Text,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<Read> {
+    let (machines, scope) = aim(section, what, own, names, mistakes)?;
+    let action = match what.value.as_str() {
+        "fsync-slow" => DiskAction::Fault(DiskFault::SyncSlow(by(section, mistakes)?)),
+        "fsync-fail" => DiskAction::Fault(DiskFault::SyncFail),
+        "fsync-lie" => DiskAction::Fault(DiskFault::SyncLie),
+        "read-slow" => DiskAction::Fault(DiskFault::ReadSlow(by(section, mistakes)?)),
+        "read-fail" => DiskAction::Fault(DiskFault::ReadFail),
+        "read-short" => DiskAction::Fault(DiskFault::ReadShort),
+        "write-slow" => DiskAction::Fault(DiskFault::WriteSlow(by(section, mistakes)?)),
+        "write-fail" => DiskAction::Fault(DiskFault::WriteFail),
+        "write-lost" => DiskAction::Fault(DiskFault::WriteLost),
+        "write-misdirected" => DiskAction::Fault(DiskFault::WriteMisdirected),
+        "disk-stall" => DiskAction::Fault(DiskFault::Stall),
+        "disk-throttle" => {
+            let (bytes_per_second, _) = needed_bandwidth(section, mistakes)?;
+            DiskAction::Fault(DiskFault::Throttle { bytes_per_second })
+        }
+        "disk-full" => {
+            if !section.has("free-bytes") {
+                section.missing("free-bytes", "free-bytes = 0", mistakes);
+            }
+            let free_bytes = section.whole("free-bytes", mistakes)?.value.unsigned_abs();
+            DiskAction::Fault(DiskFault::Full { free_bytes })
+        }
+        "disk-replace" => DiskAction::Replace,
+        "drop-cache" => DiskAction::DropCache,
+        "bit-rot" => DiskAction::BitRot(bit_rot(section, mistakes)?),
+        other => unreachable!("`{other}` is no entry of this family"),
+    };
+    check_scope(section, what, &action, &scope, mistakes)?;
+    let text = Aim { machines: &machines, scope: &scope }.to_string();
+    Some((Action::Disk { what: action, on: scope }, Some(machines), text))
+}
+
+/// Actions that a whole disk or a whole machine suffers, and one that needs files.
+fn check_scope(
+    section: &Section<'_>,
+    what: &Text,
+    action: &DiskAction,
+    scope: &DiskScope,
+    mistakes: &mut Mistakes,
+) -> Option<()> {
+    let (message, help) = match action {
+        DiskAction::Replace if scope.files.is_some() => (
+            "a disk is replaced as a whole, not file by file",
+            "write `disk(1)`, or `disk(1, data-2)` for one log directory",
+        ),
+        DiskAction::DropCache if *scope != DiskScope::default() => {
+            ("a machine has one page cache for all of its files", "write `disk(1)`")
+        }
+        DiskAction::BitRot(_) if scope.files.is_none() => {
+            ("bit rot needs a file", "for example `file(1, \"orders-0/*.log\")`")
+        }
+        DiskAction::Fault(_) | DiskAction::BitRot(_) | DiskAction::DropCache | DiskAction::Replace => return Some(()),
+    };
+    let found = mistakes.add(&section.span_of("target"), message);
+    found.help(help).label(format!("target of `{}`", what.value));
+    None
+}
+
+fn by(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<std::time::Duration> {
+    section.needed_duration("by", "50ms", mistakes)
+}
+
+fn bit_rot(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<BitRot> {
+    let segment = word(section, "segment", SEGMENTS, mistakes)?;
+    let batch = word(section, "batch", BATCHES, mistakes)?;
+    let field = word(section, "field", BatchField::NAMES, mistakes)?;
+    let bit = match section.has("bit") {
+        true => section.whole("bit", mistakes)?.value.unsigned_abs() as u8,
+        false => 0,
+    };
+    let place = match (section.has("byte"), field) {
+        (true, Some(_)) => {
+            mistakes.add(&section.span_of("byte"), "bit rot has either a `byte` or a `field` of a batch, not both");
+            return None;
+        }
+        (true, None) => RotPlace::Byte(section.integer("byte", i64::MIN..=i64::MAX, mistakes)?.value),
+        (false, Some(field)) => RotPlace::Field(batch.unwrap_or(BatchChoice::Last), field),
+        (false, None) => {
+            let help = "write `field = \"records\"`, or `byte = 0`";
+            mistakes.add(&section.span, "what rots: a `field` of a batch, or a `byte` of the file?").help(help);
+            return None;
+        }
+    };
+    if batch.is_some() && matches!(place, RotPlace::Byte(_)) {
+        mistakes.add(&section.span_of("batch"), "`batch` goes with `field`: a `byte` counts from the file's ends");
+        return None;
+    }
+    Some(BitRot { segment, place, bit })
+}
+
+/// One of the words of a table; `Some(None)` if the key is not there.
+pub(crate) fn word<T: Copy>(
+    section: &Section<'_>,
+    key: &str,
+    words: &'static [(&'static str, T)],
+    mistakes: &mut Mistakes,
+) -> Option<Option<T>> {
+    if !section.has(key) {
+        return Some(None);
+    }
+    let text = section.text(key, mistakes)?;
+    match words.iter().find(|(name, _)| *name == text.value) {
+        Some((_, value)) => Some(Some(*value)),
+        None => {
+            let names: Vec<&str> = words.iter().map(|(name, _)| *name).collect();
+            mistakes
+                .add(&text.span, format!("`{key}` cannot be `{}`", text.value))
+                .help(format!("one of {}", names.join(", ")));
+            None
+        }
+    }
+}
+
+/// Keys of a power loss: what it leaves of the pending changes.
+pub(super) fn survivors(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Survivors, String)> {
+    let pages = survival(section, "pages", mistakes);
+    let entries = survival(section, "entries", mistakes);
+    let survivors = Survivors { pages: pages?, entries: entries? };
+    Some((survivors, survivors_text(survivors)))
+}
+
+/// One of the words, or a list of numbers; nothing if the key is not there.
+fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option<Survival> {
+    if !section.is_array(key) {
+        return word(section, key, SURVIVALS, mistakes).map(Option::unwrap_or_default);
+    }
+    let numbers = section.array(key, "an array of numbers", mistakes)?;
+    if numbers.is_empty() {
+        mistakes
+            .add(&section.span_of(key), format!("`{key}` names none: nothing would survive"))
+            .help(format!("write `{key} = [0]` for the first that is pending, or leave it out"));
+        return None;
+    }
+    let read = numbers.iter().map(|number| {
+        let valid = number.as_integer().and_then(|n| u32::try_from(n).ok()).filter(|n| *n <= Numbers::MAX);
+        if valid.is_none() {
+            let span = number.span().unwrap_or_else(|| section.span_of(key));
+            let message = format!("`{key}` counts what is pending, from 0 to {}", Numbers::MAX);
+            mistakes.add(&span, message).help(format!("for example `{key} = [0, 2]`: the first and the third"));
+        }
+        valid
+    });
+    // All of them are looked at, so that every mistake is reported.
+    let read: Vec<Option<u32>> = read.collect();
+    read.into_iter().collect::<Option<Numbers>>().map(Survival::Chosen)
+}
+
+fn aim(
+    section: &Section<'_>,
+    what: &Text,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(Target, DiskScope)> {
+    if !section.has("target") {
+        let message = format!("`{}` needs a `target`", what.value);
+        mistakes.add(&what.span, message).help("for example `target = \"disk(1)\"`");
+        return None;
+    }
+    let text = section.text("target", mistakes)?;
+    if !DISK_TARGETS.iter().any(|kind| text.value.trim_start().starts_with(&format!("{kind}("))) {
+        // What is no target at all gets the message for that.
+        let target = target(section, "target", what, own, names, mistakes)?;
+        let inner = match &target.value {
+            Target::Broker(id) => id.to_string(),
+            role => role.to_string(),
+        };
+        mistakes
+            .add(&target.span, format!("`{}` is aimed at disks or files, not at machines", what.value))
+            .help(format!("write `disk({inner})`, or `file({inner}, 'orders-0/*.log')`"));
+        return None;
+    }
+    let read = text.read(disk_or_file, mistakes)?;
+    let (machines, scope) = read.value;
+    if let Err(dangling) = names.target(&machines, own) {
+        note(dangling, &read.span, mistakes);
+        return None;
+    }
+    if matches!(machines, Target::Client(_)) {
+        mistakes.add(&read.span, "a client has no disk");
+        return None;
+    }
+    if let Some(log_dir) = &scope.log_dir {
+        let known = names.draft.cluster.log_dirs();
+        if !known.contains(log_dir) {
+            mistakes
+                .add(&read.span, format!("there is no log directory `{log_dir}`"))
+                .help(format!("`log-dirs` of [cluster] makes them: {}", known.join(", ")));
+            return None;
+        }
+    }
+    Some((machines, scope))
+}
+
+/// `disk(1)`, `disk(leader(orders-0), data-2)`, `file(1, "orders-0/*.timeindex")`.
+fn disk_or_file(text: &str) -> Result<(Target, DiskScope), Slip> {
+    let start = text.len() - text.trim_start().len();
+    let open = text.find('(').expect("the caller saw it");
+    let Some(close) = text.trim_end().strip_suffix(')').map(str::len) else {
+        return Err(Slip::new(open..text.len(), "the parenthesis is not closed"));
+    };
+    let inside = &text[open + 1..close];
+    let comma = inside.char_indices().scan(0_i32, |depth, (at, c)| {
+        *depth += i32::from(c == '(') - i32::from(c == ')');
+        Some((at, c, *depth))
+    });
+    let comma = comma.into_iter().find(|&(_, c, depth)| c == ',' && depth == 0).map(|(at, _, _)| at);
+    let (first, second) = match comma {
+        Some(at) => (&inside[..at], Some(inside[at + 1..].trim())),
+        None => (inside, None),
+    };
+    let machines = match first.trim().parse::<u32>() {
+        Ok(id) => Target::Broker(id),
+        Err(_) => expression::target(first).map_err(|slip| slip.shifted(open + 1))?,
+    };
+    let rest = open + 1 + first.len()..close;
+    let unquoted = second.map(|second| second.trim_matches(['"', '\'']));
+    match (text[start..open].trim(), unquoted) {
+        ("file", Some(pattern)) if !pattern.is_empty() => match Pattern::new(pattern) {
+            Ok(files) => Ok((machines, DiskScope { log_dir: None, files: Some(files) })),
+            Err(error) => Err(Slip::new(rest, format!("`{pattern}` is not a file pattern: {}", error.msg))),
+        },
+        ("file", _) => Err(Slip::new(open..text.len(), "`file` needs a pattern")
+            .help("for example `file(1, 'orders-0/*.log')`, below the log directory")),
+        (_, Some("")) => Err(Slip::new(rest, "a log directory is missing here").help("for example `disk(1, data-2)`")),
+        (_, log_dir) => Ok((machines, DiskScope { log_dir: log_dir.map(str::to_owned), files: None })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disks_and_files_print_as_they_are_written() {
+        for text in [
+            "disk(1)",
+            "disk(leader(orders-0))",
+            "disk(follower(orders-0, 2), data-2)",
+            "disk(controller)",
+            "disk(fault(1))",
+            "file(1, \"orders-0/*.timeindex\")",
+            "file(leader(orders-0), \"**/*.log\")",
+        ] {
+            let (machines, scope) = disk_or_file(text).unwrap_or_else(|slip| panic!("{text}: {}", slip.message));
+            assert_eq!(Aim { machines: &machines, scope: &scope }.to_string(), text);
+        }
+    }
+
+    #[test]
+    fn what_is_no_disk_says_why() {
+        for (text, message) in [
+            ("disk(1", "the parenthesis is not closed"),
+            ("disk(laeder(orders-0))", "unknown target `laeder`"),
+            ("disk(1, )", "a log directory is missing here"),
+            ("file(1)", "`file` needs a pattern"),
+            ("file(1, \"\")", "`file` needs a pattern"),
+            ("file(1, \"a/***\")", "`a/***` is not a file pattern: wildcards are either regular `*` or recursive `**`"),
+        ] {
+            assert_eq!(disk_or_file(text).unwrap_err().message, message, "{text}");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Which links and messages a fault means.
+
+use faultline_world::sim::{MessageEffect, MessageRule};
+
+use super::super::model::{Fault, Links, Target};
+use super::{Link, Messages, Subject};
+
+/// Returns the machines that a target means at this moment.
+type Resolve<'a> = &'a dyn Fn(&Target) -> Vec<String>;
+
+impl Messages {
+    /// What the network is to do with them.
+    pub fn rule(&self, effect: MessageEffect, resolve: Resolve<'_>) -> MessageRule {
+        let (from, to) = (self.from.as_ref().map(resolve), self.to.as_ref().map(resolve));
+        MessageRule { kind: self.request.1, direction: self.direction, from, to, effect, count: self.count }
+    }
+}
+
+impl Fault {
+    /// The links that it strikes, and the machines that it names. `targets`: the machines of its own target.
+    pub fn links(&self, targets: &[String], resolve: Resolve<'_>) -> (Vec<Link>, Vec<String>) {
+        match self.action.subject() {
+            Subject::Links(links) => links_of(resolve, links),
+            Subject::Groups { groups, one_way } => links_between(resolve, groups, one_way),
+            Subject::Messages(messages) => {
+                (Vec::new(), messages.from.iter().chain(&messages.to).flat_map(resolve).collect())
+            }
+            Subject::Surroundings => (links_around(resolve, targets), targets.to_vec()),
+            Subject::Target => (Vec::new(), targets.to_vec()),
+        }
+    }
+}
+
+fn links_around(resolve: Resolve<'_>, targets: &[String]) -> Vec<Link> {
+    let mut links = Vec::new();
+    for inside in targets {
+        for outside in resolve(&Target::Machines).into_iter().filter(|m| !targets.contains(m)) {
+            links.push((inside.clone(), outside.clone()));
+            links.push((outside, inside.clone()));
+        }
+    }
+    links
+}
+
+/// With the machines at their ends.
+fn links_between(resolve: Resolve<'_>, groups: &[Vec<Target>], one_way: bool) -> (Vec<Link>, Vec<String>) {
+    let groups: Vec<Vec<String>> = groups.iter().map(|group| group.iter().flat_map(resolve).collect()).collect();
+    let mut links = Vec::new();
+    for (i, from) in groups.iter().enumerate() {
+        for (j, to) in groups.iter().enumerate() {
+            if i == j || (one_way && i > j) {
+                continue;
+            }
+            for a in from {
+                links.extend(to.iter().filter(|b| *b != a).map(|b| (a.clone(), b.clone())));
+            }
+        }
+    }
+    (links, groups.concat())
+}
+
+/// Each link once, with the machines at their ends.
+fn links_of(resolve: Resolve<'_>, links: &Links) -> (Vec<Link>, Vec<String>) {
+    let (from, to) = (resolve(&links.from), resolve(&links.to));
+    let mut directed = Vec::new();
+    for a in &from {
+        for b in to.iter().filter(|b| *b != a) {
+            directed.push((a.clone(), b.clone()));
+            if links.both_ways {
+                directed.push((b.clone(), a.clone()));
+            }
+        }
+    }
+    directed.sort();
+    directed.dedup();
+    let mut ends = from;
+    ends.extend(to.into_iter().filter(|machine| !ends.contains(machine)).collect::<Vec<_>>());
+    (directed, ends)
+}

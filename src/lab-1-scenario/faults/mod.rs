@@ -1,0 +1,635 @@
+//! The fault schedule: reads `[[fault]]` and refuses faults that are aimed at nothing or could never start. What
+//! belongs to one kind of fault is in a file of its kind.
+
+mod action;
+pub(super) mod admin;
+mod clock;
+pub mod disk;
+mod links;
+mod network;
+mod process;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+pub use action::{Action, Cycle, Link, Machines, Strike, Subject};
+pub use admin::AdminAction;
+pub use clock::ClockAction;
+use faultline_protocol::TopicPartition;
+pub use network::{Messages, NetworkAction};
+pub(super) use network::{loss, requests};
+pub use process::ProcessAction;
+pub(super) use process::STOPS;
+
+use super::diagnostics::{Found, Mistakes, line_and_column};
+use super::draft::{Draft, Kind};
+use super::expression;
+use super::model::{CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When, is_program};
+use super::table::{Section, Spanned, Text};
+use super::vocabulary::START_KEYS;
+
+/// Reads the schedule of a scenario whose cluster, topics and workloads are `draft`'s.
+pub(super) fn read(root: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Vec<Fault> {
+    let sections = root.tables("fault", mistakes);
+    let names = Names::new(draft, sections.len());
+    let read: Vec<Option<Fault>> =
+        sections.iter().enumerate().map(|(i, section)| fault(section, i + 1, &names, mistakes)).collect();
+    let spans: Vec<Range<usize>> = sections.iter().map(|section| section.span.clone()).collect();
+    if read.iter().all(Option::is_some) {
+        let faults: Vec<Fault> = read.into_iter().flatten().collect();
+        check_references(&faults, &spans, mistakes);
+        return faults;
+    }
+    Vec::new()
+}
+
+/// One fault of the language: its name, the keys that it needs, and those that it may have in addition to [`START_KEYS`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    pub name: &'static str,
+    pub needed: &'static [&'static str],
+    pub optional: &'static [&'static str],
+}
+
+impl Entry {
+    const fn new(name: &'static str, needed: &'static [&'static str], optional: &'static [&'static str]) -> Entry {
+        Entry { name, needed, optional }
+    }
+
+    /// It may be aimed at a topic or a partition instead of a machine.
+    pub(super) fn is_of_admin(&self) -> bool {
+        admin::ENTRIES.iter().any(|entry| entry.name == self.name)
+    }
+
+    pub(super) fn is_of_disks(&self) -> bool {
+        disk::ENTRIES.iter().any(|entry| entry.name == self.name)
+    }
+}
+
+/// What people call a fault, and its name here.
+const CALLED_ELSEWHERE: &[(&[&str], &str)] = &[
+    (&["kill", "sigkill", "kill-9", "terminate", "process-crash"], "crash"),
+    (&["stop", "shutdown", "sigterm", "graceful-shutdown", "clean-shutdown"], "controlled-shutdown"),
+    (&["start", "reboot", "boot", "bounce"], "restart"),
+    (&["new-address", "new-ip", "readdress", "reschedule"], "change-address"),
+    (&["power-off", "power-cut", "outage", "power-failure"], "power-loss"),
+    (&["freeze", "sigstop", "suspend", "gc", "gc-pause", "hang"], "pause"),
+    (&["unpause", "sigcont"], "resume"),
+    (&["disconnect", "cut-off", "unplug"], "isolate"),
+    (&["network-partition", "split", "netsplit"], "partition"),
+    (&["latency", "slow-network", "slow-link"], "delay"),
+    (&["limit", "bandwidth"], "throttle"),
+    (&["loss", "drop", "drop-packets"], "packet-loss"),
+    (&["slow-disk", "slow-fsync"], "fsync-slow"),
+    (&["disk-fail", "disk-error", "io-error"], "write-fail"),
+    (&["corrupt", "corruption", "flip-bit"], "bit-rot"),
+    (&["add-partitions", "alter-topic", "more-partitions"], "create-partitions"),
+    (&["remove-topic", "drop-topic"], "delete-topic"),
+    (&["recreate-topic", "add-topic"], "create-topic"),
+    (&["move-partition", "reassign-partitions", "alter-partition-reassignments"], "reassign"),
+    (&["set-config", "change-config", "alter-configs"], "alter-config"),
+    (&["elect-leader", "elect-leaders", "preferred-election"], "elect-preferred"),
+];
+
+/// Every value of `do`, family by family.
+pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
+    [process::ENTRIES, clock::ENTRIES, network::ENTRIES, disk::ENTRIES, admin::ENTRIES].into_iter().flatten()
+}
+
+/// Keys of `[[fault]]`, whatever it does.
+pub(super) fn keys() -> Vec<&'static str> {
+    let of_entries = entries().flat_map(|entry| entry.needed.iter().chain(entry.optional));
+    let mut keys = START_KEYS.to_vec();
+    for key in of_entries {
+        if !keys.contains(key) {
+            keys.push(key);
+        }
+    }
+    keys
+}
+
+pub(super) fn entry(name: &str) -> Option<&'static Entry> {
+    entries().find(|entry| entry.name == name)
+}
+
+/// What a target or a condition may refer to.
+pub(super) struct Names<'a> {
+    draft: &'a Draft,
+    faults: usize,
+}
+
+/// Why a reference is wrong, and what to do about it.
+pub(super) type Dangling = (String, Option<String>);
+
+impl<'a> Names<'a> {
+    pub(super) fn new(draft: &'a Draft, faults: usize) -> Names<'a> {
+        Names { draft, faults }
+    }
+
+    fn replicas(&self, topic: &str) -> Option<usize> {
+        let topic = self.draft.topics.iter().find(|known| known.name == topic)?;
+        topic.replication_factor.as_ref().map(|factor| factor.value as usize)
+    }
+
+    fn partition(&self, text: &str) -> Result<(), Dangling> {
+        if !self.draft.topics_are_complete {
+            return Ok(());
+        }
+        let topics = || self.draft.topics.iter().map(|topic| topic.name.as_str());
+        if topics().any(|topic| topic == text) && !self.is_partition(text) {
+            return Err((
+                format!("`{text}` is a topic, here a partition is needed"),
+                Some(format!("write `{text}-0`")),
+            ));
+        }
+        let Some(partition) = TopicPartition::parse(text) else {
+            let help = "a partition is written topic-number, for example `orders-0`".to_owned();
+            return Err((format!("`{text}` is not a partition"), Some(help)));
+        };
+        let topic = partition.topic.0.as_str();
+        match self.draft.topics.iter().find(|known| known.name == topic) {
+            Some(known) if partition.partition < known.partitions => Ok(()),
+            Some(known) => {
+                let last = known.partitions - 1;
+                let help = if last == 0 {
+                    format!("it has one: `{topic}-0`")
+                } else {
+                    format!("its last is `{topic}-{last}`")
+                };
+                Err((format!("topic `{topic}` has no partition {}", partition.partition), Some(help)))
+            }
+            None => {
+                let near = faultline_config::nearest(topic, topics());
+                let help = near.map(|near| format!("did you mean `{near}-{}`?", partition.partition));
+                Err((format!("unknown topic `{topic}`"), help))
+            }
+        }
+    }
+
+    fn is_partition(&self, text: &str) -> bool {
+        TopicPartition::parse(text).is_some_and(|partition| {
+            let topic = partition.topic.0.as_str();
+            self.draft.topics.iter().any(|known| known.name == topic && partition.partition < known.partitions)
+        })
+    }
+
+    /// A topic or one of its partitions.
+    fn topic_or_partition(&self, text: &str) -> Result<(), Dangling> {
+        if !self.draft.topics_are_complete {
+            return Ok(());
+        }
+        let topics = || self.draft.topics.iter().map(|topic| topic.name.as_str());
+        if topics().any(|topic| topic == text) {
+            return Ok(());
+        }
+        match TopicPartition::parse(text) {
+            Some(_) => self.partition(text),
+            None => {
+                let help = faultline_config::nearest(text, topics()).map(|near| format!("did you mean `{near}`?"));
+                Err((format!("unknown topic `{text}`"), help))
+            }
+        }
+    }
+
+    fn broker(&self, id: u32) -> Result<(), Dangling> {
+        let brokers = self.draft.cluster.brokers;
+        if (1..=brokers).contains(&id) {
+            return Ok(());
+        }
+        Err((format!("there is no broker {id}"), Some(format!("the cluster's brokers are 1 to {brokers}"))))
+    }
+
+    fn controller(&self, id: u32) -> Result<(), Dangling> {
+        let controllers = self.draft.cluster.controllers;
+        if (1..=controllers).contains(&id) {
+            return Ok(());
+        }
+        let help = if controllers == 1 {
+            "the cluster has one controller: set `controllers = 3` in [cluster]".to_owned()
+        } else {
+            format!("the cluster's controllers are 1 to {controllers}")
+        };
+        Err((format!("there is no controller {id}"), Some(help)))
+    }
+
+    fn fault(&self, index: usize, own: usize) -> Result<(), Dangling> {
+        if index == own {
+            return Err(("a fault cannot refer to itself".to_owned(), None));
+        }
+        if (1..=self.faults).contains(&index) {
+            return Ok(());
+        }
+        let help = format!("faults are numbered from 1 in the order of the file, the last is {}", self.faults);
+        Err((format!("there is no fault {index}"), Some(help)))
+    }
+
+    fn client(&self, name: &str) -> Result<(), Dangling> {
+        let clients: Vec<&str> = self.draft.workloads.iter().map(|workload| workload.name.as_str()).collect();
+        if clients.contains(&name) || !self.draft.workloads_are_complete {
+            return Ok(());
+        }
+        let help = (!clients.is_empty()).then(|| format!("clients are named by their order: {}", clients.join(", ")));
+        Err((format!("there is no client `{name}`"), help))
+    }
+
+    fn groups(&self) -> impl Iterator<Item = &str> {
+        self.draft.workloads.iter().filter_map(|workload| match &workload.kind {
+            Kind::Consume { membership, .. } => membership.as_ref().map(|membership| membership.group.as_str()),
+            Kind::Produce { .. } => None,
+        })
+    }
+
+    fn group(&self, name: &str) -> Result<(), Dangling> {
+        let mut groups: BTreeSet<&str> = self.groups().collect();
+        let settings = self.draft.workloads.iter().flat_map(|workload| &workload.config);
+        let ids = settings.filter(|setting| setting.key.value == "transactional.id");
+        groups.extend(ids.map(|setting| setting.value.value.as_str()));
+        if groups.contains(name) || !self.draft.workloads_are_complete {
+            return Ok(());
+        }
+        let help = if groups.is_empty() {
+            "give consumers a `group`, or a producer a `transactional.id`".to_owned()
+        } else {
+            format!("this scenario has {}", groups.into_iter().collect::<Vec<_>>().join(", "))
+        };
+        Err((format!("there is no group or transactional.id `{name}`"), Some(help)))
+    }
+
+    fn rack(&self, name: &str) -> Result<(), Dangling> {
+        let racks = &self.draft.cluster.racks;
+        if racks.iter().any(|rack| rack == name) {
+            return Ok(());
+        }
+        let help = match faultline_config::nearest(name, racks.iter().map(String::as_str)) {
+            Some(near) => format!("did you mean `rack({near})`?"),
+            None if racks.is_empty() => {
+                "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned()
+            }
+            None => format!("the racks are {}", racks.join(", ")),
+        };
+        Err((format!("there is no rack `{name}`"), Some(help)))
+    }
+
+    pub(super) fn target(&self, target: &Target, own: usize) -> Result<(), Dangling> {
+        match target {
+            Target::Broker(id) => self.broker(*id),
+            Target::Brokers | Target::Controller | Target::Controllers | Target::Machines => Ok(()),
+            Target::ControllerNode(id) => self.controller(*id),
+            Target::Rack(name) => self.rack(name),
+            Target::Leader(of) if of == CONTROLLERS => Ok(()),
+            Target::Follower(of, nth) if of == CONTROLLERS => self.controller(nth.map_or(2, |nth| nth as u32 + 1)),
+            Target::Leader(partition) | Target::Isr(partition) => self.partition(partition),
+            Target::Follower(partition, nth) => self.partition(partition).and_then(|()| self.follower(partition, *nth)),
+            Target::Client(name) => self.client(name),
+            Target::Coordinator(group) => self.group(group),
+            Target::SameAs(index) => self.fault(*index, own),
+        }
+    }
+
+    fn follower(&self, partition: &str, nth: Option<usize>) -> Result<(), Dangling> {
+        let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
+        let Some(replicas) = self.replicas(topic) else { return Ok(()) };
+        let followers = replicas - 1;
+        if nth.unwrap_or(1) <= followers {
+            return Ok(());
+        }
+        let have = match followers {
+            0 => "no follower".to_owned(),
+            1 => "1 follower".to_owned(),
+            n => format!("{n} followers"),
+        };
+        Err((format!("`{partition}` has {have}"), Some(format!("the replication factor of `{topic}` is {replicas}"))))
+    }
+
+    fn condition(&self, condition: &Condition, own: usize) -> Result<(), Dangling> {
+        match condition {
+            Condition::Count { what, of, compare, value } => {
+                self.topic_or_partition(of)?;
+                self.reachable(*what, of, *compare, *value)
+            }
+            Condition::Isr { partition, equals } => {
+                self.partition(partition)?;
+                equals.iter().try_for_each(|id| self.broker(*id))
+            }
+            Condition::IsrSize { partition, compare: _, value: _ } => self.partition(partition),
+            Condition::Leader { partition, negated: _, broker } if partition == CONTROLLERS => {
+                if *broker == 0 {
+                    Ok(())
+                } else {
+                    self.controller(*broker)
+                }
+            }
+            Condition::Leader { partition, negated: _, broker } => {
+                self.partition(partition)?;
+                if *broker == 0 { Ok(()) } else { self.broker(*broker) }
+            }
+            Condition::Fault { index, ended: _ } => self.fault(*index, own),
+        }
+    }
+
+    /// A count that the workloads cannot reach would never start the fault.
+    fn reachable(&self, what: Counter, of: &str, compare: Comparison, value: u64) -> Result<(), Dangling> {
+        let least = match (what, compare) {
+            (Counter::Committed, _) => return Ok(()),
+            (_, Comparison::Gt) => value.saturating_add(1),
+            (_, Comparison::Ge | Comparison::Eq) => value,
+            (_, Comparison::Lt | Comparison::Le | Comparison::Ne) => return Ok(()),
+        };
+        // Nobody knows what a program sends.
+        if !self.draft.workloads_are_complete || self.draft.workloads.iter().any(|workload| is_program(&workload.name))
+        {
+            return Ok(());
+        }
+        let topic = if self.is_partition(of) { of.rsplit_once('-').map_or(of, |(topic, _)| topic) } else { of };
+        let on_topic = self.draft.workloads.iter().filter(|workload| workload.topic.value == topic);
+        let sent = on_topic.fold(0_u64, |sum, workload| match &workload.kind {
+            Kind::Produce { load, .. } => sum.saturating_add(load.records),
+            Kind::Consume { .. } => sum,
+        });
+        if least <= sent {
+            return Ok(());
+        }
+        let message = "this can never hold: fewer records are sent".to_owned();
+        Err((message, Some(format!("the workloads send {sent} records to `{topic}`"))))
+    }
+}
+
+fn note<'m>(dangling: Dangling, span: &Range<usize>, mistakes: &'m mut Mistakes) -> &'m mut Found {
+    let (message, help) = dangling;
+    let found = mistakes.add(span, message);
+    if let Some(help) = help {
+        found.help(help);
+    }
+    found
+}
+
+fn fault(section: &Section<'_>, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Fault> {
+    section.allow(&keys(), mistakes);
+    let start = when(section, own, names, mistakes);
+    if !section.has("do") {
+        section.missing("do", "do = \"crash\"", mistakes);
+    }
+    let what = section.text("do", mistakes)?;
+    let Some(entry) = entry(&what.value) else {
+        note_unknown_action(section, &what, own, names, mistakes);
+        return None;
+    };
+    let keys = [entry.needed, entry.optional].concat();
+    let is_foreign = check_keys(section, &what.value, &keys, mistakes);
+    let duration = if keys.contains(&"for") { section.positive_durations("for", mistakes) } else { None };
+    let duration = duration.map(|lasts| lasts.value);
+    let (action, target, target_text) = action(section, &what, entry, own, names, mistakes)?;
+    let (when, after, start) = start?;
+    if is_foreign || (section.has("for") && duration.is_none()) {
+        return None;
+    }
+    Some(Fault {
+        when,
+        after,
+        action,
+        target,
+        duration: duration.map(|(least, _)| least),
+        leeway: Leeway { start, duration: duration.map_or(Duration::ZERO, |(least, most)| most - least) },
+        text: (what.value, target_text),
+        line: line_and_column(section.file(), section.span.start).0,
+    })
+}
+
+/// Notes an action that does not exist, and whether its target does not exist either.
+fn note_unknown_action(section: &Section<'_>, what: &Text, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) {
+    let found = mistakes.add(&what.span, format!("unknown action `{}`", what.value));
+    let here = CALLED_ELSEWHERE.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
+    let meant = match here {
+        Some((_, name)) => {
+            found.help(format!("it is called `{name}` here"));
+            Some(*name)
+        }
+        None => {
+            found.suggest(&what.value, entries().map(|entry| entry.name));
+            faultline_config::nearest(&what.value, entries().map(|entry| entry.name))
+        }
+    };
+    let Some(text) = section.text("target", mistakes) else { return };
+    // Disks and topics are targets of other forms.
+    let is_of_machines = |entry: &Entry| !entry.is_of_admin() && !entry.is_of_disks();
+    if meant.and_then(entry).is_some_and(is_of_machines) || expression::target(&text.value).is_ok() {
+        checked_target(&text, own, names, mistakes);
+    }
+}
+
+/// Notes keys that exist but not for this action; says whether there were any.
+fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], mistakes: &mut Mistakes) -> bool {
+    let mut is_foreign = false;
+    for key in self::keys().into_iter().filter(|key| !START_KEYS.contains(key) && !keys.contains(key)) {
+        if !section.has(key) {
+            continue;
+        }
+        is_foreign = true;
+        let found = mistakes.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
+        match (key, keys) {
+            ("for", _) => found.help("it happens at once and has no end"),
+            (_, []) => found.help(format!("`{action}` takes nothing else")),
+            (_, keys) => found.help(format!("it takes {}", keys.join(", "))),
+        };
+    }
+    is_foreign
+}
+
+/// When the fault starts: exactly one of `at` and `when`, and `after` only with `when`. The last is how much later it may
+/// start than it says.
+fn when(
+    section: &Section<'_>,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(When, Duration, Duration)> {
+    let after = section.durations("after", mistakes);
+    match (section.has("at"), section.has("when")) {
+        (true, true) => {
+            mistakes.add(&section.span_of("when"), "a fault has either `at` or `when`, not both");
+            None
+        }
+        (false, false) => {
+            mistakes
+                .add(&section.span, "this fault never starts: `at` or `when` is missing")
+                .help("write `at = \"2s\"`, or `when = \"acked(orders) >= 200\"`");
+            None
+        }
+        (true, false) => {
+            if section.has("after") {
+                let help = "`after` counts from the moment at which `when` holds: use one time, `at`";
+                mistakes.add(&section.span_of("after"), "`after` goes with `when`, not with `at`").help(help);
+                return None;
+            }
+            at(section, names, mistakes).map(|(least, most)| (When::At(least), Duration::ZERO, most - least))
+        }
+        (false, true) => {
+            let text = section.text("when", mistakes)?;
+            let condition = text.read(expression::condition, mistakes)?;
+            if let Err(dangling) = names.condition(&condition.value, own) {
+                note(dangling, &condition.span, mistakes);
+                return None;
+            }
+            if section.has("after") && after.is_none() {
+                return None;
+            }
+            let (least, most) = after.map_or((Duration::ZERO, Duration::ZERO), |after| after.value);
+            Some((When::Condition(condition.value), least, most - least))
+        }
+    }
+}
+
+fn at(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<(Duration, Duration)> {
+    let at = section.durations("at", mistakes)?;
+    match &names.draft.duration {
+        Some(end) if at.value.1 >= end.value => {
+            mistakes
+                .add(&at.span, format!("this fault starts at {:?}, after the scenario's end", at.value.1))
+                .help(format!("`duration` is {:?}", end.value));
+            None
+        }
+        Some(_) | None => Some(at.value),
+    }
+}
+
+type Read = (Action, Option<Target>, String);
+
+/// Why an action cannot be done to a target, and what can.
+type Misfit = (&'static str, &'static str);
+
+fn action(
+    section: &Section<'_>,
+    what: &Text,
+    entry: &Entry,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<Read> {
+    let is_of = |family: &[Entry]| family.iter().any(|of_family| of_family.name == entry.name);
+    let done = if is_of(process::ENTRIES) {
+        process::read(section, what, mistakes).map(|(action, text)| (Action::Process(action), text))
+    } else if is_of(clock::ENTRIES) {
+        clock::read(section, what, mistakes).map(|(action, text)| (Action::Clock(action), text))
+    } else if is_of(network::ENTRIES) {
+        network::read(section, what, own, names, mistakes).map(|(action, text)| (Action::Network(action), text))
+    } else if is_of(admin::ENTRIES) {
+        return admin::read(section, what, names, mistakes);
+    } else {
+        return disk::read(section, what, own, names, mistakes);
+    };
+    if !entry.needed.contains(&"target") {
+        return done.map(|(action, text)| (action, None, text));
+    }
+    let target = target(section, "target", what, own, names, mistakes)?;
+    let (action, how) = done?;
+    if let Some((why, instead)) = action.misfit(&target.value, names.draft.cluster.controllers) {
+        mistakes.add(&target.span, why).help(instead);
+        return None;
+    }
+    let text = format!("{}{how}", target.value);
+    Some((action, Some(target.value), text))
+}
+
+fn target(
+    section: &Section<'_>,
+    key: &str,
+    what: &Text,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<Spanned<Target>> {
+    if !section.has(key) {
+        let message = format!("`{}` needs a `{key}`", what.value);
+        mistakes.add(&what.span, message).help(format!("for example `{key} = \"leader(orders-0)\"`"));
+        return None;
+    }
+    checked_target(&section.text(key, mistakes)?, own, names, mistakes)
+}
+
+fn checked_target(text: &Text, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Spanned<Target>> {
+    let target = text.read(expression::target, mistakes)?;
+    if let Err(dangling) = names.target(&target.value, own) {
+        note(dangling, &target.span, mistakes);
+        return None;
+    }
+    Some(target)
+}
+
+/// Faults that refer to one another: the other must have machines, and must be able to start first.
+fn check_references(faults: &[Fault], spans: &[Range<usize>], mistakes: &mut Mistakes) {
+    for (i, fault) in faults.iter().enumerate() {
+        for index in same_as(fault) {
+            if !has_machines(&faults[index - 1]) {
+                let message = format!("fault {index} (`{}`) has no machines to aim at again", faults[index - 1].text.0);
+                mistakes.add(&spans[i], message);
+            }
+        }
+        if let Some(index) = waits_forever(faults, i + 1) {
+            mistakes
+                .add(&spans[i], format!("this fault never starts: it and fault {index} wait for each other"))
+                .help("let one of them start `at` a time or on another condition");
+        }
+    }
+}
+
+/// The faults (1-based) whose machines this one is aimed at.
+fn same_as(fault: &Fault) -> Vec<usize> {
+    let in_action: Vec<&Target> = match fault.action.subject() {
+        Subject::Groups { groups, one_way: _ } => groups.iter().flatten().collect(),
+        Subject::Links(links) => vec![&links.from, &links.to],
+        Subject::Messages(messages) => messages.from.iter().chain(&messages.to).collect(),
+        Subject::Target | Subject::Surroundings => Vec::new(),
+    };
+    let index = |target: &Target| match target {
+        Target::SameAs(index) => Some(*index),
+        Target::Broker(_)
+        | Target::Brokers
+        | Target::Leader(_)
+        | Target::Follower(..)
+        | Target::Isr(_)
+        | Target::Controller
+        | Target::ControllerNode(_)
+        | Target::Controllers
+        | Target::Coordinator(_)
+        | Target::Client(_)
+        | Target::Rack(_)
+        | Target::Machines => None,
+    };
+    in_action.into_iter().chain(&fault.target).filter_map(index).collect()
+}
+
+fn has_machines(fault: &Fault) -> bool {
+    fault.target.is_some()
+}
+
+/// The faults (1-based) that must have started before this one can.
+fn waits_for(fault: &Fault) -> Vec<usize> {
+    let mut awaited = same_as(fault);
+    match &fault.when {
+        When::Condition(Condition::Fault { index, ended: _ }) => awaited.push(*index),
+        When::Condition(
+            Condition::Count { .. } | Condition::Isr { .. } | Condition::IsrSize { .. } | Condition::Leader { .. },
+        )
+        | When::At(_) => {}
+    }
+    awaited
+}
+
+/// The next fault in a circle of waiting that `start` (1-based) is part of.
+fn waits_forever(faults: &[Fault], start: usize) -> Option<usize> {
+    let leads_back = |from: usize| {
+        let mut open = vec![from];
+        let mut seen = vec![false; faults.len() + 1];
+        while let Some(index) = open.pop() {
+            if index == start {
+                return true;
+            }
+            if !std::mem::replace(&mut seen[index], true) {
+                open.extend(waits_for(&faults[index - 1]));
+            }
+        }
+        false
+    };
+    waits_for(&faults[start - 1]).into_iter().find(|next| leads_back(*next))
+}

@@ -1,0 +1,583 @@
+//! Faults of links and of messages on them. Everything about them is here. To add one, add a variant of
+//! [`NetworkAction`] and a row of `ENTRIES`, and follow the compiler.
+
+use std::time::Duration;
+
+use faultline_world::sim::{Direction, LinkConditions, MessageEffect, Ppm};
+use kafka_protocol::messages::ApiKey;
+
+use super::super::diagnostics::Mistakes;
+use super::super::draft::element_text;
+use super::super::model::{Links, Target};
+use super::super::quantity;
+use super::super::render::{self, flag, list, pair, quantity as written, quoted, time};
+use super::super::table::{Section, Spanned, Text, type_of};
+use super::super::vocabulary::DIRECTIONS;
+use super::{Cycle, Entry, Machines, Misfit, Names, Strike, Subject, checked_target, target};
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum NetworkAction {
+    /// Cut the target off from every other machine, both ways.
+    Isolate,
+    /// Cut the links between groups: every member of one group from every member of the others.
+    /// One way: only frames from the first group to the second are cut.
+    Partition { groups: Vec<Vec<Target>>, one_way: bool },
+    /// Add latency to links, and up to `jitter` more.
+    Delay { links: Links, by: Duration, jitter: Duration },
+    /// Add latency to links for the first part of each cycle.
+    DelayLoop { links: Links, by: Duration, cycle: Cycle },
+    /// Limit links to `bandwidth` bytes per second.
+    Throttle { links: Links, bandwidth: u64 },
+    /// Lose a share of the segments on links: each costs a retransmission timeout.
+    PacketLoss { links: Links, loss: Ppm },
+    /// Cut links, again and again: for the first part of each cycle.
+    Flap { links: Links, cycle: Cycle },
+    /// Delay requests or responses of one kind.
+    DelayMessage { messages: Messages, by: Duration },
+    /// Drop requests or responses of one kind, which ends their connections.
+    DropMessage { messages: Messages },
+    /// Remove all network faults.
+    Heal,
+}
+
+/// Which messages a fault is aimed at.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Messages {
+    /// Kafka's name of the request, and its key.
+    pub request: (String, i16),
+    pub direction: Direction,
+    /// Who sends them; `None`: anyone.
+    pub from: Option<Target>,
+    /// Who they are sent to; `None`: anyone.
+    pub to: Option<Target>,
+    /// How many; `None`: all until the fault's end.
+    pub count: Option<u32>,
+}
+
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::new("isolate", &["target"], &["for"]),
+    Entry::new("partition", &["groups"], &["one-way", "for"]),
+    Entry::new("delay", &["from", "to", "by"], &["jitter", "both-ways", "for"]),
+    Entry::new("delay-loop", &["from", "to", "by", "period", "duty"], &["count", "both-ways", "for"]),
+    Entry::new("throttle", &["from", "to", "bandwidth"], &["both-ways", "for"]),
+    Entry::new("packet-loss", &["from", "to", "loss"], &["both-ways", "for"]),
+    Entry::new("flap", &["from", "to", "period", "duty"], &["count", "both-ways", "for"]),
+    Entry::new("delay-message", &["request", "direction", "by"], &["from", "to", "count", "for"]),
+    Entry::new("drop-message", &["request", "direction"], &["from", "to", "count", "for"]),
+    Entry::new("heal", &[], &[]),
+];
+
+/// The action, and what a report says about it: after the target if the fault has one.
+pub(super) fn read(
+    section: &Section<'_>,
+    what: &Text,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(NetworkAction, String)> {
+    match what.value.as_str() {
+        "isolate" => Some((NetworkAction::Isolate, String::new())),
+        "partition" => partition(section, own, names, mistakes),
+        "delay" => {
+            let links = links(section, what, own, names, mistakes);
+            let by = section.needed_duration("by", "500ms", mistakes);
+            let jitter = section.optional(Section::duration, "jitter", mistakes);
+            let ((links, text), by, jitter) = (links?, by?, jitter?.map_or(Duration::ZERO, |jitter| jitter.value));
+            let spread = if jitter.is_zero() { String::new() } else { format!(" +{jitter:?}") };
+            Some((NetworkAction::Delay { links, by, jitter }, format!("{text} by {by:?}{spread}")))
+        }
+        "delay-loop" => {
+            let links = links(section, what, own, names, mistakes);
+            let by = section.needed_duration("by", "500ms", mistakes);
+            let ((cycle, rhythm), (links, text), by) = (Cycle::read(section, mistakes)?, links?, by?);
+            Some((NetworkAction::DelayLoop { links, by, cycle }, format!("{text} by {by:?} {rhythm}")))
+        }
+        "throttle" => {
+            let links = links(section, what, own, names, mistakes);
+            let (bandwidth, limit) = needed_bandwidth(section, mistakes)?;
+            let (links, text) = links?;
+            Some((NetworkAction::Throttle { links, bandwidth }, format!("{text} to {limit}")))
+        }
+        "packet-loss" => {
+            let links = links(section, what, own, names, mistakes);
+            let text = section.needed_text("loss", "5%", mistakes)?;
+            let loss = loss(&text, mistakes)?;
+            if loss.value == Ppm(0) {
+                mistakes.add(&loss.span, "`loss` must be more than nothing");
+                return None;
+            }
+            let (links, ends) = links?;
+            Some((NetworkAction::PacketLoss { links, loss: loss.value }, format!("{ends} of {}", text.value)))
+        }
+        "flap" => {
+            let links = links(section, what, own, names, mistakes);
+            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
+            let (links, text) = links?;
+            Some((NetworkAction::Flap { links, cycle }, format!("{text} {rhythm}")))
+        }
+        "delay-message" => {
+            let messages = messages(section, own, names, mistakes);
+            let by = section.needed_duration("by", "8s", mistakes)?;
+            let (messages, text) = messages?;
+            Some((NetworkAction::DelayMessage { messages, by }, format!("{text} by {by:?}")))
+        }
+        "drop-message" => {
+            let (messages, text) = messages(section, own, names, mistakes)?;
+            Some((NetworkAction::DropMessage { messages }, text))
+        }
+        "heal" => Some((NetworkAction::Heal, String::new())),
+        other => unreachable!("`{other}` is no entry of this family"),
+    }
+}
+
+impl NetworkAction {
+    /// As the file names it.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            NetworkAction::Isolate => "isolate",
+            NetworkAction::Partition { .. } => "partition",
+            NetworkAction::Delay { .. } => "delay",
+            NetworkAction::DelayLoop { .. } => "delay-loop",
+            NetworkAction::Throttle { .. } => "throttle",
+            NetworkAction::PacketLoss { .. } => "packet-loss",
+            NetworkAction::Flap { .. } => "flap",
+            NetworkAction::DelayMessage { .. } => "delay-message",
+            NetworkAction::DropMessage { .. } => "drop-message",
+            NetworkAction::Heal => "heal",
+        }
+    }
+
+    /// Writes its keys as a file has them.
+    pub(super) fn write(&self, out: &mut String) {
+        if let Subject::Links(links) = self.subject() {
+            render::links(out, links);
+        }
+        match self {
+            NetworkAction::Partition { groups, one_way } => {
+                let group = |members: &Vec<Target>| list(&members.iter().map(Target::to_string).collect::<Vec<_>>());
+                let groups: Vec<String> = groups.iter().map(group).collect();
+                pair(out, "groups", &format!("[{}]", groups.join(", ")));
+                flag(out, "one-way", *one_way);
+            }
+            NetworkAction::Delay { by, jitter, .. } => {
+                time(out, "by", *by);
+                if !jitter.is_zero() {
+                    time(out, "jitter", *jitter);
+                }
+            }
+            NetworkAction::Throttle { bandwidth, .. } => {
+                pair(out, "bandwidth", &quoted(&written::bandwidth(*bandwidth)));
+            }
+            NetworkAction::PacketLoss { loss, .. } => pair(out, "loss", &quoted(&written::share(*loss))),
+            NetworkAction::DelayLoop { by, cycle, .. } => {
+                time(out, "by", *by);
+                cycle.write(out);
+            }
+            NetworkAction::Flap { cycle, .. } => cycle.write(out),
+            NetworkAction::DelayMessage { messages, by } => {
+                messages.write(out);
+                time(out, "by", *by);
+            }
+            NetworkAction::DropMessage { messages } => messages.write(out),
+            NetworkAction::Isolate | NetworkAction::Heal => {}
+        }
+    }
+
+    pub(super) fn subject(&self) -> Subject<'_> {
+        match self {
+            NetworkAction::Isolate => Subject::Surroundings,
+            NetworkAction::Partition { groups, one_way } => Subject::Groups { groups, one_way: *one_way },
+            NetworkAction::Delay { links, .. }
+            | NetworkAction::DelayLoop { links, .. }
+            | NetworkAction::Throttle { links, .. }
+            | NetworkAction::PacketLoss { links, .. }
+            | NetworkAction::Flap { links, .. } => Subject::Links(links),
+            NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
+                Subject::Messages(messages)
+            }
+            NetworkAction::Heal => Subject::Target,
+        }
+    }
+
+    pub(super) fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
+        match self {
+            NetworkAction::Partition { groups, .. } => groups.iter_mut().flatten().for_each(&mut *change),
+            NetworkAction::Delay { links, .. }
+            | NetworkAction::DelayLoop { links, .. }
+            | NetworkAction::Throttle { links, .. }
+            | NetworkAction::PacketLoss { links, .. }
+            | NetworkAction::Flap { links, .. } => {
+                change(&mut links.from);
+                change(&mut links.to);
+            }
+            NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
+                messages.from.iter_mut().chain(&mut messages.to).for_each(&mut *change);
+            }
+            NetworkAction::Isolate | NetworkAction::Heal => {}
+        }
+    }
+
+    /// Why this cannot be done to the target, if it cannot.
+    pub(super) fn misfit(&self, target: &Target) -> Option<Misfit> {
+        (*self == NetworkAction::Isolate && *target == Target::Machines)
+            .then_some(("nobody would be left to be cut off from", "write the machines that stay together"))
+    }
+
+    /// The messages that it is aimed at and what it does to them, if it is aimed at any.
+    pub fn on_messages(&self) -> Option<(&Messages, MessageEffect)> {
+        match self {
+            NetworkAction::DelayMessage { messages, by } => Some((messages, MessageEffect::Delay(*by))),
+            NetworkAction::DropMessage { messages } => Some((messages, MessageEffect::Drop)),
+            _ => None,
+        }
+    }
+
+    /// Does it, or begins it.
+    pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        let none = LinkConditions::default();
+        match self {
+            NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
+                strike.links.iter().for_each(|link| cluster.cut(link));
+            }
+            NetworkAction::Delay { by, jitter, .. } => {
+                cluster.set_conditions(strike, Some(LinkConditions { delay: *by, jitter: *jitter, ..none }));
+            }
+            NetworkAction::DelayLoop { by, .. } => {
+                cluster.set_conditions(strike, Some(LinkConditions { delay: *by, ..none }));
+            }
+            NetworkAction::Throttle { bandwidth, .. } => {
+                cluster.set_conditions(strike, Some(LinkConditions { bandwidth: Some(*bandwidth), ..none }));
+            }
+            NetworkAction::PacketLoss { loss, .. } => {
+                cluster.set_conditions(strike, Some(LinkConditions { loss: *loss, ..none }));
+            }
+            NetworkAction::DelayMessage { .. } | NetworkAction::DropMessage { .. } => {
+                let (messages, effect) = self.on_messages().expect("it is aimed at messages");
+                cluster.aim_at(strike.fault, messages, effect);
+            }
+            NetworkAction::Heal => cluster.heal_network(),
+        }
+    }
+
+    /// Undoes it.
+    pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        match self {
+            NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
+                strike.links.iter().for_each(|link| cluster.mend(link));
+            }
+            NetworkAction::Delay { .. }
+            | NetworkAction::DelayLoop { .. }
+            | NetworkAction::Throttle { .. }
+            | NetworkAction::PacketLoss { .. } => {
+                cluster.set_conditions(strike, None);
+            }
+            NetworkAction::DelayMessage { .. } | NetworkAction::DropMessage { .. } => cluster.stop_aiming(strike.fault),
+            NetworkAction::Heal => {}
+        }
+    }
+
+    pub(super) fn cycle(&self) -> Option<Cycle> {
+        if let NetworkAction::Flap { cycle, .. } | NetworkAction::DelayLoop { cycle, .. } = self {
+            Some(*cycle)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn severity(&mut self) -> Option<&mut Duration> {
+        match self {
+            NetworkAction::Delay { by, .. }
+            | NetworkAction::DelayLoop { by, .. }
+            | NetworkAction::DelayMessage { by, .. } => Some(by),
+            NetworkAction::Flap { cycle, .. } => Some(&mut cycle.period),
+            _ => None,
+        }
+    }
+
+    /// Smaller actions of which one may do as much harm.
+    pub(super) fn simpler(&self) -> Vec<NetworkAction> {
+        let mut simpler = Vec::new();
+        let one_way = |links: &Links| Links { both_ways: false, ..links.clone() };
+        match self {
+            NetworkAction::Partition { groups, one_way } => {
+                if *one_way {
+                    simpler.push(NetworkAction::Partition { groups: groups.clone(), one_way: false });
+                }
+                // A machine that is left out keeps all its links, so the fault is smaller.
+                for (side, members) in groups.iter().enumerate().filter(|(_, members)| members.len() > 1) {
+                    for member in 0..members.len() {
+                        let mut groups = groups.clone();
+                        groups[side].remove(member);
+                        simpler.push(NetworkAction::Partition { groups, one_way: *one_way });
+                    }
+                }
+            }
+            NetworkAction::Delay { links, by, jitter } => {
+                if links.both_ways {
+                    simpler.push(NetworkAction::Delay { links: one_way(links), by: *by, jitter: *jitter });
+                }
+                if !jitter.is_zero() {
+                    simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
+                }
+            }
+            NetworkAction::DelayLoop { links, by, .. } => {
+                simpler.push(NetworkAction::Delay { links: links.clone(), by: *by, jitter: Duration::ZERO });
+            }
+            NetworkAction::Throttle { links, bandwidth } if links.both_ways => {
+                simpler.push(NetworkAction::Throttle { links: one_way(links), bandwidth: *bandwidth });
+            }
+            NetworkAction::PacketLoss { links, loss } if links.both_ways => {
+                simpler.push(NetworkAction::PacketLoss { links: one_way(links), loss: *loss });
+            }
+            NetworkAction::Flap { links, cycle } => {
+                let groups = vec![vec![links.from.clone()], vec![links.to.clone()]];
+                simpler.push(NetworkAction::Partition { groups, one_way: !links.both_ways });
+                if links.both_ways {
+                    simpler.push(NetworkAction::Flap { links: one_way(links), cycle: *cycle });
+                }
+            }
+            NetworkAction::DelayMessage { messages, by } => {
+                simpler.extend(messages.wider().map(|messages| NetworkAction::DelayMessage { messages, by: *by }));
+            }
+            NetworkAction::DropMessage { messages } => {
+                simpler.extend(messages.wider().map(|messages| NetworkAction::DropMessage { messages }));
+            }
+            _ => {}
+        }
+        simpler
+    }
+}
+
+impl Messages {
+    fn write(&self, out: &mut String) {
+        let Messages { request: (request, _), direction, from, to, count } = self;
+        pair(out, "request", &quoted(request));
+        let direction = match direction {
+            Direction::Request => "request",
+            Direction::Response => "response",
+        };
+        pair(out, "direction", &quoted(direction));
+        for (key, end) in [("from", from), ("to", to)] {
+            if let Some(end) = end {
+                pair(out, key, &quoted(&end.to_string()));
+            }
+        }
+        if let Some(count) = count {
+            pair(out, "count", &count.to_string());
+        }
+    }
+
+    /// Fewer words for which messages are meant.
+    fn wider(&self) -> impl Iterator<Item = Messages> {
+        let from = self.from.is_some().then(|| Messages { from: None, ..self.clone() });
+        let to = self.to.is_some().then(|| Messages { to: None, ..self.clone() });
+        from.into_iter().chain(to)
+    }
+}
+
+/// More would be a cut link.
+const LOSS_MAX: Ppm = Ppm(900_000);
+
+/// Kafka's names of requests, in the order of their keys.
+pub(in super::super) fn requests() -> Vec<(String, i16)> {
+    ApiKey::iter().map(|key| (format!("{key:?}"), key as i16)).collect()
+}
+
+/// `from`, `to` and `both-ways`, with the text that a report shows.
+fn links(
+    section: &Section<'_>,
+    what: &Text,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(Links, String)> {
+    let from = target(section, "from", what, own, names, mistakes);
+    let to = target(section, "to", what, own, names, mistakes);
+    let both_ways = section.boolean("both-ways", mistakes).is_some_and(|both| both.value);
+    let (from, to) = (from?, to?);
+    if from.value == to.value && !from.value.may_be_several() {
+        mistakes.add(&to.span, format!("`{}` is at both ends of the link", to.value));
+        return None;
+    }
+    let arrow = if both_ways { "<->" } else { "->" };
+    let text = format!("{} {arrow} {}", from.value, to.value);
+    Some((Links { from: from.value, to: to.value, both_ways }, text))
+}
+
+/// `bandwidth`, and how it is written.
+pub(super) fn needed_bandwidth(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(u64, String)> {
+    let text = section.needed_text("bandwidth", "1Mbit/s", mistakes)?;
+    let bandwidth = text.read(quantity::bandwidth, mistakes)?.value;
+    Some((bandwidth, text.value))
+}
+
+/// A share of segments that can be lost without cutting the link.
+pub(in super::super) fn loss(text: &Text, mistakes: &mut Mistakes) -> Option<Spanned<Ppm>> {
+    let loss = text.read(quantity::share, mistakes)?;
+    if loss.value > LOSS_MAX {
+        let help = "a link that loses everything is cut: `partition` or `isolate`";
+        mistakes.add(&loss.span, "a link can lose 90% at most").help(help);
+        return None;
+    }
+    Some(loss)
+}
+
+/// Which messages, with the text that a report shows: `Fetch request broker(2) -> broker(1) x1`.
+fn messages(
+    section: &Section<'_>,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(Messages, String)> {
+    let request = request(section, mistakes);
+    let direction = direction(section, mistakes);
+    let count = section.optional(Section::whole, "count", mistakes);
+    let end = |key: &str, mistakes: &mut Mistakes| {
+        section.optional(|s, key, m| checked_target(&s.text(key, m)?, own, names, m), key, mistakes)
+    };
+    let (from, to) = (end("from", mistakes), end("to", mistakes));
+    let (request, (direction, direction_name), count) = (request?, direction?, count?);
+    let (from, to) = (from?.map(|from| from.value), to?.map(|to| to.value));
+    let name = |target: &Option<_>| target.as_ref().map_or("anyone".to_owned(), ToString::to_string);
+    let mut text = format!("{} {direction_name} {} -> {}", request.0, name(&from), name(&to));
+    let count = count.map(|count| count.value as u32);
+    if let Some(count) = count {
+        text += &format!(" x{count}");
+    }
+    Some((Messages { request, direction, from, to, count }, text))
+}
+
+fn request(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(String, i16)> {
+    let text = section.needed_text("request", "Fetch", mistakes)?;
+    let known = requests();
+    let found = known.iter().find(|(name, _)| *name == text.value).cloned();
+    if found.is_none() {
+        let found = mistakes.add(&text.span, format!("Kafka has no request `{}`", text.value));
+        match faultline_config::nearest(&text.value, known.iter().map(|(name, _)| name.as_str())) {
+            Some(near) => found.help(format!("did you mean `{near}`?")),
+            None => found.help("write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`"),
+        };
+    }
+    found
+}
+
+fn direction(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Direction, &'static str)> {
+    let text = section.needed_text("direction", "response", mistakes)?;
+    match text.value.as_str() {
+        "request" => Some((Direction::Request, "request")),
+        "response" => Some((Direction::Response, "response")),
+        other => {
+            mistakes
+                .add(&text.span, format!("`direction` cannot be `{other}`"))
+                .suggest(other, DIRECTIONS.iter().copied());
+            None
+        }
+    }
+}
+
+fn partition(
+    section: &Section<'_>,
+    own: usize,
+    names: &Names<'_>,
+    mistakes: &mut Mistakes,
+) -> Option<(NetworkAction, String)> {
+    const EXAMPLE: &str = "groups = [[\"leader(orders-0)\"], [\"follower(orders-0)\", \"controller\"]]";
+    if !section.has("groups") {
+        section.missing("groups", EXAMPLE, mistakes);
+        return None;
+    }
+    let lists = section.array("groups", "an array of groups", mistakes)?;
+    let mut groups: Vec<Vec<Spanned<Target>>> = Vec::new();
+    for list in &lists {
+        let span = list.span().unwrap_or_else(|| section.span_of("groups"));
+        let Some(members) = list.as_array() else {
+            mistakes
+                .add(&span, format!("a group must be an array of targets, not {}", type_of(list)))
+                .help(format!("write {EXAMPLE}"));
+            return None;
+        };
+        if members.is_empty() {
+            mistakes.add(&span, "this group is empty: nothing would be cut off");
+            return None;
+        }
+        let texts = members.iter().map(|member| element_text(member, "a target", section.file(), mistakes));
+        let texts: Option<Vec<Text>> = texts.collect();
+        let group = texts?.iter().map(|text| checked_target(text, own, names, mistakes)).collect::<Option<Vec<_>>>();
+        groups.push(group?);
+    }
+    if groups.len() < 2 {
+        let span = section.span_of("groups");
+        mistakes.add(&span, "a partition has at least two groups").help(format!("write {EXAMPLE}"));
+        return None;
+    }
+    check_overlap(&groups, &names.draft.cluster.racks, mistakes)?;
+    let one_way = section.boolean("one-way", mistakes).is_some_and(|one_way| one_way.value);
+    if one_way && groups.len() > 2 {
+        let message = "a one-way partition has two groups: only frames from the first to the second are cut";
+        mistakes.add(&section.span_of("one-way"), message);
+        return None;
+    }
+    let side = |group: &Vec<Spanned<Target>>| {
+        group.iter().map(|member| member.value.to_string()).collect::<Vec<_>>().join(", ")
+    };
+    let text = groups.iter().map(side).collect::<Vec<_>>().join(if one_way { " -> " } else { " | " });
+    let groups = groups.into_iter().map(|group| group.into_iter().map(|member| member.value).collect()).collect();
+    Some((NetworkAction::Partition { groups, one_way }, text))
+}
+
+/// A machine cannot be on two sides.
+fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], mistakes: &mut Mistakes) -> Option<()> {
+    for (i, group) in groups.iter().enumerate() {
+        for member in group {
+            let others = groups[..i].iter().flatten();
+            if let Some(other) = others.into_iter().find(|other| overlaps(&other.value, &member.value, racks)) {
+                let message = if other.value == member.value {
+                    format!("the groups overlap: `{}` is in another group too", member.value)
+                } else {
+                    format!("the groups overlap: `{}` and `{}` share a machine", other.value, member.value)
+                };
+                mistakes.add(&member.span, message).help("a machine is on one side of a partition");
+                return None;
+            }
+        }
+    }
+    Some(())
+}
+
+/// Whether two targets surely share a machine.
+fn overlaps(one: &Target, other: &Target, racks: &[String]) -> bool {
+    let is_broker = |target: &Target| {
+        matches!(
+            target,
+            Target::Broker(_)
+                | Target::Brokers
+                | Target::Leader(_)
+                | Target::Follower(..)
+                | Target::Isr(_)
+                | Target::Coordinator(_)
+                | Target::Rack(_)
+        )
+    };
+    let within = |whole: &Target, part: &Target| match (whole, part) {
+        (Target::Machines, _) => true,
+        (Target::Brokers, part) => is_broker(part),
+        (Target::Controllers, part) => matches!(part, Target::Controller | Target::ControllerNode(_)),
+        (Target::Rack(rack), Target::Broker(id)) => racks.get(*id as usize - 1) == Some(rack),
+        (Target::Isr(all), Target::Leader(of)) => all == of,
+        (Target::Follower(all, None), Target::Follower(of, _)) => all == of,
+        (
+            Target::Broker(_)
+            | Target::Leader(_)
+            | Target::Follower(..)
+            | Target::Isr(_)
+            | Target::Controller
+            | Target::ControllerNode(_)
+            | Target::Coordinator(_)
+            | Target::Client(_)
+            | Target::Rack(_)
+            | Target::SameAs(_),
+            _,
+        ) => false,
+    };
+    one == other || within(one, other) || within(other, one)
+}

@@ -1,0 +1,293 @@
+//! Faults of processes: they die, stop, hang or are slow. Everything about them is here. To add one, add a variant of
+//! [`ProcessAction`] and a row of `ENTRIES`, and follow the compiler.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_config::Scope;
+use faultline_world::sim::{Load, Survival, Survivors};
+
+use super::super::diagnostics::Mistakes;
+use super::super::draft::settings;
+use super::super::model::{Target, is_program};
+use super::super::render::{inline_config, pair, quantity as written, quoted, time};
+use super::super::table::{Section, Text};
+use super::network::needed_bandwidth;
+use super::{Cycle, Entry, Machines, Misfit, Strike, disk};
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum ProcessAction {
+    /// Kill the process, page cache survives. With a duration: restarted after it.
+    Crash,
+    /// Power loss: what was not synced is gone, except what survives by chance. With a duration: power comes back
+    /// after it.
+    PowerLoss(Survivors),
+    /// Start a stopped process or machine; kill one that runs and start it again.
+    Restart {
+        /// Broker configuration from then on, Kafka property name -> value, checked; the rest stays as it is.
+        config: BTreeMap<String, String>,
+    },
+    /// Kill the process, again and again: down for the first part of each cycle.
+    CrashLoop {
+        cycle: Cycle,
+    },
+    /// Start the process again, killing it if it runs, under another address, as a pod that was deployed again. With a
+    /// duration: after it, the old address leads to the machine again.
+    ChangeAddress,
+    /// Orderly stop (SIGTERM): leadership moves first, logs are flushed. With a duration: started again after it.
+    ControlledShutdown,
+    /// Stop scheduling the process (SIGSTOP, long GC); `resume` or the duration ends it.
+    Pause,
+    Resume,
+    /// Pause the process, again and again: it stands still for the first part of each cycle, as a JVM that is short of
+    /// memory.
+    PauseLoop {
+        cycle: Cycle,
+    },
+    /// The process reads `bandwidth` bytes per second from its connections.
+    SlowDrain {
+        bandwidth: u64,
+    },
+    /// The process takes so much longer for each event.
+    SlowCpu {
+        by: Duration,
+    },
+}
+
+pub(super) const ENTRIES: &[Entry] = &[
+    Entry::new("crash", &["target"], &["for"]),
+    Entry::new("power-loss", &["target"], &["pages", "entries", "for"]),
+    Entry::new("restart", &["target"], &["config"]),
+    Entry::new("crash-loop", &["target", "period", "duty"], &["count", "for"]),
+    Entry::new("change-address", &["target"], &["for"]),
+    Entry::new("controlled-shutdown", &["target"], &["for"]),
+    Entry::new("pause", &["target"], &["for"]),
+    Entry::new("resume", &["target"], &[]),
+    Entry::new("pause-loop", &["target", "period", "duty"], &["count", "for"]),
+    Entry::new("slow-drain", &["target", "bandwidth"], &["for"]),
+    Entry::new("slow-cpu", &["target", "by"], &["for"]),
+];
+
+/// Those that stop a process, which clients do not survive.
+pub(in super::super) const STOPS: &[&str] =
+    &["crash", "power-loss", "restart", "crash-loop", "change-address", "controlled-shutdown"];
+
+/// The action, and what a report says about it after the target.
+pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) -> Option<(ProcessAction, String)> {
+    let plain = |action| Some((action, String::new()));
+    match what.value.as_str() {
+        "crash" => plain(ProcessAction::Crash),
+        "power-loss" => {
+            let (survivors, leaving) = disk::survivors(section, mistakes)?;
+            Some((ProcessAction::PowerLoss(survivors), leaving))
+        }
+        "restart" => {
+            let before = mistakes.len();
+            let settings = settings(section, "the fault's config", Scope::Broker, mistakes);
+            if mistakes.len() > before {
+                return None;
+            }
+            let config: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+            let text = config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+            Some((ProcessAction::Restart { config }, text))
+        }
+        "crash-loop" => {
+            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
+            Some((ProcessAction::CrashLoop { cycle }, format!(" {rhythm}")))
+        }
+        "change-address" => plain(ProcessAction::ChangeAddress),
+        "controlled-shutdown" => plain(ProcessAction::ControlledShutdown),
+        "pause" => plain(ProcessAction::Pause),
+        "resume" => plain(ProcessAction::Resume),
+        "pause-loop" => {
+            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
+            Some((ProcessAction::PauseLoop { cycle }, format!(" {rhythm}")))
+        }
+        "slow-drain" => {
+            let (bandwidth, text) = needed_bandwidth(section, mistakes)?;
+            Some((ProcessAction::SlowDrain { bandwidth }, format!(" at {text}")))
+        }
+        "slow-cpu" => {
+            let by = section.needed_duration("by", "5ms", mistakes)?;
+            Some((ProcessAction::SlowCpu { by }, format!(" by {by:?}")))
+        }
+        other => unreachable!("`{other}` is no entry of this family"),
+    }
+}
+
+impl ProcessAction {
+    /// As the file names it.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            ProcessAction::Crash => "crash",
+            ProcessAction::PowerLoss(_) => "power-loss",
+            ProcessAction::Restart { .. } => "restart",
+            ProcessAction::CrashLoop { .. } => "crash-loop",
+            ProcessAction::ChangeAddress => "change-address",
+            ProcessAction::ControlledShutdown => "controlled-shutdown",
+            ProcessAction::Pause => "pause",
+            ProcessAction::Resume => "resume",
+            ProcessAction::PauseLoop { .. } => "pause-loop",
+            ProcessAction::SlowDrain { .. } => "slow-drain",
+            ProcessAction::SlowCpu { .. } => "slow-cpu",
+        }
+    }
+
+    /// Writes its keys as a file has them.
+    pub(super) fn write(&self, out: &mut String) {
+        match self {
+            ProcessAction::PowerLoss(Survivors { pages, entries }) => {
+                for (key, survival) in [("pages", pages), ("entries", entries)] {
+                    match survival {
+                        Survival::Nothing => {}
+                        Survival::Chosen(numbers) => pair(out, key, &disk::numbers_text(*numbers)),
+                        Survival::Everything | Survival::Prefix | Survival::Subset => {
+                            pair(out, key, &quoted(&disk::survival_text(*survival)));
+                        }
+                    }
+                }
+            }
+            ProcessAction::Restart { config } => {
+                inline_config(out, config.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+            }
+            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => cycle.write(out),
+            ProcessAction::SlowDrain { bandwidth } => {
+                pair(out, "bandwidth", &quoted(&written::bandwidth(*bandwidth)));
+            }
+            ProcessAction::SlowCpu { by } => time(out, "by", *by),
+            ProcessAction::Crash
+            | ProcessAction::ChangeAddress
+            | ProcessAction::ControlledShutdown
+            | ProcessAction::Pause
+            | ProcessAction::Resume => {}
+        }
+    }
+
+    /// Why this cannot be done to the target, if it cannot.
+    pub(super) fn misfit(&self, target: &Target, controllers: u32) -> Option<Misfit> {
+        if !STOPS.contains(&self.name()) {
+            return None;
+        }
+        match target {
+            Target::Client(name) if is_program(name) && !matches!(self, ProcessAction::Restart { .. }) => None,
+            Target::Client(name) => Some((
+                "a client is not a server: this fault is for brokers and the controller",
+                match name.split('-').next() {
+                    Some("consumer") => {
+                        "a member of a group crashes with `end = \"crash\"` and `end-at = \"10s\"` in its [[workload]]"
+                    }
+                    Some("producer") => "a producer's program ends with `exit-after = \"10s\"` in its [[workload]]",
+                    _ => "a program can crash, and starts again after `for`",
+                },
+            )),
+            Target::Machines => Some((
+                "clients are among the machines: this fault is for brokers and the controller",
+                "write `brokers`",
+            )),
+            Target::Controller | Target::ControllerNode(_) | Target::Controllers
+                if *self == ProcessAction::ChangeAddress =>
+            {
+                Some((
+                    "controllers keep their addresses: they are in everybody's `controller.quorum.voters`",
+                    "brokers can change theirs",
+                ))
+            }
+            Target::Controller | Target::ControllerNode(_) | Target::Controllers
+                if controllers == 1 && *self == ProcessAction::ControlledShutdown =>
+            {
+                Some((
+                    "a controlled shutdown moves leadership away, and there is no other controller",
+                    "the controller can be stopped with `crash`",
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Does it, or begins it.
+    pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        for machine in strike.machines {
+            match self {
+                ProcessAction::Crash | ProcessAction::CrashLoop { .. } => cluster.kill(machine),
+                ProcessAction::PowerLoss(survivors) => cluster.cut_power(machine, *survivors),
+                ProcessAction::Restart { config } => {
+                    cluster.reconfigure(machine, config);
+                    cluster.kill(machine);
+                    cluster.start(machine);
+                }
+                ProcessAction::ChangeAddress => {
+                    cluster.kill(machine);
+                    cluster.change_address(machine);
+                    cluster.start(machine);
+                }
+                ProcessAction::ControlledShutdown => cluster.shut_down(machine),
+                ProcessAction::Pause | ProcessAction::PauseLoop { .. } => cluster.pause(machine),
+                ProcessAction::Resume => cluster.resume(machine),
+                ProcessAction::SlowDrain { .. } | ProcessAction::SlowCpu { .. } => {
+                    cluster.set_load(strike.fault, machine, self.load());
+                }
+            }
+        }
+    }
+
+    /// Undoes it.
+    pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
+        for machine in strike.machines {
+            match self {
+                ProcessAction::Crash | ProcessAction::CrashLoop { .. } | ProcessAction::PowerLoss(_) => {
+                    cluster.start(machine);
+                }
+                ProcessAction::ChangeAddress => cluster.restore_addresses(machine),
+                ProcessAction::ControlledShutdown => cluster.start_after_shutdown(machine),
+                ProcessAction::Pause | ProcessAction::PauseLoop { .. } => cluster.resume(machine),
+                ProcessAction::SlowDrain { .. } | ProcessAction::SlowCpu { .. } => {
+                    cluster.set_load(strike.fault, machine, None);
+                }
+                ProcessAction::Restart { .. } | ProcessAction::Resume => {}
+            }
+        }
+    }
+
+    fn load(&self) -> Option<Load> {
+        match self {
+            ProcessAction::SlowDrain { bandwidth } => {
+                Some(Load { event_cost: Duration::ZERO, drain: Some(*bandwidth) })
+            }
+            ProcessAction::SlowCpu { by } => Some(Load { event_cost: *by, drain: None }),
+            _ => None,
+        }
+    }
+
+    pub(super) fn cycle(&self) -> Option<Cycle> {
+        match self {
+            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => Some(*cycle),
+            _ => None,
+        }
+    }
+
+    /// Smaller actions of which one may do as much harm.
+    pub(super) fn simpler(&self) -> Vec<ProcessAction> {
+        match self {
+            ProcessAction::PowerLoss(Survivors::NOTHING) | ProcessAction::CrashLoop { .. } => {
+                vec![ProcessAction::Crash]
+            }
+            ProcessAction::PowerLoss(_) => {
+                vec![ProcessAction::Crash, ProcessAction::PowerLoss(Survivors::NOTHING)]
+            }
+            ProcessAction::PauseLoop { .. } => vec![ProcessAction::Pause],
+            ProcessAction::ChangeAddress => vec![ProcessAction::Restart { config: BTreeMap::new() }],
+            ProcessAction::Restart { config } if !config.is_empty() => {
+                vec![ProcessAction::Restart { config: BTreeMap::new() }]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    pub(super) fn severity(&mut self) -> Option<&mut Duration> {
+        match self {
+            ProcessAction::SlowCpu { by } => Some(by),
+            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => Some(&mut cycle.period),
+            _ => None,
+        }
+    }
+}

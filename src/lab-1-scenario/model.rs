@@ -1,0 +1,663 @@
+//! A parsed and validated scenario: plain data, ready to run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use faultline_config::{BrokerConfig, ConsumerConfig, EffectiveTopicConfig, Isolation, ProducerConfig, TopicConfig};
+use faultline_protocol::defect::Defects;
+use faultline_world::Rng;
+use faultline_world::sim::{Latency, LinkModel, Ppm};
+use rand::RngExt;
+
+use super::{Action, AdminAction};
+
+/// One scenario file. Everything is checked: a value of this type can be run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Scenario {
+    /// File stem, e.g. `acks_1_loses_with_its_leader`.
+    pub name: String,
+    /// Path as given on the command line; empty for generated scenarios.
+    pub file: String,
+    /// The claim: the first comment line.
+    pub title: String,
+    /// How long the workload phase lasts at most before faults stop and everything heals. Default: until the
+    /// workloads are done and the last fault's end, plus a margin.
+    pub duration: Option<Duration>,
+    pub seed: u64,
+    /// In order of declaration; the first axis varies slowest. `acks` is always an axis unless every produce workload sets it.
+    pub matrix: Vec<Axis>,
+    pub variants: Vec<Variant>,
+    /// What a reader of the file should know although it is no mistake.
+    pub notes: Vec<String>,
+}
+
+/// One axis of the matrix: a name (`acks`, or any Kafka configuration key) and its values.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Axis {
+    pub name: String,
+    pub values: Vec<String>,
+}
+
+/// One point of the matrix, with everything resolved for it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Variant {
+    /// axis name -> value, in the order of the axes.
+    pub point: Vec<(String, String)>,
+    pub cluster: Cluster,
+    pub topics: Vec<Topic>,
+    pub workloads: Vec<Workload>,
+    pub faults: Vec<Fault>,
+    /// Expectations that apply to this variant.
+    pub expect: Vec<Expectation>,
+}
+
+impl Variant {
+    /// `acks=1,min.insync.replicas=2`, or `-` for the only point of an empty matrix.
+    pub fn label(&self) -> String {
+        if self.point.is_empty() {
+            return "-".to_owned();
+        }
+        self.point.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(",")
+    }
+
+    /// Whether any client writes in transactions.
+    pub fn has_transactions(&self) -> bool {
+        self.workloads.iter().any(|workload| workload.transactional_id().is_some())
+    }
+
+    /// Those of the producers.
+    pub fn transactional_ids(&self) -> BTreeSet<String> {
+        let id = |workload: &Workload| match workload {
+            Workload::Produce { config, .. } => Some(config.transactional_id.clone()).filter(|id| !id.is_empty()),
+            Workload::Consume { .. } => None,
+        };
+        self.workloads.iter().filter_map(id).collect()
+    }
+
+    /// Whether several producers have this `transactional.id`.
+    pub fn shares_transactional_id(&self, id: &str) -> bool {
+        let has_id = |workload: &&Workload| match workload {
+            Workload::Produce { config, .. } => config.transactional_id == id,
+            Workload::Consume { .. } => false,
+        };
+        self.workloads.iter().filter(has_id).count() > 1
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Cluster {
+    /// Brokers have node ids 1..=brokers.
+    pub brokers: u32,
+    /// A single controller has node id 3000, several have ids from 3001.
+    pub controllers: u32,
+    /// The last so many controllers are no voters at first (`kraft.version` 1).
+    pub observers: u32,
+    /// Controller n runs in the process of broker n (`process.roles=broker,controller`).
+    pub is_combined: bool,
+    /// Log directories of each broker (`log.dirs`): `data`, or `data-1`, `data-2`, … if there are several.
+    pub log_dirs: Vec<String>,
+    /// Known defects that are on in every broker, controller and producer.
+    pub defects: Defects,
+    pub config: BrokerConfig,
+    /// What every link is like.
+    pub link: LinkModel,
+    /// Links that differ, in the order of the file: a later one counts.
+    pub links: Vec<LinkSetting>,
+    /// Machines whose wall clocks are wrong from the start.
+    pub clocks: Vec<ClockSetting>,
+    /// Simulated time that brokers and the controller take for one event.
+    pub event_cost: Duration,
+    /// The rack of each broker, in the order of their ids; empty: none.
+    pub racks: Vec<String>,
+    /// Whether brokers know their racks (`broker.rack`), so that replicas are spread over them.
+    pub rack_aware: bool,
+}
+
+/// The directed links from some machines to others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Links {
+    pub from: Target,
+    pub to: Target,
+    pub both_ways: bool,
+}
+
+/// One `[[link]]`: what it sets of the links that it names. Its targets are no roles.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkSetting {
+    pub links: Links,
+    pub latency: Option<Latency>,
+    pub jitter: Option<Duration>,
+    /// Bytes per second.
+    pub bandwidth: Option<u64>,
+    pub loss: Option<Ppm>,
+    pub forgets_idle: Option<Duration>,
+}
+
+/// One `[[clock]]`. Its target is no role.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClockSetting {
+    pub target: Target,
+    /// Ahead of true time.
+    pub offset_ns: i64,
+    pub drift_ppm: i64,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Topic {
+    pub name: String,
+    pub partitions: i32,
+    pub replication_factor: i16,
+    /// Topic-level overrides, Kafka property name -> value, checked.
+    pub config: BTreeMap<String, String>,
+}
+
+impl Topic {
+    /// Its own values where it has them, the brokers' elsewhere.
+    pub fn effective_config(&self, brokers: &BrokerConfig) -> EffectiveTopicConfig {
+        TopicConfig::from_map(&self.config).expect("checked when the scenario was read").effective(brokers)
+    }
+
+    /// What is the least that its settings promise at any moment of a run: a fault may change them (`alter-config`).
+    pub fn loosest_config(&self, variant: &Variant) -> EffectiveTopicConfig {
+        const CHECKED: &str = "checked when the scenario was read";
+        let (mut topic, mut brokers) = (self.clone(), variant.cluster.config.clone());
+        let mut loosest = topic.effective_config(&brokers);
+        for fault in &variant.faults {
+            match &fault.action {
+                Action::Admin(AdminAction::AlterConfig { topic: Some(name), config }) if *name == self.name => {
+                    topic.config.extend(config.clone());
+                }
+                // Clients may create it again before anybody else does, without settings of its own.
+                Action::Admin(AdminAction::DeleteTopic { topic: name }) if *name == self.name => {
+                    topic.config = self.config.clone();
+                    if brokers.auto_create_topics_enable {
+                        topic.config.clear();
+                    }
+                }
+                Action::Admin(AdminAction::AlterConfig { topic: None, config }) => {
+                    config.iter().for_each(|(key, value)| brokers.set(key, value).expect(CHECKED));
+                }
+                _ => continue,
+            }
+            let next = topic.effective_config(&brokers);
+            let shorter = |one: i64, other: i64| if one < 0 || (other >= 0 && other < one) { other } else { one };
+            loosest.min_insync_replicas = loosest.min_insync_replicas.min(next.min_insync_replicas);
+            loosest.unclean_leader_election_enable |= next.unclean_leader_election_enable;
+            loosest.log.flush_messages = loosest.log.flush_messages.max(next.log.flush_messages);
+            loosest.log.retention_ms = shorter(loosest.log.retention_ms, next.log.retention_ms);
+            loosest.log.retention_bytes = shorter(loosest.log.retention_bytes, next.log.retention_bytes);
+        }
+        loosest
+    }
+}
+
+/// What a client does.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Workload {
+    /// A producer. Named `producer-<i>` (1-based, in file order).
+    Produce { name: String, topic: String, load: ProduceLoad, start: Duration, config: ProducerConfig },
+    /// A consumer with assigned partitions (all of the topic), or a member of a group. Named `consumer-<i>`.
+    Consume {
+        name: String,
+        topic: String,
+        start: Duration,
+        /// With a membership `group.id`, and `group.instance.id` of a static member, are set.
+        config: ConsumerConfig,
+        membership: Option<Membership>,
+    },
+}
+
+/// What a producer sends.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ProduceLoad {
+    /// How many unique values.
+    pub records: u64,
+    /// `None`: as fast as acknowledgements come back.
+    pub rate: Option<Rate>,
+    /// Records come at random, independently of each other, instead of evenly.
+    pub random_arrivals: bool,
+    /// Size of a record's value in bytes, padded; at least 16.
+    pub value_bytes: usize,
+    /// Number of distinct keys; `None`: records without key.
+    pub keys: Option<u64>,
+    /// Keys are named by this and a number from 0 on.
+    pub key_prefix: String,
+    /// Every so manieth record of a key has no value: a tombstone.
+    pub tombstones: Option<u64>,
+    /// What the records' timestamps are ahead of the producer's clock (negative: behind).
+    pub timestamp_offset_ms: i64,
+    pub format: ValueFormat,
+    /// The program ends so long after its start, without `flush()` or `close()`.
+    pub exits_after: Option<Duration>,
+    /// Records in a transaction, if the producer has a `transactional.id`.
+    pub transaction: u64,
+    /// Every so many transactions one is aborted.
+    pub aborts: Option<u64>,
+    /// Within a transaction, the application polls its own topic after every so many records.
+    pub polls: Option<usize>,
+}
+
+impl ProduceLoad {
+    /// Records without keys, evenly.
+    pub fn plain(records: u64, rate: Option<Rate>) -> ProduceLoad {
+        ProduceLoad {
+            records,
+            rate,
+            random_arrivals: false,
+            value_bytes: 100,
+            keys: None,
+            key_prefix: "key-".to_owned(),
+            tombstones: None,
+            timestamp_offset_ms: 0,
+            format: ValueFormat::Number,
+            exits_after: None,
+            transaction: 10,
+            aborts: None,
+            polls: None,
+        }
+    }
+}
+
+/// So many records in so many seconds of simulated time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rate {
+    records: u64,
+    seconds: u64,
+}
+
+impl Rate {
+    pub fn per_second(records: u64) -> Rate {
+        Rate::new(records, 1)
+    }
+
+    /// Neither is zero.
+    pub fn new(records: u64, seconds: u64) -> Rate {
+        assert!(records > 0 && seconds > 0, "a rate is more than nothing");
+        let divisor = greatest_common_divisor(records, seconds);
+        Rate { records: records / divisor, seconds: seconds / divisor }
+    }
+
+    /// The share of each of several producers.
+    pub fn shared_by(self, producers: u64) -> Rate {
+        Rate::new(self.records, self.seconds.saturating_mul(producers))
+    }
+
+    /// When record number `n` is due, counted from 0.
+    pub fn due(self, n: u64) -> Duration {
+        let nanos = u128::from(n) * u128::from(self.seconds) * 1_000_000_000 / u128::from(self.records);
+        Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+
+    /// Records per second, for what needs no more precision.
+    pub fn records_per_second(self) -> f64 {
+        self.records as f64 / self.seconds as f64
+    }
+}
+
+fn greatest_common_divisor(a: u64, b: u64) -> u64 {
+    if b == 0 { a } else { greatest_common_divisor(b, a % b) }
+}
+
+/// Whether a client's machine is named after a program of its own: other machines have names with these beginnings.
+pub(super) fn is_program(name: &str) -> bool {
+    const OURS: [&str; 6] = ["producer-", "consumer-", "broker-", "controller", "admin-", "final-reader"];
+    !OURS.iter().any(|ours| name.starts_with(ours))
+}
+
+impl Workload {
+    /// The program that a test puts in its place (`program`).
+    pub fn program(&self) -> Option<&str> {
+        Some(self.name().as_str()).filter(|name| is_program(name))
+    }
+
+    /// Of its machine.
+    pub fn name(&self) -> &String {
+        let (Workload::Produce { name, .. } | Workload::Consume { name, .. }) = self;
+        name
+    }
+
+    /// The `transactional.id` of its producer, if it writes in transactions.
+    pub fn transactional_id(&self) -> Option<String> {
+        match self {
+            Workload::Produce { config, .. } => {
+                Some(config.transactional_id.clone()).filter(|transactional_id| !transactional_id.is_empty())
+            }
+            Workload::Consume { name, membership, .. } => membership.as_ref()?.transactional_id(name),
+        }
+    }
+
+    /// With the times of a member's deeds as they are in one run.
+    pub fn draw_times(&mut self, rng: &mut Rng) {
+        if let Workload::Consume { membership: Some(membership), .. } = self {
+            membership.draw_times(rng);
+        }
+    }
+
+    /// When a consumer has begun with everything that it does at a set time, since the workloads started.
+    pub fn last_deed(&self) -> Duration {
+        let Workload::Consume { start, membership, .. } = self else { return Duration::ZERO };
+        let Some(Membership { ending, pause, seek, .. }) = membership else { return *start };
+        let deeds = [ending.map(|ending| ending.at), pause.map(|pause| pause.at), seek.map(|seek| seek.at)];
+        deeds.into_iter().flatten().fold(*start, Duration::max)
+    }
+
+    /// Whether it reads or writes the topic in transactions.
+    pub fn uses_in_transactions(&self, name: &str) -> bool {
+        let uses = match self {
+            Workload::Produce { topic, .. } => topic == name,
+            Workload::Consume { topic, membership, .. } => {
+                let output = membership.as_ref().and_then(|membership| membership.output.as_deref());
+                topic == name || output == Some(name)
+            }
+        };
+        uses && self.transactional_id().is_some()
+    }
+
+    /// The topic that it reads with `isolation.level=read_committed`.
+    pub fn reads_committed(&self) -> Option<&str> {
+        match self {
+            Workload::Consume { topic, config, .. } if config.isolation_level == Isolation::ReadCommitted => {
+                Some(topic)
+            }
+            Workload::Consume { .. } | Workload::Produce { .. } => None,
+        }
+    }
+}
+
+/// What the value of a record is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum ValueFormat {
+    /// The number as text.
+    #[default]
+    Number,
+    /// `{"id": 7, "value": 42, "timestamp": 1700000000000}`: the id is the number, the value 1 to 100.
+    Json,
+}
+
+/// How a member of a consumer group works.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Membership {
+    pub group: String,
+    pub commit: CommitStyle,
+    /// What the application needs for a record, and up to so much more.
+    pub processing: Duration,
+    pub processing_spread: Duration,
+    /// How many records it processes at the same time. With more than one, it commits what is behind the last that is done.
+    pub workers: usize,
+    pub ending: Option<Ending>,
+    pub pause: Option<Pause>,
+    pub seek: Option<Seek>,
+    pub poison: Option<Poison>,
+    /// It prints average and maximum of every so many records.
+    pub window: Option<usize>,
+    /// It writes a record to this topic for each one that it processes.
+    pub output: Option<String>,
+}
+
+impl Membership {
+    /// The `transactional.id` of the member with this name, if it writes what it makes of its records.
+    pub fn transactional_id(&self, member: &str) -> Option<String> {
+        self.output.as_ref().map(|_| format!("{}-{member}", self.group))
+    }
+
+    fn draw_times(&mut self, rng: &mut Rng) {
+        if let Some(Ending { at, back_after, leeway, .. }) = &mut self.ending {
+            let Leeway { start, duration } = std::mem::take(leeway);
+            *at += up_to(start, rng);
+            *back_after = back_after.map(|after| after + up_to(duration, rng));
+        }
+        if let Some(Pause { at, lasts, leeway }) = &mut self.pause {
+            let Leeway { start, duration } = std::mem::take(leeway);
+            *at += up_to(start, rng);
+            *lasts += up_to(duration, rng);
+        }
+        if let Some(Seek { at, leeway, .. }) = &mut self.seek {
+            *at += up_to(std::mem::take(leeway), rng);
+        }
+    }
+}
+
+/// All partitions that it has are paused (`Consumer.pause`), so long after the workloads started: it polls on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pause {
+    pub at: Duration,
+    pub lasts: Duration,
+    /// Up to so much more.
+    pub leeway: Leeway,
+}
+
+/// All partitions that it has are sought, so long after the workloads started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seek {
+    pub at: Duration,
+    pub to: SeekTo,
+    /// Up to so much later.
+    pub leeway: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeekTo {
+    Beginning,
+    End,
+}
+
+/// A record whose processing always fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Poison {
+    /// The value of the record.
+    pub value: u64,
+    pub reaction: PoisonReaction,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PoisonReaction {
+    /// The application dies of the exception, and is started again.
+    Crash,
+    /// It continues with the next record.
+    Skip,
+}
+
+/// When the application commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommitStyle {
+    /// The consumer does it: inside of later polls, and on close.
+    Automatic,
+    /// What a poll returned, before it is processed.
+    Before,
+    /// What a poll returned, once all of it is processed.
+    After,
+    /// In the transaction that writes the outputs of a poll (KIP-447).
+    Transaction,
+}
+
+/// How and when a member stops, since the workloads started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ending {
+    pub kind: EndingKind,
+    pub at: Duration,
+    /// Starts again so long after it stopped.
+    pub back_after: Option<Duration>,
+    /// Up to so much more: for `at`, and for `back_after`.
+    pub leeway: Leeway,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EndingKind {
+    /// Finishes what the last poll returned, and closes.
+    Stop,
+    /// Leaves off in the middle of it, and closes: an exception, and `finally`.
+    Fail,
+    /// Is gone.
+    Crash,
+}
+
+/// When a fault starts.
+#[derive(Clone, Debug, PartialEq)]
+pub enum When {
+    /// Simulated time since the workloads started.
+    At(Duration),
+    /// As soon as the condition holds.
+    Condition(Condition),
+}
+
+/// A state that triggers a fault.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Condition {
+    /// `acked(orders) >= 200`: records acknowledged so far on a topic (or one partition, `acked(orders-0)`).
+    Count { what: Counter, of: String, compare: Comparison, value: u64 },
+    /// `isr(orders-0) == [1]`: the controller's committed in-sync replicas, as a set.
+    Isr { partition: String, equals: Vec<u32> },
+    /// `isr(orders-0).size == 1`: how many replicas the controller's committed ISR holds.
+    IsrSize { partition: String, compare: Comparison, value: u64 },
+    /// `leader(orders-0) == 2` / `!= 2` (`none` = 0). The active controller leads [`CONTROLLERS`].
+    Leader { partition: String, negated: bool, broker: u32 },
+    /// `fault(2).ended`, `fault(2).started`: 1-based index of another fault.
+    Fault { index: usize, ended: bool },
+}
+
+/// What stands for the quorum of controllers where a partition is named.
+pub const CONTROLLERS: &str = "controllers";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Counter {
+    Sent,
+    Acked,
+    /// Records below the true high watermark.
+    Committed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    Eq,
+    Ne,
+    Lt,
+    Le,
+    Gt,
+    Ge,
+}
+
+/// A role or an id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// `broker(1)`
+    Broker(u32),
+    /// `brokers`: all of them, at the same instant.
+    Brokers,
+    /// `leader(orders-0)`
+    Leader(String),
+    /// `follower(orders-0)`: all replicas but the leader; `follower(orders-0, 1)`: the first of them by id, ….
+    Follower(String, Option<usize>),
+    /// `isr(orders-0)`: all in-sync replicas.
+    Isr(String),
+    /// `controller`: the active one.
+    Controller,
+    /// `controller(2)`
+    ControllerNode(u32),
+    /// `controllers`: all of them, at the same instant.
+    Controllers,
+    /// `client(producer-1)`
+    Client(String),
+    /// `coordinator(billing)`: the broker that leads the group's partition of `__consumer_offsets`. For a `transactional.id`,
+    /// that of `__transaction_state`.
+    Coordinator(String),
+    /// `rack(a)`: the brokers of a rack, a power domain.
+    Rack(String),
+    /// `machines`: the brokers, the controller and the clients.
+    Machines,
+    /// Written `fault(2)`: the machines that fault 2 (1-based) resolved to.
+    SameAs(usize),
+}
+
+impl Target {
+    /// It may mean more than one machine, so that there are links from it to itself.
+    pub fn may_be_several(&self) -> bool {
+        match self {
+            Target::Brokers
+            | Target::Controllers
+            | Target::Follower(_, None)
+            | Target::Isr(_)
+            | Target::Rack(_)
+            | Target::Machines
+            | Target::SameAs(_) => true,
+            Target::Broker(_)
+            | Target::Leader(_)
+            | Target::Follower(_, Some(_))
+            | Target::Controller
+            | Target::ControllerNode(_)
+            | Target::Client(_)
+            | Target::Coordinator(_) => false,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Fault {
+    pub when: When,
+    /// How long after `when` holds for the first time; zero for one that starts `at` a time.
+    pub after: Duration,
+    pub action: Action,
+    /// For the actions that have one.
+    pub target: Option<Target>,
+    /// How long it lasts; `None`: until healed by another fault or the end of the run.
+    pub duration: Option<Duration>,
+    /// Up to so much more than what is said above, drawn again in each run.
+    pub leeway: Leeway,
+    /// The `do` and `target` as written, for reports.
+    pub text: (String, String),
+    /// 1-based line in the file; 0 for generated ones.
+    pub line: usize,
+}
+
+/// What is added to the times of a fault or a member, drawn evenly from nothing to this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Leeway {
+    /// To when it starts.
+    pub start: Duration,
+    /// To how long it lasts.
+    pub duration: Duration,
+}
+
+fn up_to(most: Duration, rng: &mut Rng) -> Duration {
+    match u64::try_from(most.as_nanos()) {
+        Ok(0) => Duration::ZERO,
+        Ok(most) => Duration::from_nanos(rng.random_range(0..=most)),
+        Err(_) => most,
+    }
+}
+
+impl Fault {
+    /// One that no file has. `start`: when, and how long after that.
+    pub fn generated(
+        start: (When, Duration),
+        action: Action,
+        target: Option<Target>,
+        duration: Option<Duration>,
+    ) -> Fault {
+        let ((when, after), text) = (start, (String::new(), String::new()));
+        Fault { when, after, action, target, duration, leeway: Leeway::default(), text, line: 0 }
+    }
+
+    /// With its times as they are in one run.
+    #[must_use]
+    pub fn drawn(&self, rng: &mut Rng) -> Fault {
+        let mut fault = self.clone();
+        let late = up_to(self.leeway.start, rng);
+        match &mut fault.when {
+            When::At(at) => *at += late,
+            When::Condition(_) => fault.after += late,
+        }
+        fault.duration = fault.duration.map(|duration| duration + up_to(self.leeway.duration, rng));
+        fault.leeway = Leeway::default();
+        fault
+    }
+}
+
+/// One line of `[expect]`: `lost-write = "> 0"`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Expectation {
+    /// An anomaly or violation name of checkers.md, a count of the report (`acked`, `unknown`, `sent-and-missing`, …)
+    /// or a time (`unavailable`) in milliseconds.
+    pub metric: String,
+    pub compare: Comparison,
+    pub value: u64,
+}

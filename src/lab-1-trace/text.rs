@@ -1,0 +1,228 @@
+//! The trace as text, for people: `12.345678s broker-1 truncated orders-0 from 210 to 200 (diverging epoch)`; and
+//! saved, one JSON object per line, `{"ns": …, "machine": "broker-1", "what": {…}}`, from which it can be read back.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::io::{self, Write};
+
+use faultline_protocol::ResetReason;
+use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseEvent};
+use faultline_world::Time;
+
+use super::{Phase, TraceEvent, TraceKind, TransactionCall};
+
+/// An event as one line: simulated time, machine, what happened.
+pub struct Line<'a>(pub &'a TraceEvent);
+
+impl fmt::Display for Line<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.0.at, self.0.machine, What(&self.0.what))
+    }
+}
+
+/// `12.345s`
+pub fn seconds(ms: u64) -> String {
+    format!("{}.{:03}s", ms / 1000, ms % 1000)
+}
+
+/// One line of a saved trace, without the line end.
+pub fn saved_line(event: &TraceEvent) -> String {
+    serde_json::to_string(event).expect("an event has string keys and integers")
+}
+
+/// Events that one digest of [`digests`] covers.
+pub const DIGESTED_EVENTS: usize = 1_000;
+
+/// A digest of each thousand events, as eight hexadecimal digits.
+pub fn digests(trace: &[TraceEvent]) -> Vec<String> {
+    let mut bytes = Bytes(Vec::new());
+    let digest = |events: &[TraceEvent]| {
+        bytes.0.clear();
+        events.hash(&mut bytes);
+        format!("{:08x}", bytes.finish() as u32)
+    };
+    trace.chunks(DIGESTED_EVENTS).map(digest).collect()
+}
+
+/// What is hashed, as bytes that are the same on machines of 32 and 64 bits.
+struct Bytes(Vec<u8>);
+
+impl Hasher for Bytes {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn write_usize(&mut self, number: usize) {
+        self.write_u64(number as u64);
+    }
+
+    fn write_isize(&mut self, number: isize) {
+        self.write_i64(number as i64);
+    }
+
+    fn finish(&self) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(&self.0)
+    }
+}
+
+/// Saves a trace as JSON Lines, one event per line.
+pub fn write(out: &mut impl Write, trace: &[TraceEvent]) -> io::Result<()> {
+    let mut line = Vec::with_capacity(256);
+    for event in trace {
+        line.clear();
+        serde_json::to_writer(&mut line, event)?;
+        line.push(b'\n');
+        out.write_all(&line)?;
+    }
+    Ok(())
+}
+
+/// The last `events_max` events up to `until` that tell how `partition` (any, if `None`) came to where it
+/// is: what brokers, the controller and the nemesis did; not each record sent and served.
+pub fn leading_up_to(trace: &[TraceEvent], until: Time, partition: Option<&str>, events_max: usize) -> Vec<String> {
+    let concerns = |event: &&TraceEvent| match &event.what {
+        TraceKind::Observed(observation) => concerns(observation, partition),
+        TraceKind::FaultStarted { .. }
+        | TraceKind::FaultEnded { .. }
+        | TraceKind::FaultHit { .. }
+        | TraceKind::Started
+        | TraceKind::Stopped { .. }
+        | TraceKind::Phase(_) => true,
+        TraceKind::Sent { .. }
+        | TraceKind::BatchSent { .. }
+        | TraceKind::BatchRetried { .. }
+        | TraceKind::Acked { .. }
+        | TraceKind::Failed { .. }
+        | TraceKind::Unknown { .. }
+        | TraceKind::PositionReset { .. }
+        | TraceKind::Processed { .. }
+        | TraceKind::Unfinished { .. }
+        | TraceKind::Committed { .. }
+        | TraceKind::Transaction { .. }
+        | TraceKind::ReadFailed { .. }
+        | TraceKind::Process { .. }
+        | TraceKind::Joined { .. }
+        | TraceKind::Violated { .. } => false,
+    };
+    let mut lines: Vec<String> = trace[..trace.partition_point(|event| event.at <= until)]
+        .iter()
+        .rev()
+        .filter(concerns)
+        .take(events_max)
+        .map(|event| Line(event).to_string())
+        .collect();
+    lines.reverse();
+    lines
+}
+
+/// What only says that a record went its usual way does not concern anybody.
+fn concerns(observation: &Observation, of: Option<&str>) -> bool {
+    let is_decision = match observation {
+        Observation::Log(_, event) => !matches!(event, LogEvent::Flushed { .. }),
+        Observation::Replica(_, event) => !matches!(event, ReplicaEvent::HighWatermark { as_leader: false, .. }),
+        Observation::Response(_, event) => matches!(event, ResponseEvent::ReferredTo { .. }),
+        Observation::Controller(_) | Observation::Quorum(_) | Observation::Group(..) | Observation::Broker(_) => true,
+        Observation::Transaction(..) => false,
+    };
+    let partition = observation.partition();
+    is_decision && of.is_none_or(|of| partition.is_none_or(|partition| partition.name.as_str() == of))
+}
+
+struct What<'a>(&'a TraceKind);
+
+impl fmt::Display for What<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            TraceKind::Observed(observation) => observation.fmt(f),
+            TraceKind::Sent { partition, value } => write!(f, "sent {value} to {partition}"),
+            TraceKind::Acked { partition, value, offset: Some(offset) } => {
+                write!(f, "got {value} acknowledged at {partition} offset {offset}")
+            }
+            TraceKind::Acked { partition, value, offset: None } => write!(f, "got {value} acknowledged at {partition}"),
+            TraceKind::Failed { partition, value, error } => {
+                write!(f, "failed to send {value} to {partition}: {error}")
+            }
+            TraceKind::Unknown { partition, value, error } => {
+                write!(f, "does not know what became of {value} to {partition}: {error}")
+            }
+            TraceKind::BatchSent { partition, crc, values, attempt, broker, restated } => {
+                write!(f, "asked broker-{broker} to append {} to {partition} (crc {crc:08x}", Values(values))?;
+                f.write_str(if *restated { ", in a new producer epoch" } else { "" })?;
+                if *attempt > 1 { write!(f, ", attempt {attempt})") } else { f.write_str(")") }
+            }
+            TraceKind::BatchRetried { partition, crc, attempt, error } => {
+                write!(f, "will retry crc {crc:08x} of {partition} after attempt {attempt}: {error}")
+            }
+            TraceKind::PositionReset { partition, from, to, reason } => {
+                write!(f, "moved its position in {partition} from {from} to {to} ({})", reset_text(*reason))
+            }
+            TraceKind::Processed { partition, offset, value: Some(value) } => {
+                write!(f, "processed {value} at {partition} offset {offset}")
+            }
+            TraceKind::Processed { partition, offset, value: None } => {
+                write!(f, "processed a record without a value at {partition} offset {offset}")
+            }
+            TraceKind::Unfinished { partition, from, to } => {
+                write!(f, "was still processing offsets {from} to {to} of {partition} when the run ended")
+            }
+            TraceKind::Committed { partition, offset } => write!(f, "committed {offset} for {partition}"),
+            TraceKind::Transaction { id, call } => {
+                let verb = match call {
+                    TransactionCall::Begin => "began",
+                    TransactionCall::Commit => "asked to commit",
+                    TransactionCall::CommitSent => "sent the request to commit",
+                    TransactionCall::Abort => "asked to abort",
+                };
+                write!(f, "{verb} a transaction of {id}")
+            }
+            TraceKind::ReadFailed { error, .. } => write!(f, "cannot read on: {error}"),
+            TraceKind::Joined { generation } => write!(f, "joined generation {generation}"),
+            TraceKind::Process { process } => write!(f, "is process {process} of the history"),
+            TraceKind::Violated { name, partition, detail } => {
+                write!(f, "saw {name} violated in {partition}: {detail}")
+            }
+            TraceKind::FaultStarted { index, targets } => {
+                write!(f, "fault {} started on {}", index + 1, names(targets))
+            }
+            TraceKind::FaultEnded { index, targets } => write!(f, "fault {} ended on {}", index + 1, names(targets)),
+            TraceKind::FaultHit { index, detail } => write!(f, "by fault {}: {detail}", index + 1),
+            TraceKind::Started => f.write_str("started"),
+            TraceKind::Stopped { power_lost: true } => f.write_str("lost power"),
+            TraceKind::Stopped { power_lost: false } => f.write_str("stopped"),
+            TraceKind::Phase(phase) => f.write_str(match phase {
+                Phase::Workload => "phase: workloads begin",
+                Phase::Healed => "phase: faults stopped, everything healed",
+                Phase::FinalRead => "phase: final read begins",
+                Phase::Done => "phase: done",
+            }),
+        }
+    }
+}
+
+/// Why a consumer's position was moved, in words.
+pub fn reset_text(reason: ResetReason) -> &'static str {
+    match reason {
+        ResetReason::OutOfRange => "OFFSET_OUT_OF_RANGE",
+        ResetReason::OutOfRangeAtFollower => "OFFSET_OUT_OF_RANGE of a follower",
+        ResetReason::StaleLeader => "the response of a deposed leader",
+        ResetReason::Truncation => "log truncation",
+    }
+}
+
+/// `12`, `12 to 14`, `12, 15 and 17`, or how many if they are scattered.
+struct Values<'a>(&'a [u64]);
+
+impl fmt::Display for Values<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            [] => f.write_str("values given up"),
+            [one] => write!(f, "{one}"),
+            [first, .., last] if last - first + 1 == self.0.len() as u64 => write!(f, "{first} to {last}"),
+            [first, .., last] => write!(f, "{} values from {first} to {last}", self.0.len()),
+        }
+    }
+}
+
+fn names(targets: &[String]) -> String {
+    if targets.is_empty() { "nothing".to_owned() } else { targets.join(", ") }
+}

@@ -1,0 +1,229 @@
+//! One replica's log, played again from what its broker observed: what it held when, and how it lost each record.
+
+use faultline_protocol::observe::{BatchInfo, LogEvent, TruncationReason};
+use faultline_protocol::{LeaderEpoch, Offset};
+
+/// Why a replica does not hold a record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Gone {
+    NeverHad,
+    Truncated(TruncationReason),
+    /// Lost power before it was flushed.
+    PowerLoss,
+    /// Lost power, though it had been flushed.
+    FlushedAndLost,
+    /// Not found at a start, without any power loss.
+    Restart,
+    /// Deleted by retention, or at a client's wish.
+    Expired,
+    /// Its topic was deleted.
+    TopicDeleted,
+}
+
+impl Gone {
+    pub fn text(self) -> &'static str {
+        match self {
+            Gone::NeverHad => "never appended",
+            Gone::Truncated(TruncationReason::DivergingEpoch) => "truncated to a diverging epoch",
+            Gone::Truncated(TruncationReason::OutOfRange) => "truncated as out of range",
+            Gone::Truncated(TruncationReason::HighWatermark) => "truncated to the high watermark",
+            Gone::PowerLoss => "lost with power",
+            Gone::FlushedAndLost => "lost with power although flushed",
+            Gone::Restart => "lost at a restart",
+            Gone::Expired => "expired",
+            Gone::TopicDeleted => "deleted with the topic",
+        }
+    }
+}
+
+/// A replica, as far as the trace says.
+#[derive(Clone, Default, Debug)]
+pub struct Replica {
+    /// What its log holds, in the order of offsets. Compaction, retention and bad disks leave holes.
+    pub batches: Vec<BatchInfo>,
+    log_end: i64,
+    log_start: i64,
+    /// Where its log began again when it was cut below its log start. It never gets what its leader has below
+    /// (`UnifiedLog.truncateTo`, `truncateFullyAndStartAt`).
+    pub begun_anew_at: i64,
+    flushed: i64,
+    /// It lost power and has not loaded its log since.
+    pub power_lost: bool,
+    /// It lost power since the controller last registered its broker. Its leader may still want it in the ISR for what it
+    /// fetched before, and the controller has no reason to refuse (KIP-903).
+    pub loss_is_unheard: bool,
+    /// While in the ISR it lost power, or stopped with a disk that does not keep what it has. It has not left the ISR since.
+    pub impaired: bool,
+    /// The leader epoch in which it leads or follows, by its own belief.
+    pub epoch: Option<LeaderEpoch>,
+    pub leads: bool,
+    /// Ranges of offsets that it lost, in order.
+    removed: Vec<(Offset, Offset, Gone)>,
+}
+
+impl Replica {
+    pub fn log_end(&self) -> Offset {
+        Offset(self.log_end)
+    }
+
+    pub fn log_start(&self) -> Offset {
+        Offset(self.log_start)
+    }
+
+    /// Everything below is on the disk.
+    pub fn flushed(&self) -> Offset {
+        Offset(self.flushed)
+    }
+
+    pub fn has(&self, batch: &BatchInfo) -> bool {
+        at_base(&self.batches, batch.base_offset) == Some(batch)
+    }
+
+    /// Up to where it surely holds what it had: without power only what was flushed.
+    pub fn sure_end(&self) -> Offset {
+        if self.power_lost { self.log_end().min(self.flushed()) } else { self.log_end() }
+    }
+
+    /// Why it does not hold `offset`.
+    pub fn gone(&self, offset: Offset) -> Gone {
+        self.gone_to(offset).0
+    }
+
+    /// The same, and up to where it lost records with this one.
+    pub fn gone_to(&self, offset: Offset) -> (Gone, Offset) {
+        let covers = |(from, end, _): &&(Offset, Offset, Gone)| *from <= offset && offset < *end;
+        self.removed.iter().rev().find(covers).map_or((Gone::NeverHad, offset), |(_, end, gone)| (*gone, *end))
+    }
+
+    /// Its broker changed its log. `deleted_to`: the highest log start that retention or a client has made on any replica.
+    pub fn apply(&mut self, event: &LogEvent, deleted_to: Offset) {
+        match event {
+            LogEvent::Loaded { batches, log_start, log_end, .. } => {
+                self.load(batches, *log_start, *log_end, deleted_to)
+            }
+            LogEvent::Appended { batches, .. } => {
+                self.batches.extend_from_slice(batches);
+                self.log_end = batches.last().map_or(self.log_end, |last| last.last_offset.0 + 1);
+            }
+            LogEvent::Truncated { to, reason, .. } => {
+                let begins_behind = to.0 < self.log_start;
+                self.remove_from(*to, Gone::Truncated(*reason));
+                if begins_behind {
+                    self.begun_anew_at = to.0;
+                }
+            }
+            LogEvent::StartMoved { to, .. } => self.remove_below(*to, Gone::Expired),
+            LogEvent::Compacted { from, to, batches, .. } => {
+                let start = self.batches.partition_point(|batch| batch.base_offset < *from);
+                let end = self.batches.partition_point(|batch| batch.base_offset < *to);
+                self.batches.splice(start..end.max(start), batches.iter().copied());
+            }
+            LogEvent::Flushed { offset } => self.flushed = self.flushed.max(offset.0),
+            LogEvent::OfTopic { .. } | LogEvent::ProducersExpired { .. } | LogEvent::TransactionEnded { .. } => {}
+        }
+    }
+
+    /// It begins to lead or to follow. On an empty directory that is all it says about its log.
+    pub fn begin(&mut self, epoch: LeaderEpoch, leads: bool, log_end: Offset) {
+        (self.epoch, self.leads, self.power_lost) = (Some(epoch), leads, false);
+        if log_end < self.log_end() {
+            let gone = if log_end.0 < self.flushed { Gone::FlushedAndLost } else { Gone::PowerLoss };
+            self.remove_from(log_end, gone);
+        }
+    }
+
+    /// It has nothing from `to` on any more.
+    pub fn remove_from(&mut self, to: Offset, gone: Gone) {
+        if to < self.log_end() {
+            self.removed.push((to, self.log_end(), gone));
+            self.log_end = to.0;
+        }
+        let keep = self.batches.partition_point(|batch| batch.last_offset < to);
+        self.batches.truncate(keep);
+        self.log_start = self.log_start.min(to.0);
+        self.flushed = self.flushed.min(to.0);
+        self.begun_anew_at = self.begun_anew_at.min(to.0);
+    }
+
+    fn remove_below(&mut self, to: Offset, gone: Gone) {
+        let below = self.batches.partition_point(|batch| batch.last_offset < to);
+        if let Some(first) = self.batches.first().filter(|_| below > 0) {
+            self.removed.push((first.base_offset, to, gone));
+        }
+        self.batches.drain(..below);
+        self.log_start = self.log_start.max(to.0);
+        self.log_end = self.log_end.max(to.0);
+    }
+
+    /// The files in which its log began are gone, although nobody deleted them.
+    fn lose_below(&mut self, log_start: Offset) {
+        let last = self.batches.iter().map(|batch| batch.last_offset).take_while(|last| *last < log_start).last();
+        let gone = last.map_or(Gone::Restart, |last| self.lost_at_start(last));
+        self.remove_below(log_start, gone);
+    }
+
+    /// Why a batch up to `last` is not there any more when it starts.
+    fn lost_at_start(&self, last: Offset) -> Gone {
+        match self.power_lost {
+            true if last.0 < self.flushed => Gone::FlushedAndLost,
+            true => Gone::PowerLoss,
+            false => Gone::Restart,
+        }
+    }
+
+    fn load(&mut self, batches: &[BatchInfo], log_start: Offset, log_end: Offset, deleted_to: Offset) {
+        self.leads = false;
+        // Deleted records may still have been in its files when it last loaded them.
+        self.remove_below(log_start.min(deleted_to), Gone::Expired);
+        self.lose_below(log_start);
+        // It may begin earlier than before: a crash can forget a log start, and then deleted records come back.
+        let start = self.batches.first().map_or(Offset::ZERO, |first| first.base_offset);
+        let known = &batches[batches.partition_point(|batch| batch.last_offset < start)..];
+        let kept = self.batches.iter().zip(known).take_while(|(old, new)| old == new).count();
+        let lost = self.batches.get(kept).map(|first| (first.base_offset, first.last_offset));
+        // Perhaps everything in it was deleted, and its end is lost.
+        if let Some((from, last)) = lost.or((log_end < self.log_end()).then_some((log_end, log_end))) {
+            let gone = self.lost_at_start(last);
+            self.remove_from(from.min(log_end), gone);
+        }
+        self.power_lost = false;
+        // A crash may have forgotten that it began again.
+        self.begun_anew_at = self.begun_anew_at.min(log_start.0);
+        self.batches = batches.to_vec();
+        self.log_end = log_end.0;
+        self.flushed = self.flushed.min(self.log_end);
+    }
+}
+
+/// The batches, in the order of their offsets, that overlap [from, to): none if that is empty.
+pub fn range(batches: &[BatchInfo], from: Offset, to: Offset) -> &[BatchInfo] {
+    if to <= from {
+        return &[];
+    }
+    let start = place(batches, |b| b.last_offset < from);
+    let end = place(batches, |b| b.base_offset < to);
+    &batches[start..end]
+}
+
+/// The first batch that is not `before`, of batches in the order of their offsets. What is asked for nearly always lies
+/// near the end: the search begins there.
+fn place(batches: &[BatchInfo], before: impl Fn(&BatchInfo) -> bool) -> usize {
+    let mut back = 1;
+    while back < batches.len() && !before(&batches[batches.len() - back]) {
+        back *= 2;
+    }
+    let from = batches.len().saturating_sub(back);
+    from + batches[from..].partition_point(before)
+}
+
+/// The batch that begins at `base_offset` of batches in the order of their offsets.
+pub fn at_base(batches: &[BatchInfo], base_offset: Offset) -> Option<&BatchInfo> {
+    let at = place(batches, |batch| batch.base_offset < base_offset);
+    batches.get(at).filter(|batch| batch.base_offset == base_offset)
+}
+
+/// The batch that covers `offset`.
+pub fn covering(batches: &[BatchInfo], offset: Offset) -> Option<BatchInfo> {
+    let at = batches.partition_point(|batch| batch.last_offset < offset);
+    batches.get(at).copied().filter(|batch| batch.base_offset <= offset)
+}

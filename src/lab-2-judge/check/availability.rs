@@ -1,0 +1,95 @@
+//! Time without a successful send, per key.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_world::Time;
+use rustc_hash::FxHashSet;
+
+/// A time without a successful send.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Stretch {
+    /// When the first of the sends that waited was made, or the last one before it succeeded.
+    pub since: Time,
+    /// When one succeeded, or the end.
+    pub until: Time,
+    /// How long at least one send was pending.
+    pub tried: Duration,
+}
+
+/// Times without a successful send count as pauses beyond this. Well above a linger, a round trip and one retry back-off,
+/// well below the shortest failover.
+pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
+
+/// Key -> the times during which sends waited for long without any success.
+pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
+    let mut pauses = without_successful_send(history);
+    pauses.values_mut().for_each(|stretches| stretches.retain(|stretch| stretch.tried > PAUSE_BEYOND));
+    pauses.retain(|_, stretches| !stretches.is_empty());
+    pauses
+}
+
+/// One key: its pending operations, and since when nothing succeeded.
+#[derive(Default)]
+struct Partition<'a> {
+    pending: FxHashSet<&'a serde_json::Value>,
+    pending_since: Time,
+    tried: Duration,
+    since: Option<Time>,
+    stretches: Vec<Stretch>,
+}
+
+impl Partition<'_> {
+    fn stop_trying(&mut self, at: Time) {
+        if !self.pending.is_empty() {
+            self.since.get_or_insert(self.pending_since);
+            self.tried += at.since(self.pending_since);
+            self.pending_since = at;
+        }
+    }
+
+    fn succeed(&mut self, at: Time) {
+        let tried = std::mem::take(&mut self.tried);
+        let since = self.since.take().unwrap_or(at);
+        if !tried.is_zero() {
+            self.stretches.push(Stretch { since, until: at, tried });
+        }
+    }
+}
+
+/// Key -> the stretches between two successful sends (or the first attempt and the first success, or the last
+/// success and the end). Without invocations nothing is known to be pending.
+pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
+    let mut partitions: BTreeMap<&str, Partition<'_>> = BTreeMap::new();
+    // A transaction lasts as long as its application wants.
+    for event in history.iter().filter(|event| event.f != Function::Txn) {
+        let at = Time::from_nanos(event.time);
+        for op in event.ops() {
+            let MicroOp::Send { key, value, .. } = op else { continue };
+            let partition = partitions.entry(key).or_default();
+            partition.stop_trying(at);
+            match event.kind {
+                EventType::Invoke => {
+                    if partition.pending.is_empty() {
+                        partition.pending_since = at;
+                    }
+                    partition.pending.insert(value);
+                }
+                EventType::Ok => {
+                    partition.pending.remove(value);
+                    partition.succeed(at);
+                }
+                EventType::Fail | EventType::Info => {
+                    partition.pending.remove(value);
+                }
+            }
+        }
+    }
+    let end = Time::from_nanos(history.last().map_or(0, |event| event.time));
+    for partition in partitions.values_mut() {
+        partition.stop_trying(end);
+        partition.succeed(end);
+    }
+    partitions.into_iter().map(|(key, partition)| (key, partition.stretches)).collect()
+}

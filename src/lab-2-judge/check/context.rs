@@ -1,0 +1,276 @@
+//! The settings and events that decide what a history may show, from its configuration line and its operations.
+
+use std::collections::BTreeMap;
+
+use faultline_config::{Acks, Isolation, OffsetReset, ProducerConfig};
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_scenario::{Action, AdminAction, Variant, Workload};
+use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent, MicroOp};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{TraceEvent, TraceKind, machine_of};
+
+/// What decides on the table: configuration, and what happened.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Context {
+    /// The weakest `acks` of any producer.
+    pub acks: Acks,
+    /// A producer without idempotence may have sent a batch again.
+    pub retries_without_idempotence: bool,
+    /// A producer without idempotence gave up a batch that may still arrive.
+    pub gave_up_without_idempotence: bool,
+    /// An idempotent producer sent batches again in a new epoch that may be in the log of the one before.
+    pub sequences_restated: bool,
+    /// A leader may have met a batch of an idempotent producer that it knew nothing of any more.
+    pub producers_forgotten: bool,
+    /// A producer had more than one request in flight.
+    pub several_in_flight: bool,
+    /// A partition got another leader, or the same one in a new leader epoch.
+    pub leader_changed: bool,
+    /// A leader was elected from outside the ISR (`unclean.leader.election.enable`).
+    pub unclean_election: bool,
+    /// Replicas of one partition that lost power and had not yet rejoined the ISR, at most at one time.
+    pub lossy_crashes: u32,
+    pub min_insync_replicas: u32,
+    /// `flush.messages=1`: nothing is acknowledged that is not on the disk.
+    pub flushes_every_record: bool,
+    /// `auto.offset.reset=latest`
+    pub offset_reset_latest: bool,
+    /// Retention may have removed records.
+    pub records_expire: bool,
+    /// Compaction may have.
+    pub records_compacted: bool,
+    /// Sends name record keys.
+    pub has_record_keys: bool,
+    /// Someone read every partition from its beginning.
+    pub reads_from_beginning: bool,
+    /// Consumers subscribe: a group rebalances between their polls.
+    pub subscribes: bool,
+    /// Cycles were looked for with write-write edges.
+    pub ww_deps: bool,
+    /// Transactions are read with `isolation.level=read_uncommitted`.
+    pub read_uncommitted: bool,
+    /// The judge of a run has ruled on it: these anomalies are expected, for these reasons, and no others.
+    pub expected: Option<BTreeMap<String, String>>,
+}
+
+impl Context {
+    /// The context of a saved history. A missing setting is treated as Kafka's default
+    /// (acks=all, idempotence), as transactions read committed, and as nothing having happened that a
+    /// client cannot see, except a leader change.
+    pub fn of_history(config: &HistoryConfig, history: &[HistoryEvent]) -> Context {
+        let acks = match config.text("acks").as_deref() {
+            Some("0") => Acks::Zero,
+            Some("1") => Acks::One,
+            Some(_) | None => Acks::All,
+        };
+        let either = |a: &str, b: &str| config.flag(a).or(config.flag(b));
+        let idempotence = either("idempotence", "enable_idempotence").unwrap_or(acks == Acks::All);
+        let retries = config.number("retries").unwrap_or(i64::from(i32::MAX));
+        let in_flight = config.number("max_in_flight_requests_per_connection").or(config.number("max_in_flight"));
+        let count = |key: &str| config.number(key).and_then(|n| u32::try_from(n).ok());
+        let seeks = |e: &HistoryEvent| e.seek_to_beginning == Some(true) && e.kind == EventType::Ok;
+        let records_compacted = config.text("cleanup_policy").is_some_and(|policy| policy.contains("compact"));
+        let expires = |key: &str| config.number(key).is_some_and(|n| n >= 0);
+        Context {
+            acks,
+            retries_without_idempotence: either("retries_without_idempotence", "duplicates_possible")
+                .unwrap_or(!idempotence && retries > 0 && acks != Acks::Zero),
+            gave_up_without_idempotence: config
+                .flag("gave_up_without_idempotence")
+                .unwrap_or(!idempotence && acks != Acks::Zero && history.iter().any(is_unknown_send)),
+            sequences_restated: config.flag("sequences_restated").unwrap_or(false),
+            producers_forgotten: config.flag("producers_forgotten").unwrap_or(false),
+            several_in_flight: in_flight.unwrap_or(5) > 1,
+            leader_changed: config.flag("leader_changed").unwrap_or(true),
+            unclean_election: either("unclean_election", "unclean_leader_election_enable").unwrap_or(false),
+            lossy_crashes: count("lossy_crashes").unwrap_or(0),
+            min_insync_replicas: count("min_insync_replicas").unwrap_or(1),
+            flushes_every_record: config.number("flush_messages") == Some(1),
+            offset_reset_latest: config.text("auto_offset_reset").as_deref() == Some("latest"),
+            records_expire: expires("retention_ms") || expires("retention_bytes"),
+            records_compacted,
+            has_record_keys: history.iter().any(names_record_key),
+            reads_from_beginning: config.flag("reads_from_beginning").unwrap_or(false) || history.iter().any(seeks),
+            subscribes: match config.words("sub_via") {
+                Some(via) => via.iter().any(|word| word == "subscribe"),
+                None => history.iter().any(|e| e.f == Function::Subscribe),
+            },
+            ww_deps: config.flag("ww_deps").unwrap_or(false),
+            read_uncommitted: config.text("isolation_level").is_some_and(|l| l.replace('-', "_") == "read_uncommitted"),
+            expected: config.texts("expected"),
+        }
+    }
+}
+
+/// Retention that a run may live to see.
+const SHORT_RETENTION_MS: i64 = 3_600_000;
+
+impl Context {
+    /// The context of a run of which only the clients and the decisions of the controller are known.
+    pub fn of_run(variant: &Variant, outcome: &RunOutcome) -> Context {
+        let producers: Vec<&ProducerConfig> = variant
+            .workloads
+            .iter()
+            .filter_map(|workload| match workload {
+                Workload::Produce { config, .. } => Some(config),
+                Workload::Consume { .. } => None,
+            })
+            .collect();
+        let consumers = || {
+            variant.workloads.iter().filter_map(|workload| match workload {
+                Workload::Consume { config, membership, .. } => Some((config, membership)),
+                Workload::Produce { .. } => None,
+            })
+        };
+        let strength =
+            |config: &&&ProducerConfig| [Acks::Zero, Acks::One, Acks::All].iter().position(|a| *a == config.acks);
+        let topics: Vec<_> = variant.topics.iter().map(|topic| topic.loosest_config(variant)).collect();
+        let deletes = |action: &Action| {
+            matches!(action, Action::Admin(AdminAction::DeleteRecords { .. } | AdminAction::DeleteTopic { .. }))
+        };
+        let records_expire = variant.faults.iter().any(|fault| deletes(&fault.action))
+            || topics.iter().any(|config| {
+                (0..SHORT_RETENTION_MS).contains(&config.log.retention_ms) || config.log.retention_bytes >= 0
+            });
+        let is_plain = |config: &&ProducerConfig| !config.enable_idempotence && config.acks != Acks::Zero;
+        let is_restated = |event: &TraceEvent| matches!(event.what, TraceKind::BatchSent { restated: true, .. });
+        let changes = |is_meant: fn(&ControllerEvent) -> bool| {
+            outcome.trace.iter().any(|event| match &event.what {
+                TraceKind::Observed(Observation::Controller(event)) => is_meant(event),
+                _ => false,
+            })
+        };
+        Context {
+            acks: producers.iter().min_by_key(strength).map_or(Acks::All, |config| config.acks),
+            retries_without_idempotence: producers
+                .iter()
+                .copied()
+                .any(|config| is_plain(&config) && config.retries > 0),
+            gave_up_without_idempotence: producers.iter().any(is_plain) && outcome.history.iter().any(is_unknown_send),
+            sequences_restated: outcome.trace.iter().any(is_restated),
+            producers_forgotten: records_expire
+                || variant.cluster.config.producer_id_expiration.as_millis() < SHORT_RETENTION_MS.unsigned_abs().into(),
+            several_in_flight: producers.iter().any(|config| config.max_in_flight_requests_per_connection > 1),
+            leader_changed: changes(
+                |event| matches!(event, ControllerEvent::PartitionChanged { leader_epoch, .. } if leader_epoch.0 > 0),
+            ),
+            unclean_election: changes(|event| matches!(event, ControllerEvent::PartitionChanged { unclean: true, .. })),
+            lossy_crashes: lossy_crashes(&outcome.trace),
+            min_insync_replicas: topics
+                .iter()
+                .map(|config| config.min_insync_replicas.unsigned_abs())
+                .min()
+                .unwrap_or(1),
+            flushes_every_record: topics.iter().all(|config| config.log.flush_messages == 1),
+            offset_reset_latest: consumers().any(|(config, _)| config.auto_offset_reset == OffsetReset::Latest),
+            records_expire,
+            records_compacted: topics.iter().any(|config| config.log.cleanup_policy.compacts()),
+            has_record_keys: outcome.history.iter().any(names_record_key),
+            reads_from_beginning: true,
+            subscribes: consumers().any(|(_, membership)| membership.is_some()),
+            ww_deps: false,
+            read_uncommitted: variant.has_transactions()
+                && consumers().any(|(config, _)| config.isolation_level == Isolation::ReadUncommitted),
+            expected: None,
+        }
+    }
+}
+
+/// How many machines had lost power at one time and not come back into the ISR of every partition that they left.
+fn lossy_crashes(trace: &[TraceEvent]) -> u32 {
+    let (mut lacking, mut most) = (BTreeMap::new(), 0);
+    for event in trace {
+        match &event.what {
+            TraceKind::Stopped { power_lost: true } => drop(lacking.insert(event.machine.to_string(), false)),
+            TraceKind::Started => {
+                lacking.entry(event.machine.to_string()).and_modify(|is_back| *is_back = true);
+            }
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { isr, .. })) => {
+                lacking
+                    .retain(|machine, is_back| !*is_back || !isr.iter().any(|broker| machine_of(*broker) == *machine));
+            }
+            _ => {}
+        }
+        most = most.max(lacking.len());
+    }
+    u32::try_from(most).unwrap_or(u32::MAX)
+}
+
+fn is_unknown_send(event: &HistoryEvent) -> bool {
+    event.kind == EventType::Info && event.f == Function::Send
+}
+
+fn names_record_key(event: &HistoryEvent) -> bool {
+    event.ops().iter().any(|op| matches!(op, MicroOp::Send { record_key: Some(_), .. }))
+}
+
+/// As in configuration: `0`, `1`, `all`.
+pub fn acks_name(acks: Acks) -> &'static str {
+    match acks {
+        Acks::Zero => "0",
+        Acks::One => "1",
+        Acks::All => "all",
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::check::allowed::allowed;
+
+    /// Nothing happened, and nothing unusual is configured.
+    pub(in crate::check) fn calm(acks: Acks) -> Context {
+        Context {
+            acks,
+            retries_without_idempotence: false,
+            gave_up_without_idempotence: false,
+            sequences_restated: false,
+            producers_forgotten: false,
+            several_in_flight: true,
+            leader_changed: false,
+            unclean_election: false,
+            lossy_crashes: 0,
+            min_insync_replicas: 2,
+            flushes_every_record: false,
+            offset_reset_latest: false,
+            records_expire: false,
+            records_compacted: false,
+            has_record_keys: false,
+            reads_from_beginning: true,
+            subscribes: false,
+            ww_deps: false,
+            read_uncommitted: false,
+            expected: None,
+        }
+    }
+
+    #[test]
+    fn what_the_judge_of_a_run_expected_is_allowed_and_nothing_else() {
+        let mut config = HistoryConfig::default();
+        config.set("acks", "1");
+        config.set("expected", serde_json::json!({ "unseen": "acks=1" }));
+        let names: Vec<String> =
+            allowed(&Context::of_history(&config, &[])).into_iter().map(|row| row.anomaly.into_owned()).collect();
+        assert_eq!(names, ["unseen"]);
+    }
+
+    #[test]
+    fn a_topic_has_its_own_settings() {
+        let mut config = HistoryConfig::default();
+        config.set("lossy_crashes", 1);
+        config.set("min_insync_replicas", 1);
+        config.set("topics", serde_json::json!({ "orders": { "min_insync_replicas": 2 } }));
+        let may_lose = |topic: &str| {
+            let table = allowed(&Context::of_history(&config.of_topic(topic), &[]));
+            table.iter().any(|row| row.anomaly == "lost-write")
+        };
+        assert!(may_lose("scratch") && !may_lose("orders"));
+    }
+
+    #[test]
+    fn a_history_without_configuration_is_held_to_kafkas_defaults() {
+        let context = Context::of_history(&HistoryConfig::default(), &[]);
+        assert_eq!((context.acks, context.retries_without_idempotence), (Acks::All, false));
+        assert_eq!(allowed(&context), allowed(&calm(Acks::All)));
+    }
+}

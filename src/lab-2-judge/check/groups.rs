@@ -1,0 +1,192 @@
+//! What each consumer group made of its partitions: the records that its members processed, processed again, and skipped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use faultline_trace::history::EventType;
+use faultline_world::name::Name;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::facts::{Facts, KeyId, ValueId};
+use super::order::VersionOrders;
+
+/// How many skipped records are named.
+const FIRST_SKIPPED_MAX: usize = 8;
+
+/// One group that the history names. A record counts as processed when a successful poll returned it.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct GroupFigures {
+    pub group: String,
+    /// Records, each counted once, at however many offsets Kafka has it.
+    pub processed: u64,
+    /// Those that were processed more than once.
+    pub reprocessed: u64,
+    /// Of these, those that the group found at several offsets, because a producer had sent them again.
+    pub written_twice: u64,
+    /// Acknowledged records that no member processed, between the first record that the group processed and its position. The
+    /// group does not return to them. What other consumers passed over as well is lost, and does not count here.
+    pub skipped: u64,
+    /// Of these, those that another consumer read, so Kafka has them.
+    pub read_by_others: u64,
+    pub first_skipped: Vec<SkippedRecord>,
+    /// Partition and offset of every skipped record.
+    #[serde(skip)]
+    pub all_skipped: BTreeSet<(Name, i64)>,
+}
+
+/// An acknowledged record that a group skipped.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct SkippedRecord {
+    pub key: String,
+    pub offset: i64,
+    pub value: Value,
+}
+
+/// The members of a group read together, and a process without a group by itself.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Consumer<'a> {
+    Group(&'a str),
+    Process(i64),
+}
+
+/// The groups in the order of their names.
+pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
+    let named = facts.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?)));
+    let groups: BTreeMap<i64, &str> = named.collect();
+    if groups.is_empty() {
+        return Vec::new();
+    }
+    let orders = VersionOrders::of(facts);
+    let mut read: BTreeMap<(KeyId, Consumer<'_>), Vec<(ValueId, i64)>> = BTreeMap::new();
+    let mut committed: BTreeMap<(KeyId, &str), i64> = BTreeMap::new();
+    for op in facts.ops.iter().filter(|op| op.event.kind == EventType::Ok) {
+        let group = groups.get(&op.event.process).copied();
+        let consumer = group.map_or(Consumer::Process(op.event.process), Consumer::Group);
+        for record in facts.polls(op) {
+            if let Some(offset) = record.offset.or_else(|| orders.last_offset(record)) {
+                read.entry((record.key, consumer)).or_default().push((record.value, offset));
+            }
+        }
+        for (key, offset) in op.event.committed.iter().flatten() {
+            if let (Some(group), Some(key)) = (group, facts.key_id(key)) {
+                let highest = committed.entry((key, group)).or_insert(*offset);
+                *highest = (*highest).max(*offset);
+            }
+        }
+    }
+    let mut spans: BTreeMap<KeyId, Vec<(Consumer<'_>, RangeInclusive<i64>)>> = BTreeMap::new();
+    for ((key, consumer), records) in &mut read {
+        records.sort_unstable();
+        let (first, last) = records.iter().fold((i64::MAX, i64::MIN), |(a, b), (_, at)| (a.min(*at), b.max(*at)));
+        spans.entry(*key).or_default().push((*consumer, first..=last));
+    }
+    let mut all: BTreeMap<&str, GroupFigures> =
+        groups.values().map(|group| (*group, GroupFigures::new(group))).collect();
+    for (key, spans) in &spans {
+        for (consumer, span) in spans {
+            let Consumer::Group(group) = *consumer else { continue };
+            let figures = all.get_mut(group).expect("every group has figures");
+            let records = &read[&(*key, *consumer)];
+            figures.add_processed(records);
+            let position = committed.get(&(*key, group)).map_or(span.end() + 1, |offset| (span.end() + 1).max(*offset));
+            let mut skipped: BTreeSet<ValueId> = BTreeSet::new();
+            for (offset, id) in orders.key(*key).between(*span.start(), position) {
+                let value = facts.value(*id);
+                let is_acknowledged = value.writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Ok);
+                let is_processed = || records.binary_search_by_key(id, |record| record.0).is_ok();
+                let is_read = value.reader.is_some();
+                let is_lost =
+                    || !is_read && spans.iter().any(|(other, span)| other != consumer && span.contains(offset));
+                if is_acknowledged && !is_processed() && !is_lost() && skipped.insert(*id) {
+                    let record =
+                        SkippedRecord { key: facts.key(*key).to_owned(), offset: *offset, value: value.value.clone() };
+                    figures.add_skipped(record, is_read);
+                }
+            }
+        }
+    }
+    all.into_values().collect()
+}
+
+impl GroupFigures {
+    fn new(group: &str) -> GroupFigures {
+        GroupFigures {
+            group: group.to_owned(),
+            processed: 0,
+            reprocessed: 0,
+            written_twice: 0,
+            skipped: 0,
+            read_by_others: 0,
+            first_skipped: Vec::new(),
+            all_skipped: BTreeSet::new(),
+        }
+    }
+
+    /// Records of one partition with their offsets, sorted.
+    fn add_processed(&mut self, records: &[(ValueId, i64)]) {
+        for times in records.chunk_by(|a, b| a.0 == b.0) {
+            self.processed += 1;
+            self.reprocessed += u64::from(times.len() > 1);
+            self.written_twice += u64::from(times[0] != times[times.len() - 1]);
+        }
+    }
+
+    fn add_skipped(&mut self, record: SkippedRecord, is_read: bool) {
+        self.skipped += 1;
+        self.read_by_others += u64::from(is_read);
+        self.all_skipped.insert((Name::of(&record.key), record.offset));
+        if self.first_skipped.len() < FIRST_SKIPPED_MAX {
+            self.first_skipped.push(record);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::facts::Facts;
+    use super::super::testing::history;
+    use super::*;
+
+    fn of(text: &str) -> Vec<(String, [u64; 3])> {
+        let history = history(&format!("0 ok send x:a@0 x:b@1 x:c@2 x:d@5\n{text}"));
+        let figures = figures(&Facts::of(&history));
+        figures.into_iter().map(|g| (g.group, [g.processed, g.reprocessed, g.skipped])).collect()
+    }
+
+    #[test]
+    fn members_process_reprocess_and_skip_together() {
+        let figures =
+            of("1 ok poll group=g x:a@0 x:b@1\n2 ok poll group=g x:b@1 x:d@5\n3 ok poll group=h x:a@0 x:b@1 x:c@2");
+        assert_eq!(figures, [("g".to_owned(), [3, 1, 1]), ("h".to_owned(), [3, 0, 0])]);
+        assert!(of("1 ok poll x:a@0").is_empty(), "no group is named");
+    }
+
+    #[test]
+    fn the_group_is_where_it_has_committed() {
+        assert_eq!(of("1 ok poll group=g x:b@1 committed=x:6"), [("g".to_owned(), [1, 0, 2])]);
+    }
+
+    /// A producer without idempotence sent `b` again.
+    #[test]
+    fn a_record_at_two_offsets_is_one_that_is_processed_twice() {
+        let history = history("0 ok send x:a@0 x:b@1 x:c@2\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:b@3");
+        let figures = &figures(&Facts::of(&history))[0];
+        assert_eq!((figures.processed, figures.reprocessed, figures.written_twice), (3, 1, 1));
+    }
+
+    #[test]
+    fn what_other_consumers_pass_over_too_is_lost_and_not_skipped() {
+        let skips = "1 ok poll group=g x:a@0 x:d@5";
+        let skipped = |others: &str| of(&format!("{skips}\n{others}"))[0].1[2];
+        assert_eq!(skipped("2 ok poll x:a@0"), 2, "it has not come so far");
+        assert_eq!(skipped("2 ok poll x:a@0 x:b@1 x:d@5"), 1);
+        assert_eq!(skipped("2 ok poll x:a@0 x:b@1 x:c@2 x:d@5"), 2);
+    }
+
+    /// Nobody knows whether it was written.
+    #[test]
+    fn only_acknowledged_records_are_skipped() {
+        assert_eq!(of("0 info send x:e@3\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:d@5"), [("g".to_owned(), [4, 0, 0])]);
+    }
+}

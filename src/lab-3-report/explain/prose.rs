@@ -1,0 +1,216 @@
+//! Wording: lists of machines, times, and an explanation as text.
+
+use std::fmt::Write;
+use std::ops::Range;
+
+use faultline_protocol::BrokerId;
+
+use super::{Explanation, Moment, Remedy, SameFate};
+
+/// `12.345s`
+pub fn seconds(ns: u64) -> String {
+    faultline_trace::seconds(ns / 1_000_000)
+}
+
+/// `[1, 2, 3]`
+pub fn brokers(ids: &[BrokerId]) -> String {
+    format!("{ids:?}")
+}
+
+/// `broker-1, broker-2 and broker-3`
+pub fn machines(ids: &[BrokerId]) -> String {
+    let names: Vec<String> = ids.iter().map(|id| format!("broker-{id}")).collect();
+    list(&names)
+}
+
+/// `a, b and c`
+pub fn list(names: &[String]) -> String {
+    match names {
+        [] => "nobody".to_owned(),
+        [one] => one.clone(),
+        [all @ .., last] => format!("{} and {last}", all.join(", ")),
+    }
+}
+
+pub fn count(n: u64, noun: &str) -> String {
+    if n == 1 { format!("1 {noun}") } else { format!("{n} {noun}s") }
+}
+
+impl Remedy {
+    /// `acks=all and flush.messages=1`
+    pub fn settings_text(&self) -> String {
+        let settings: Vec<String> = self.settings.iter().map(|s| format!("{}={}", s.key, s.value)).collect();
+        list(&settings)
+    }
+}
+
+impl SameFate {
+    /// `offsets 512 to 549 and 560, 39 records`; `None` for one record.
+    pub fn text(&self) -> Option<String> {
+        const RUNS_MAX: usize = 4;
+        if self.records < 2 {
+            return None;
+        }
+        let mut runs: Vec<String> = self.offsets.iter().take(RUNS_MAX).map(|run| run_text(*run)).collect();
+        if self.offsets.len() > RUNS_MAX {
+            runs.push(count((self.offsets.len() - RUNS_MAX) as u64, "more range"));
+        }
+        let records = count(self.records, "record");
+        Some(if runs.is_empty() { records } else { format!("{}, {records}", list(&runs)) })
+    }
+}
+
+fn run_text((first, last): (i64, i64)) -> String {
+    if first == last { first.to_string() } else { format!("{first} to {last}") }
+}
+
+impl Explanation {
+    /// `lost-write orders-0@151 (value 151)`
+    pub fn title(&self) -> String {
+        let mut kinds = vec![self.kind.clone()];
+        kinds.extend_from_slice(&self.also);
+        let of = self.transaction.as_ref().unwrap_or(&self.partition);
+        let mut title = format!("{} {of}", kinds.join(", "));
+        if let Some(offset) = self.offset {
+            let _ = write!(title, "@{offset}");
+        }
+        if let Some(value) = &self.value {
+            let _ = write!(title, " (value {value})");
+        }
+        title
+    }
+
+    /// `To prevent it, set acks=all: …`, one sentence per remedy.
+    pub fn remedies_text(&self) -> Vec<String> {
+        if self.remedies.is_empty() {
+            return Vec::new();
+        }
+        let lead = ["To prevent it, set ", "Or set "];
+        let texts = self.remedies.iter().enumerate();
+        texts.map(|(at, r)| format!("{}{}: {}.", lead[at.min(1)], r.settings_text(), r.why)).collect()
+    }
+
+    /// What sealed a record's fate is its cause. A pause has several, and the decision is what ended it.
+    fn decision_text(&self) -> Option<String> {
+        if let Some(event) = &self.detected_after {
+            return Some(format!("Detected after {event}."));
+        }
+        let begins = if self.kind == "unavailable" { "Ended by" } else { "Cause:" };
+        (!self.decision.is_empty()).then(|| format!("{begins} {}.", self.decision))
+    }
+
+    /// `The same happened to offsets 151 to 183 of orders-0, 33 records.`
+    pub fn same_fate_text(&self) -> Option<String> {
+        self.same_fate.text().map(|text| match self.same_fate.offsets.is_empty() {
+            // A broken invariant is counted by its events.
+            true if self.is_violation => {
+                format!("This was seen {} times in {}.", self.same_fate.records, self.partition)
+            }
+            true => format!("The same happened to {text} of {}.", self.partition),
+            false => format!("The same happened to offsets {text} of {}.", self.partition),
+        })
+    }
+
+    /// The whole in short lines: the time line, the cause, why, what would have prevented it, how many more. And which of
+    /// them are the time line.
+    pub fn lines(&self, moments_max: usize) -> (Vec<String>, Range<usize>) {
+        let mut lines = vec![self.summary.clone()];
+        lines.extend(shortened(&self.timeline, moments_max).iter().map(|moment| moment_text(moment)));
+        let events = 1..lines.len();
+        lines.extend(self.decision_text());
+        lines.push(self.why.clone());
+        lines.extend(self.remedies_text());
+        lines.extend(self.same_fate_text());
+        (lines, events)
+    }
+
+    /// The lines of the time line that the shortest account keeps.
+    pub fn key_events(&self) -> Vec<String> {
+        shortened(&self.timeline, 0).into_iter().map(moment_text).collect()
+    }
+}
+
+fn moment_text(moment: &Moment) -> String {
+    // What a fault does, the test does: it has no machine.
+    let machine = if moment.machine.is_empty() { String::new() } else { format!("{} ", moment.machine) };
+    format!("{} {machine}{}", seconds(moment.ns), moment.text)
+}
+
+/// The decisive event, the last stop before it, and of the others the first and the last ones.
+fn shortened(timeline: &[Moment], moments_max: usize) -> Vec<&Moment> {
+    let keep_first = moments_max / 2;
+    let keep_last = timeline.len().saturating_sub(moments_max - keep_first);
+    let stop = timeline
+        .iter()
+        .position(|moment| moment.decisive)
+        .and_then(|at| timeline[..=at].iter().rposition(|moment| moment.is_stop));
+    let kept = |at: usize, moment: &Moment| moment.decisive || Some(at) == stop || at < keep_first || at >= keep_last;
+    timeline.iter().enumerate().filter(|(at, moment)| kept(*at, moment)).map(|(_, moment)| moment).collect()
+}
+
+/// Explanations for the terminal, wrapped at `width`.
+pub fn human(explanations: &[Explanation], color: bool, width: usize) -> String {
+    let mut text = String::new();
+    for (at, explanation) in explanations.iter().enumerate() {
+        if at > 0 {
+            text.push('\n');
+        }
+        write_one(&mut text, explanation, color, width);
+    }
+    text
+}
+
+fn write_one(text: &mut String, explanation: &Explanation, color: bool, width: usize) {
+    let paint = |code: &str, words: &str| if color { format!("\x1b[{code}m{words}\x1b[0m") } else { words.to_owned() };
+    let _ = writeln!(text, "{}", paint("1", &explanation.title()));
+    wrap(text, &explanation.summary, "  ", "  ", width);
+    text.push('\n');
+    let times: Vec<String> = explanation.timeline.iter().map(|moment| seconds(moment.ns)).collect();
+    let time_width = times.iter().map(String::len).max().unwrap_or(0);
+    let name_width = explanation.timeline.iter().map(|moment| moment.machine.chars().count()).max().unwrap_or(0);
+    for (moment, time) in explanation.timeline.iter().zip(&times) {
+        let mark = if moment.decisive { "▶" } else { " " };
+        let lead = format!("  {mark} {time:>time_width$}  {:<name_width$}  ", moment.machine);
+        let indent = " ".repeat(lead.chars().count());
+        let before = text.len();
+        wrap(text, &moment.text, &lead, &indent, width);
+        if moment.decisive && color {
+            let line = text.split_off(before);
+            let painted: Vec<String> = line.lines().map(|line| paint("1;33", line)).collect();
+            text.push_str(&painted.join("\n"));
+            text.push('\n');
+        }
+    }
+    if !explanation.timeline.is_empty() {
+        text.push('\n');
+    }
+    if let Some(line) = explanation.decision_text() {
+        wrap(text, &line, "  ", "  ", width);
+    }
+    wrap(text, &explanation.why, "  ", "  ", width);
+    for line in explanation.remedies_text() {
+        wrap(text, &line, "  ", "  ", width);
+    }
+    if let Some(line) = explanation.same_fate_text() {
+        wrap(text, &line, "  ", "  ", width);
+    }
+}
+
+/// Writes `prose` behind `lead`, its continuation lines behind `indent`.
+fn wrap(text: &mut String, prose: &str, lead: &str, indent: &str, width: usize) {
+    let mut line = lead.to_owned();
+    let mut is_empty = true;
+    for word in prose.split_whitespace() {
+        if !is_empty && line.chars().count() + 1 + word.chars().count() > width.max(40) {
+            let _ = writeln!(text, "{line}");
+            indent.clone_into(&mut line);
+            is_empty = true;
+        }
+        if !is_empty {
+            line.push(' ');
+        }
+        line.push_str(word);
+        is_empty = false;
+    }
+    let _ = writeln!(text, "{}", line.trim_end());
+}

@@ -1,0 +1,180 @@
+//! One partition replayed from the trace, event by event: the controller's view, and what every replica's log holds.
+//!
+//! With foresight: a replica that loses power holds from that moment what it will come back with.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, LogStartReason, Observation, ReplicaEvent};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, broker_of};
+
+/// A record in the batch that a leader appended.
+#[derive(Clone, Copy, Debug)]
+pub struct Stored {
+    pub batch: BatchInfo,
+    pub offset: Offset,
+}
+
+/// What the controller committed last, and every replica.
+pub struct Replay<'a> {
+    trace: &'a [TraceEvent],
+    pub partition: &'a TopicPartition,
+    pub replicas: BTreeMap<BrokerId, Replica>,
+    /// [`BrokerId::NONE`] if there is none.
+    pub leader: BrokerId,
+    pub leader_epoch: LeaderEpoch,
+    pub isr: Vec<BrokerId>,
+    pub elr: Vec<BrokerId>,
+    /// The last that a leader stated.
+    pub high_watermark: Offset,
+    /// Its topic was deleted, and the rest is as it was then: brokers that do not know it yet mean nothing any more.
+    pub is_deleted: bool,
+    /// Where each log begins for its readers. Its first batch, and its files, may begin earlier.
+    log_starts: BTreeMap<BrokerId, Offset>,
+    deleted_to: Offset,
+    was_compacted: bool,
+}
+
+impl<'a> Replay<'a> {
+    pub fn new(trace: &'a [TraceEvent], partition: &'a TopicPartition) -> Replay<'a> {
+        Replay {
+            trace,
+            partition,
+            replicas: BTreeMap::new(),
+            leader: BrokerId::NONE,
+            leader_epoch: LeaderEpoch::NONE,
+            isr: Vec::new(),
+            elr: Vec::new(),
+            high_watermark: Offset::ZERO,
+            is_deleted: false,
+            log_starts: BTreeMap::new(),
+            deleted_to: Offset::ZERO,
+            was_compacted: false,
+        }
+    }
+
+    /// Brokers whose log holds the record, in order.
+    pub fn holders(&self, record: &Stored) -> Vec<BrokerId> {
+        self.replicas.keys().copied().filter(|id| self.has(*id, record)).collect()
+    }
+
+    /// Whether the broker holds the record. A batch that compaction has rewritten counts as the same batch.
+    pub fn has(&self, broker: BrokerId, Stored { batch, offset }: &Stored) -> bool {
+        let covers = |other: &BatchInfo| {
+            let is_around = other.base_offset <= batch.base_offset && batch.last_offset <= other.last_offset;
+            is_around && other.leader_epoch == batch.leader_epoch
+        };
+        let is_deleted = self.log_starts.get(&broker).is_some_and(|start| offset < start);
+        let replica = self.replicas.get(&broker).filter(|_| !is_deleted);
+        replica.is_some_and(|log| log.has(batch) || (self.was_compacted && log.batches.iter().any(covers)))
+    }
+
+    pub fn log_end(&self, broker: BrokerId) -> Offset {
+        self.replicas.get(&broker).map_or(Offset::ZERO, Replica::log_end)
+    }
+
+    pub fn flushed(&self, broker: BrokerId) -> Offset {
+        self.replicas.get(&broker).map_or(Offset::ZERO, Replica::flushed)
+    }
+
+    /// Applies event number `at` of the trace.
+    pub fn step(&mut self, at: usize) {
+        if self.is_deleted {
+            return;
+        }
+        let trace = self.trace;
+        let broker = broker_of(&trace[at].machine);
+        match &trace[at].what {
+            TraceKind::Observed(Observation::Log(partition, event)) if partition == self.partition => {
+                if let LogEvent::StartMoved { to, reason, .. } = event
+                    && *reason != LogStartReason::Leader
+                {
+                    self.deleted_to = self.deleted_to.max(*to);
+                }
+                self.was_compacted |= matches!(event, LogEvent::Compacted { .. });
+                if let Some(broker) = broker {
+                    let start = self.log_starts.entry(broker).or_insert(Offset::ZERO);
+                    match event {
+                        LogEvent::Loaded { log_start: to, .. } | LogEvent::StartMoved { to, .. } => *start = *to,
+                        LogEvent::Truncated { to, .. } => *start = *to.min(&*start),
+                        _ => {}
+                    }
+                    self.replicas.entry(broker).or_default().apply(event, self.deleted_to);
+                }
+            }
+            TraceKind::Observed(Observation::Replica(partition, event)) if partition == self.partition => {
+                let replica = broker.map(|broker| self.replicas.entry(broker).or_default());
+                if let ReplicaEvent::BecameLeader { log_end, .. } | ReplicaEvent::BecameFollower { log_end, .. } = event
+                    && let Some(start) = broker.and_then(|broker| self.log_starts.get_mut(&broker))
+                {
+                    // It may begin with a new, empty log.
+                    *start = *log_end.min(&*start);
+                }
+                match (event, replica) {
+                    (ReplicaEvent::HighWatermark { offset, as_leader: true, .. }, _) => self.high_watermark = *offset,
+                    (ReplicaEvent::BecameLeader { leader_epoch, log_end, .. }, Some(replica)) => {
+                        replica.begin(*leader_epoch, true, *log_end);
+                    }
+                    (ReplicaEvent::BecameFollower { leader_epoch, log_end, .. }, Some(replica)) => {
+                        replica.begin(*leader_epoch, false, *log_end);
+                    }
+                    _ => {}
+                }
+            }
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                isr,
+                elr,
+                ..
+            })) if partition == self.partition => {
+                (self.leader, self.leader_epoch) = (*leader, *leader_epoch);
+                self.isr.clone_from(isr);
+                self.elr.clone_from(elr);
+            }
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. }))
+                if partition == self.partition =>
+            {
+                self.is_deleted = true;
+            }
+            TraceKind::Stopped { power_lost: true } => self.lost_power(at, broker),
+            _ => {}
+        }
+    }
+
+    fn lost_power(&mut self, at: usize, broker: Option<BrokerId>) {
+        let comes_back_with = self.comes_back_with(at);
+        let deleted_to = self.deleted_to;
+        let Some(replica) = broker.and_then(|id| self.replicas.get_mut(&id)) else { return };
+        replica.power_lost = true;
+        match comes_back_with {
+            Some(loaded @ LogEvent::Loaded { log_end, .. }) => {
+                replica.apply(loaded, deleted_to);
+                // What comes back was on the disk.
+                replica.apply(&LogEvent::Flushed { offset: *log_end }, deleted_to);
+            }
+            Some(_) => replica.remove_from(Offset::ZERO, Gone::PowerLoss),
+            None => replica.remove_from(replica.flushed(), Gone::PowerLoss),
+        }
+    }
+
+    /// The first that the machine of event `at` says of its log after it: that it loaded it, or that it begins another one.
+    fn comes_back_with(&self, at: usize) -> Option<&'a LogEvent> {
+        const ANOTHER_LOG: &LogEvent = &LogEvent::Flushed { offset: Offset::ZERO };
+        let machine = &self.trace[at].machine;
+        let later = self.trace[at + 1..].iter().filter(|event| event.machine == *machine);
+        later.into_iter().find_map(|event| match &event.what {
+            TraceKind::Observed(Observation::Log(partition, loaded @ LogEvent::Loaded { .. }))
+                if partition == self.partition =>
+            {
+                Some(loaded)
+            }
+            TraceKind::Observed(Observation::Replica(
+                partition,
+                ReplicaEvent::BecameLeader { .. } | ReplicaEvent::BecameFollower { .. },
+            )) if partition == self.partition => Some(ANOTHER_LOG),
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,648 @@
+//! A partition in trouble: what led to a broken invariant, and what a partition without acknowledgements waited for.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use faultline_judge::Ruling;
+use faultline_judge::check::{self, Stretch};
+use faultline_protocol::observe::{
+    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
+};
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, TopicPartition};
+use faultline_scenario::{Action, ProcessAction};
+use faultline_trace::outcome::Violation;
+use faultline_trace::{Phase, TraceKind, broker_of, machine_of};
+use serde_json::Value as Json;
+
+use super::endings::Ending;
+use super::loss::{Ranked, kafka_error};
+use super::prose::{brokers, machines, seconds};
+use super::{Explanation, Facts, Remedy, SameFate, Setting, ruled};
+
+/// Violations that are about the members of a group.
+const OF_GROUPS: [&str; 2] = ["owned-twice", "offset-rewind"];
+/// Events told of what led to a violation.
+const LEADING_MAX: usize = 12;
+
+pub(super) const STALE_ADDRESSES: &str = "The producer tried the old addresses of the brokers. It returns to \
+    bootstrap.servers after metadata.recovery.rebootstrap.trigger.ms, and only with metadata.recovery.strategy=rebootstrap.";
+
+impl Facts<'_> {
+    /// Each kind of violation of each partition, the first of it.
+    pub fn explain_violations(&self) -> Vec<Explanation> {
+        let mut explanations: Vec<Explanation> = Vec::new();
+        // The trace has them in their order, each behind the event that broke it.
+        let events = self.case.trace.iter().enumerate();
+        let places = events.filter(|(_, event)| matches!(event.what, TraceKind::Violated { .. })).map(|(at, _)| at);
+        for (at, violation) in places.zip(self.case.violations) {
+            let ruling = self.case.judge.violation(violation);
+            let is_known = |e: &&mut Explanation| {
+                e.kind == violation.name && e.partition == violation.partition && e.is_bug() == ruling.is_bug()
+            };
+            match explanations.iter_mut().find(is_known) {
+                Some(known) => known.same_fate.records += 1,
+                None => explanations.push(self.explain_violation(at, violation, ruling)),
+            }
+        }
+        explanations
+    }
+
+    fn explain_violation(&self, at: usize, violation: &Violation, ruling: Ruling) -> Explanation {
+        let trace = self.case.trace;
+        let Violation { name, partition, breach, .. } = violation;
+        let group = breach.group();
+        let told = Explanation {
+            kind: (*name).to_owned(),
+            partition: partition.to_owned(),
+            summary: format!("At {}: {breach}.", seconds(self.moment(at, String::new()).ns)),
+            why: ruled(&ruling, rule(name)),
+            ruling: Some(ruling),
+            is_violation: true,
+            same_fate: SameFate { records: 1, offsets: Vec::new() },
+            ..Explanation::default()
+        };
+        if let Some(Ending { moments, decisive, decision, effect }) = self.ending_behind(violation, at) {
+            let why = format!("{effect} {}", told.why);
+            return Explanation { timeline: self.slice(moments, Some(decisive)), decision, why, ..told };
+        }
+        let of_partition = |p: &TopicPartition| p.to_string() == *partition;
+        let is_of_group = OF_GROUPS.contains(name);
+        let unclaimed = trace[..at].iter().rposition(|event| {
+            matches!(&event.what, TraceKind::Observed(Observation::Group(_, GroupEvent::Unclaimed { partition: p })) if of_partition(p))
+        });
+        let unclaimed = unclaimed.filter(|_| is_of_group);
+        let members = group.as_ref().map_or(&[] as &[String], |group| &group.members);
+        let mut moments = match is_of_group {
+            true => (0..at).filter_map(|at| self.group_moment(partition, members, at)).collect(),
+            false => self.partition_moments(partition, 0, at),
+        };
+        let skipped = moments.len().saturating_sub(LEADING_MAX);
+        moments.drain(..skipped);
+        let last = moments.last().map(|moment| moment.at).filter(|_| is_of_group);
+        let cause = unclaimed.or(last);
+        // The event before a violation may only reveal it. For example, batches are checked once they are committed.
+        let marked = cause.unwrap_or(at.saturating_sub(1));
+        if moments.iter().all(|moment| moment.at != marked) {
+            moments.extend(self.any_moment(partition, marked));
+        }
+        let machine = &trace[marked].machine;
+        let event = self.any_moment(partition, marked).filter(|_| **machine != *faultline_trace::SUPERVISOR);
+        let (decision, detected_after) = match (event, cause) {
+            (Some(event), Some(_)) => (format!("{}, which {}", who(machine), event.text), None),
+            (Some(event), None) => (String::new(), Some(format!("{} {}", who(machine), event.text))),
+            (None, _) => (String::new(), None),
+        };
+        for moment in &mut moments {
+            moment.rank = 0;
+        }
+        Explanation { timeline: self.slice(moments, Some(marked)), decision, detected_after, ..told }
+    }
+
+    /// The longest pause of each partition: when sends waited and none was acknowledged.
+    pub fn explain_unavailability(&self) -> Vec<Explanation> {
+        let explain = |(partition, pauses): (&str, Vec<Stretch>)| {
+            let longest = pauses.iter().max_by_key(|pause| (pause.tried, std::cmp::Reverse(pause.since)))?;
+            let trace = self.case.trace;
+            let is_acked =
+                |what: &TraceKind| matches!(what, TraceKind::Acked { partition: p, .. } if **p == *partition);
+            let is_sent = |what: &TraceKind| matches!(what, TraceKind::Sent { partition: p, .. } if **p == *partition);
+            let ended = trace.partition_point(|event| event.at < longest.until);
+            let to = ended + trace[ended..].iter().position(|event| is_acked(&event.what))?;
+            let began = trace.partition_point(|event| event.at <= longest.since);
+            let from = trace[..began].iter().rposition(|event| is_acked(&event.what) || is_sent(&event.what))?;
+            let mut explanation = self.explain_span(partition, from, to, longest.tried);
+            if pauses.len() > 1 {
+                let sum: Duration = pauses.iter().map(|pause| pause.tried).sum();
+                let sum = seconds(u64::try_from(sum.as_nanos()).unwrap_or(u64::MAX));
+                let _ = write!(explanation.summary, " It was the longest of {} pauses, {sum} in all.", pauses.len());
+            }
+            Some((longest.tried, explanation))
+        };
+        let mut explained: Vec<_> = check::pauses(self.case.history).into_iter().filter_map(explain).collect();
+        explained.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
+        explained.into_iter().map(|(_, explanation)| explanation).collect()
+    }
+
+    fn explain_span(&self, partition: &str, from: usize, to: usize, length: Duration) -> Explanation {
+        let trace = self.case.trace;
+        let length = seconds(u64::try_from(length.as_nanos()).unwrap_or(u64::MAX));
+        let mut moments = self.partition_moments(partition, from, to);
+        // What began it may have happened just before the last acknowledgement.
+        let fault = trace[..from].iter().rposition(|event| matches!(event.what, TraceKind::FaultStarted { .. }));
+        if moments.iter().all(|moment| !matches!(trace[moment.at].what, TraceKind::FaultStarted { .. }))
+            && let Some(fault) = fault
+        {
+            moments.extend(self.any_moment(partition, fault));
+        }
+        let refused = trace[from..to].iter().position(|event| {
+            matches!(&event.what, TraceKind::Observed(Observation::Response(p, ResponseEvent::Refused { error_code })) if *error_code != 0 && p.to_string() == partition)
+        });
+        let refused = refused.map(|later| from + later);
+        if let Some(at) = refused
+            && let TraceKind::Observed(Observation::Response(_, ResponseEvent::Refused { error_code, .. })) =
+                &trace[at].what
+        {
+            moments.push(Ranked::new(at, 1, format!("refused a produce request with {}", kafka_error(*error_code))));
+        }
+        let sent = self.successful_send(to);
+        let (ended_by, by_producer) = self.what_ended(&moments, from, sent, to);
+        if by_producer && let TraceKind::BatchSent { broker, attempt, .. } = &trace[sent].what {
+            moments.push(Ranked::new(sent, 0, format!("sent to broker-{broker} (attempt {attempt})")));
+        }
+        moments.push(Ranked::new(from, 0, "got the last acknowledgement before the pause"));
+        moments.push(Ranked::new(to, 0, "got the first acknowledgement after it"));
+        let leaderless = trace[from..to].iter().find_map(|event| match &event.what {
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                partition: p,
+                leader,
+                isr,
+                elr,
+                last_known_leader,
+                ..
+            })) if p.to_string() == partition && *leader == BrokerId::NONE => {
+                let mut candidates = [isr.as_slice(), elr, last_known_leader.as_slice()].into_iter();
+                Some(machines(candidates.find(|some| !some.is_empty()).unwrap_or_default()))
+            }
+            _ => None,
+        });
+        let lacks_replicas = refused.is_some_and(|at| self.lacks_replicas(at, at + 1));
+        let laggard = self.laggard(partition, to);
+        let producer = self.case.settings.producers.get(&*trace[to].machine);
+        let backoff_ms = producer.map_or(0, |settings| settings.retry_backoff_ms);
+        // A backoff this long is a pause in itself, whatever the brokers do.
+        let backs_off = Duration::from_millis(backoff_ms) > check::PAUSE_BEYOND;
+        // The metadata that would name the new leader waits for as long as a connection is being made
+        // (`NetworkClient.DefaultMetadataUpdater.maybeUpdate`).
+        let starves = !backs_off && producer.is_some_and(|settings| settings.reconnect_backoff_max_ms < backoff_ms);
+        let elected = ended_by.is_some_and(|at| self.is_election(at));
+        let failed_dirs = self.failed_log_dirs(from, to);
+        let why = match (leaderless, lacks_replicas) {
+            _ if !failed_dirs.is_empty() => format!(
+                "A log directory of {} failed with an I/O error (a full disk is one), and a broker stops when it has no other.",
+                machines(&failed_dirs)
+            ),
+            _ if by_producer && self.has_stale_addresses(&trace[to].machine, to - 1) => STALE_ADDRESSES.to_owned(),
+            (None, _) if elected && let Some(at) = self.controller_elected(from, to) => format!(
+                "Only the active controller elects leaders, and it needs a majority of the controllers. They elected a new one at \
+                 {}, which then waited broker.session.timeout.ms={} for the silent broker.",
+                seconds(self.moment(at, String::new()).ns),
+                self.case.settings.broker_session_timeout_ms
+            ),
+            (Some(candidates), _) => format!(
+                "Only {candidates} had all committed records, and {} down. unclean.leader.election.enable=true would have \
+                 elected another broker, and lost the records that it lacks.",
+                if candidates.contains(" and ") { "were" } else { "was" }
+            ),
+            (None, true) => format!(
+                "Acks=all is refused while fewer than min.insync.replicas={} replicas are in sync.",
+                self.topic(partition).min_insync_replicas
+            ),
+            (None, _) if let Some(laggard) = laggard => format!(
+                "The leader had the record. acks=all waited for {}, which is slow and still in sync: a follower leaves the ISR \
+                 only when it has been behind for replica.lag.time.max.ms={}.",
+                machine_of(laggard),
+                self.case.settings.replica_lag_time_max_ms
+            ),
+            (None, _) if by_producer && starves => format!(
+                "The partition had a leader, and the producer had not heard of it. It asks for metadata only while it is not \
+                 connecting to anybody, and it tried to connect to a dead broker again before retry.backoff.ms={backoff_ms} had passed."
+            ),
+            (None, _) if let Some((broker, retried)) = self.silent_broker(partition, to) => {
+                let timeout = producer.map_or(0, |settings| settings.request_timeout_ms);
+                let idle = match self.case.settings.forgets_idle_ms {
+                    Some(ms) => format!(
+                        " The network forgets connections that are idle for {} (forgets-idle).",
+                        seconds(ms * 1_000_000)
+                    ),
+                    None => String::new(),
+                };
+                // It asks for metadata only while it is not connecting (`NetworkClient.DefaultMetadataUpdater.maybeUpdate`).
+                let connects = by_producer && trace[sent].at.since(trace[retried].at) > check::PAUSE_BEYOND;
+                let then = match connects {
+                    true => {
+                        " Then it tried to connect to a machine that did not respond \
+                         (socket.connection.setup.timeout.ms). Meanwhile it asked no other broker for the new leader."
+                    }
+                    false => "",
+                };
+                format!(
+                    "The producer waited request.timeout.ms={timeout} for a response from {}.{idle}{then}",
+                    machine_of(broker)
+                )
+            }
+            (None, _) if by_producer && backs_off => {
+                format!(
+                    "The partition had a leader. The producer waited retry.backoff.ms={backoff_ms} before each retry."
+                )
+            }
+            (None, _) if by_producer => {
+                "The partition had a leader, but the producer did not know it yet, or could not connect \
+                                         to it."
+                    .to_owned()
+            }
+            (None, _) if elected => format!(
+                "The controller elects another leader when the old one has been silent for broker.session.timeout.ms={}.",
+                self.case.settings.broker_session_timeout_ms
+            ),
+            (None, _) => format!(
+                "acks=all waits for every replica in the ISR. A silent one leaves it after broker.session.timeout.ms={} or \
+                 replica.lag.time.max.ms={}.",
+                self.case.settings.broker_session_timeout_ms, self.case.settings.replica_lag_time_max_ms
+            ),
+        };
+        let told = moments.iter().find(|moment| Some(moment.at) == ended_by);
+        let decision = told.map_or_else(
+            || "the next attempt, although nothing in the cluster had changed".to_owned(),
+            |moment| match &trace[moment.at].what {
+                TraceKind::FaultEnded { index, targets } => {
+                    format!("the test, which stopped fault {}{}", index + 1, self.fault_details(*index, targets))
+                }
+                _ => format!("{}, which {}", who(&trace[moment.at].machine), moment.text),
+            },
+        );
+        Explanation {
+            kind: "unavailable".to_owned(),
+            partition: partition.to_owned(),
+            summary: format!(
+                "For {length}, from {} to {}, no send to {partition} was acknowledged although some were waiting.",
+                seconds(self.moment(from, String::new()).ns),
+                seconds(self.moment(to, String::new()).ns)
+            ),
+            timeline: self.slice(moments, ended_by),
+            decision,
+            why,
+            remedies: if by_producer && starves && laggard.is_none() { vec![reconnect_later()] } else { Vec::new() },
+            ..Explanation::default()
+        }
+    }
+
+    /// The last election among the controllers between two events.
+    fn controller_elected(&self, from: usize, to: usize) -> Option<usize> {
+        let is_it = |at: &usize| {
+            matches!(self.case.trace[*at].what, TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })))
+        };
+        (from..to).rfind(is_it)
+    }
+
+    /// Whether brokers changed their addresses before event `at`, and no broker has acknowledged anything to this producer since.
+    pub(super) fn has_stale_addresses(&self, producer: &str, at: usize) -> bool {
+        let moves = Action::Process(ProcessAction::ChangeAddress);
+        let last = self.case.trace[..=at].iter().rev().find_map(|event| match &event.what {
+            TraceKind::FaultStarted { index, .. } if self.case.actions.get(*index) == Some(&moves) => Some(true),
+            TraceKind::Acked { .. } if *event.machine == *producer => Some(false),
+            _ => None,
+        });
+        last == Some(true)
+    }
+
+    /// Brokers whose log directory failed between two events, or before them without a start since.
+    fn failed_log_dirs(&self, from: usize, to: usize) -> Vec<BrokerId> {
+        let mut failed = BTreeSet::new();
+        for (at, event) in self.case.trace[..to].iter().enumerate() {
+            let Some(broker) = broker_of(&event.machine) else { continue };
+            if matches!(event.what, TraceKind::Observed(Observation::Broker(BrokerEvent::LogDirFailed { .. }))) {
+                failed.insert(broker);
+            } else if event.what == TraceKind::Started && at < from {
+                failed.remove(&broker);
+            }
+        }
+        failed.into_iter().collect()
+    }
+
+    /// The broker that the producer asked in vain for the record acknowledged at event `acked`, for as long as a request may
+    /// take, and the event with which the producer stopped waiting.
+    fn silent_broker(&self, partition: &str, acked: usize) -> Option<(BrokerId, usize)> {
+        let trace = self.case.trace;
+        let TraceKind::Acked { value, .. } = &trace[acked].what else { return None };
+        let timeout = self.case.settings.producers.get(&*trace[acked].machine)?.request_timeout_ms;
+        let sending = self.records.sending(partition, &Json::from(*value))?;
+        let attempts = self.records.attempts(partition, sending);
+        attempts.windows(2).rev().find_map(|pair| match (&trace[pair[0]].what, &trace[pair[1]].what) {
+            (TraceKind::BatchSent { broker, .. }, TraceKind::BatchRetried { .. }) => {
+                let waited = trace[pair[1]].at.since(trace[pair[0]].at).as_millis();
+                (waited >= u128::from(timeout)).then_some((*broker, pair[1]))
+            }
+            _ => None,
+        })
+    }
+
+    /// The follower whose fetch the record waited for that is acknowledged at event `acked`, if the leader had the record long
+    /// before.
+    fn laggard(&self, partition: &str, acked: usize) -> Option<BrokerId> {
+        let trace = self.case.trace;
+        let TraceKind::Acked { value, .. } = &trace[acked].what else { return None };
+        let sending = self.records.sending(partition, &Json::from(*value))?;
+        let (append, offset) = self.append_of(partition, sending).filter(|(append, _)| append.at < acked)?;
+        let committed = trace[append.at..acked].iter().find_map(|event| match &event.what {
+            TraceKind::Observed(Observation::Replica(
+                p,
+                ReplicaEvent::HighWatermark { offset: end, as_leader: true, follower },
+            )) if p.name.as_str() == partition && *end > offset => {
+                Some((event.at, follower.filter(|_| event.machine == trace[append.at].machine)))
+            }
+            _ => None,
+        });
+        let (at, follower) = committed?;
+        follower.filter(|_| at.since(trace[append.at].at) > check::PAUSE_BEYOND)
+    }
+
+    /// The attempt that the acknowledgement at event `acked` answers; `acked` itself if it is not known.
+    fn successful_send(&self, acked: usize) -> usize {
+        let TraceKind::Acked { partition, value, .. } = &self.case.trace[acked].what else { return acked };
+        let sending = self.records.sending(partition, &Json::from(*value));
+        let attempts =
+            sending.map_or(&[] as &[usize], |sending| self.records.attempts(partition, sending)).iter().rev();
+        let is_send = |at: &&usize| matches!(self.case.trace[**at].what, TraceKind::BatchSent { .. });
+        attempts.filter(|at| **at < acked).find(is_send).copied().unwrap_or(acked)
+    }
+
+    /// What ended the wait for the send at event `sent`, acknowledged at `acked`: a change of the partition while it was
+    /// on its way or shortly before it, otherwise the producer, which sent it at last.
+    fn what_ended(&self, moments: &[Ranked], began: usize, sent: usize, acked: usize) -> (Option<usize>, bool) {
+        let trace = self.case.trace;
+        let waited = |from: usize, to: usize| trace[to].at.since(trace[from].at);
+        let long = |from: usize, to: usize| waited(from, to) > check::PAUSE_BEYOND;
+        let until = if long(sent, acked) { acked } else { sent };
+        let last = |is_it: fn(&TraceKind) -> bool| {
+            moments.iter().map(|moment| moment.at).filter(|at| *at <= until && is_it(&trace[*at].what)).max()
+        };
+        let change = last(ends_waiting).or_else(|| last(|what| matches!(what, TraceKind::FaultEnded { .. })));
+        let election = moments.iter().map(|m| m.at).filter(|at| *at <= until && self.is_election(*at)).max();
+        // A new leader ends it, unless what it lacked was a quorum of replicas in sync.
+        let change = election.filter(|at| !self.lacks_replicas(*at, acked)).or(change);
+        match change {
+            Some(at) if until == acked || !long(at, sent) || waited(at, sent) * 10 < waited(began, at) => {
+                (Some(at), false)
+            }
+            Some(_) | None if sent != acked => (Some(sent), true),
+            Some(_) | None => (change, false),
+        }
+    }
+
+    /// What decided on a partition in `from..to`: the controller, leaders, truncations, machines, faults.
+    pub fn partition_moments(&self, partition: &str, from: usize, to: usize) -> Vec<Ranked> {
+        (from..to).filter_map(|at| self.any_moment(partition, at)).collect()
+    }
+
+    /// What matters of an event to these members of a group.
+    fn group_moment(&self, partition: &str, members: &[String], at: usize) -> Option<Ranked> {
+        let event = &self.case.trace[at];
+        match &event.what {
+            TraceKind::Joined { generation } if members.iter().any(|member| *member == *event.machine) => {
+                Some(Ranked::new(at, 0, format!("joined generation {generation}")))
+            }
+            TraceKind::Observed(
+                Observation::Group(_, GroupEvent::Unclaimed { .. })
+                | Observation::Group(_, GroupEvent::OffsetExpired { .. })
+                | Observation::Group(_, GroupEvent::Deleted),
+            )
+            | TraceKind::Stopped { .. }
+            | TraceKind::FaultStarted { .. }
+            | TraceKind::FaultEnded { .. } => self.any_moment(partition, at),
+            _ => None,
+        }
+    }
+
+    pub fn any_moment(&self, partition: &str, at: usize) -> Option<Ranked> {
+        let is_it = |p: &TopicPartition| p.to_string() == partition;
+        let (rank, text) = match &self.case.trace[at].what {
+            TraceKind::Observed(observation) => match observation {
+                Observation::Controller(ControllerEvent::PartitionChanged {
+                    partition,
+                    leader,
+                    leader_epoch,
+                    isr,
+                    unclean,
+                    ..
+                }) if is_it(partition) => {
+                    let how = if *unclean { " in an unclean election" } else { "" };
+                    let isr = brokers(isr);
+                    let before = self.epoch_before(partition, at);
+                    if *leader == BrokerId::NONE {
+                        (0, format!("left the partition without a leader in epoch {leader_epoch}, ISR {isr}"))
+                    } else if before == Some(*leader_epoch) {
+                        (0, format!("changed the ISR to {isr}"))
+                    } else {
+                        (0, format!("elected broker-{leader}{how} in epoch {leader_epoch}, ISR {isr}"))
+                    }
+                }
+                Observation::Replica(partition, ReplicaEvent::BecameLeader { leader_epoch, log_end, .. })
+                    if is_it(partition) =>
+                {
+                    (1, format!("led in epoch {leader_epoch} from log end {log_end}"))
+                }
+                Observation::Replica(partition, ReplicaEvent::BecameFollower { leader_epoch, leader, log_end })
+                    if is_it(partition) =>
+                {
+                    if *leader == BrokerId::NONE {
+                        return None;
+                    }
+                    (2, format!("followed broker-{leader} in epoch {leader_epoch} from log end {log_end}"))
+                }
+                Observation::Log(partition, LogEvent::Truncated { from, to, .. }) if is_it(partition) => {
+                    (0, format!("cut its log from {from} to {to}"))
+                }
+                Observation::Log(partition, LogEvent::Loaded { log_end, .. }) if is_it(partition) => {
+                    (1, format!("came back with log end {log_end}"))
+                }
+                Observation::Replica(partition, ReplicaEvent::HighWatermark { offset, as_leader: true, .. })
+                    if is_it(partition) =>
+                {
+                    return Some(Ranked::new(at, 3, format!("moved its high watermark to {offset}"))).filter(|_| {
+                        matches!(self.case.trace.get(at + 1).map(|e| &e.what), Some(TraceKind::Violated { .. }))
+                    });
+                }
+                Observation::Group(group, GroupEvent::Unclaimed { partition }) if is_it(partition) => {
+                    (0, format!("gave the partition to another member of {group} before its owner had released it"))
+                }
+                Observation::Group(group, GroupEvent::OffsetExpired { partition, offset, .. }) if is_it(partition) => {
+                    (0, format!("forgot the commit of {offset} by group {group}"))
+                }
+                Observation::Replica(partition, ReplicaEvent::BeyondSegment) if is_it(partition) => {
+                    (0, "stopped replicating, because a fetch returned more than segment.bytes".to_owned())
+                }
+                Observation::Controller(ControllerEvent::Unregistered { broker }) => {
+                    (0, format!("unregistered broker-{broker}"))
+                }
+                Observation::Group(group, GroupEvent::Deleted) => (1, format!("deleted group {group}")),
+                Observation::Broker(BrokerEvent::LogDirFailed { log_dir }) => {
+                    (0, format!("stopped using its log directory {log_dir} after an I/O error"))
+                }
+                Observation::Controller(ControllerEvent::ElrCleared { partition }) if is_it(partition) => {
+                    (0, "forgot who is eligible to lead, because min.insync.replicas changed".to_owned())
+                }
+                Observation::Controller(ControllerEvent::Fenced { broker, fenced: true, .. }) => {
+                    (1, format!("fenced broker-{broker}"))
+                }
+                _ => return None,
+            },
+            TraceKind::Stopped { power_lost: true } => (0, "lost power".to_owned()),
+            TraceKind::Stopped { power_lost: false } => (0, "stopped".to_owned()),
+            TraceKind::Started => (2, "started".to_owned()),
+            TraceKind::FaultStarted { index, targets } => (1, self.fault_text("started", *index, targets)),
+            TraceKind::FaultEnded { index, targets } => (2, self.fault_text("ended", *index, targets)),
+            TraceKind::Phase(Phase::Healed) => (2, "ended all faults".to_owned()),
+            _ => return None,
+        };
+        Some(Ranked::new(at, rank, text))
+    }
+}
+
+impl Facts<'_> {
+    /// The controller made someone the leader.
+    pub(super) fn is_election(&self, at: usize) -> bool {
+        match &self.case.trace[at].what {
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                ..
+            })) => *leader != BrokerId::NONE && self.epoch_before(partition, at) != Some(*leader_epoch),
+            _ => false,
+        }
+    }
+
+    /// Between the two events a produce request was refused for want of in-sync replicas.
+    fn lacks_replicas(&self, from: usize, to: usize) -> bool {
+        let code = ErrorCode::NotEnoughReplicas.code();
+        let is_refusal = |what: &TraceKind| matches!(what, TraceKind::Observed(Observation::Response(_, ResponseEvent::Refused { error_code, .. })) if *error_code == code);
+        self.case.trace[from..to].iter().any(|event| is_refusal(&event.what))
+    }
+
+    /// The partition's leader epoch as the controller had it before event `at`.
+    fn epoch_before(&self, of: &TopicPartition, at: usize) -> Option<LeaderEpoch> {
+        self.case.trace[..at].iter().rev().find_map(|event| match &event.what {
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                partition,
+                leader_epoch,
+                ..
+            })) if partition == of => Some(*leader_epoch),
+            _ => None,
+        })
+    }
+}
+
+fn reconnect_later() -> Remedy {
+    let settings = vec![Setting { key: "reconnect.backoff.ms", value: "2000".to_owned() }];
+    Remedy { settings, why: "the request for metadata would have come first".to_owned() }
+}
+
+/// An election, or another ISR.
+fn ends_waiting(what: &TraceKind) -> bool {
+    matches!(what, TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { leader, .. })) if *leader != BrokerId::NONE)
+}
+
+/// A machine in a sentence.
+fn who(machine: &str) -> String {
+    match machine {
+        "controller" => "the controller".to_owned(),
+        faultline_trace::SUPERVISOR => "the test".to_owned(),
+        other => other.to_owned(),
+    }
+}
+
+/// The rule behind the name of a violation.
+pub(super) fn rule(name: &str) -> &'static str {
+    match name {
+        "log-matching" => "log matching (replicas agree, record and epoch, below their high watermarks)",
+        "leader-completeness" => "leader completeness (a leader holds everything below the true high watermark)",
+        "candidate-completeness" => {
+            "candidate completeness (every member of the ISR, who may be elected, holds everything below the high watermark)"
+        }
+        "one-leader-per-epoch" => "a leader epoch has one leader",
+        "leader-epoch-went-back" => "leader epochs never go back",
+        "metadata-lost" => "what is committed to the metadata log stays, and is the same on every controller (KIP-595)",
+        "metadata-minority" => "metadata is committed once most controllers have it on disk (KIP-595)",
+        "high-watermark-went-back" => "the high watermark of a leader never goes back",
+        "producer-sequence" => {
+            "the committed batches of an idempotent producer follow on one another: no gap and no repeat in its sequences, \
+             in an epoch records in the order of their sends, and a leader knows its latest ones again"
+        }
+        "sequence-order" => {
+            "within an epoch, the records of an idempotent producer stand in the order of their sends (KIP-98)"
+        }
+        "sequence-refused" => "an idempotent producer never sends a sequence that its leader has to refuse (KIP-360)",
+        "sequence-stuck" => "a producer whose sequences are refused bumps its epoch and starts again (KIP-360)",
+        "gave-up-early" => "a producer retries until delivery.timeout.ms is over (KIP-91)",
+        "not-resigned" => "an active controller resigns when a majority has stopped fetching from it (KAFKA-15489)",
+        "not-fenced" => "the controller fences a broker that it has not heard of for broker.session.timeout.ms",
+        "isr-shrunk-early" => "a follower stays in the ISR for replica.lag.time.max.ms after it was last caught up",
+        "endless-truncation" => "a follower finds where its log diverged after a few truncations (KIP-279)",
+        "session-ended-early" => "a member stays in its group for a whole session timeout after each heartbeat",
+        "unclean-in-elr" => {
+            "a broker that did not shut down cleanly is not eligible to lead, because it may have lost records (KIP-966)"
+        }
+        "fetch-not-woken" => "a leader responds to a waiting follower as soon as it has enough records (DelayedFetch)",
+        "marker-not-awaited" => {
+            "a transaction is completed only when its marker is committed in every partition (KIP-98)"
+        }
+        "timed-out-early" => "a coordinator lets a transaction stay open for transaction.timeout.ms (KIP-98)",
+        "laggard-in-isr" => "a follower that is behind for longer than replica.lag.time.max.ms leaves the ISR",
+        "referred-outside-isr" => "a leader sends consumers to in-sync replicas only (KIP-392)",
+        "compacted-uncommitted" => "compaction stays below the high watermark (LogCleanerManager.cleanableOffsets)",
+        "false-clean-start" => "only an orderly shutdown spares a log its recovery (.kafka_cleanshutdown)",
+        "log-start-went-back" => "a log begins where it did when its broker shut down",
+        "unflushed" => "a log is flushed once flush.messages records wait for it (UnifiedLog.append)",
+        "key-moved" => "the records of a key go to one partition as long as their number stays (BuiltInPartitioner)",
+        "send-stuck" => "a partition takes records when no fault is in force",
+        "fenced-leader" => {
+            "the controller replaces a leader as it fences it (ReplicationControlManager.handleBrokerFenced)"
+        }
+        "fenced-in-isr" => {
+            "the controller takes a broker out of every ISR as it fences it, unless it is the last member"
+        }
+        "no-election" => "the controller elects a leader as soon as a member of the ISR is unfenced",
+        "unowned-too-long" => "a rebalance ends when the rebalance timeout is over, whoever is missing",
+        "corrupt-copy" => {
+            "recovery cuts off what a power loss has torn, and followers check the CRC of what they copy, so a sound disk \
+             holds no corrupt batch"
+        }
+        "unawaited-sync" => {
+            "until the rebalance timeout is over a coordinator waits for the SyncGroup of every member, and for no longer"
+        }
+        "refused-join" => {
+            "FENCED_MEMBER_EPOCH tells a member to join with epoch 0, and is no response to that (KIP-848)"
+        }
+        "expired-in-rebalance" => {
+            "what the members of a group that rebalances will subscribe to is not known: no offset of it expires (KAFKA-13636)"
+        }
+        "stuck-transaction" => "a producer gets its id, and every partition gets the marker of a decided transaction",
+        "producer-forgotten" => {
+            "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)"
+        }
+        "tombstone-too-early" => {
+            "a tombstone stays for delete.retention.ms from the first compaction on that has kept it (KIP-534)"
+        }
+        "liveness" => "a cluster in which every fault has ended gets all replicas back in sync",
+        "unreadable" => "a cluster in which every fault has ended can be read to the end",
+        "strong-isr" => "no member of the ISR has another record in the place of a committed one",
+        "quorum-superset" => "a leader waits for every replica that the controller has in the ISR (KIP-497)",
+        "committed-under-min-isr" => "the high watermark advances only while min.insync.replicas are in sync (KIP-966)",
+        "partition-epoch-went-back" => "every change of a partition gets a new partition epoch",
+        "broker-epoch-went-back" => "broker epochs never go back (KIP-380)",
+        "acknowledged-incomplete" => "with acks=all, a leader acknowledges only records that every in-sync replica has",
+        "served-uncommitted" => "consumers get only records below the high watermark",
+        "latest-offset-went-back" => "the end offset that clients see never goes back (KIP-207)",
+        "owned-twice" => "a partition has one owner in a group at a time",
+        "offset-rewind" => "a member continues at the offset that its group has committed",
+        "skipped-record" => "a group that commits after processing skips no record",
+        "stuck-group" => "after all faults have ended, every partition of a group gets exactly one owner",
+        "stuck-consumer" => "while no fault is in force, consumers read to the end",
+        _ => "an invariant that the observer checks at every event",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_scenario::{METRICS, MetricKind};
+
+    use super::rule;
+
+    #[test]
+    fn every_violation_has_a_sentence_for_its_rule() {
+        for metric in METRICS.iter().filter(|metric| metric.kind == MetricKind::Violation) {
+            assert_ne!(rule(metric.name), rule(""), "{}", metric.name);
+        }
+    }
+}

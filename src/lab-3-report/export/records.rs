@@ -1,0 +1,72 @@
+//! Every record that was sent, as CSV (RFC 4180).
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use faultline_trace::history::{EventType, MicroOp};
+use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::{Phase, TraceKind};
+use faultline_world::Time;
+use rustc_hash::FxHashMap;
+
+/// How a send ended.
+struct Ended {
+    at: Time,
+    outcome: &'static str,
+    offset: Option<i64>,
+    error: String,
+}
+
+/// A row per record: who sent it when, what the producer learned and when, and whether the last read found it. Times are
+/// in seconds since the workloads began.
+pub fn records(outcome: &RunOutcome) -> String {
+    let mut ended: FxHashMap<(&str, u64), Ended> = FxHashMap::default();
+    let mut final_read = None;
+    for event in &outcome.trace {
+        let (partition, value, outcome, offset, error) = match &event.what {
+            TraceKind::Acked { partition, value, offset } => (partition, value, "acknowledged", *offset, ""),
+            TraceKind::Failed { partition, value, error } => (partition, value, "failed", None, error.as_str()),
+            TraceKind::Unknown { partition, value, error } => (partition, value, "unknown", None, error.as_str()),
+            TraceKind::Phase(Phase::FinalRead) => {
+                final_read = Some(event.at.as_nanos());
+                continue;
+            }
+            _ => continue,
+        };
+        ended.insert((partition, *value), Ended { at: event.at, outcome, offset, error: error.to_owned() });
+    }
+    let mut found: BTreeSet<(&str, u64)> = BTreeSet::new();
+    let is_final = |time: u64| final_read.is_some_and(|from| time >= from);
+    let reads = outcome.history.iter().filter(|event| event.kind == EventType::Ok && is_final(event.time));
+    for op in reads.flat_map(|event| event.ops()) {
+        let MicroOp::Poll { records } = op else { continue };
+        for (partition, values) in records {
+            found.extend(values.iter().filter_map(|(_, value)| Some((&**partition, value.as_u64()?))));
+        }
+    }
+    let seconds = |at: Time| format!("{:.6}", at.since(outcome.started_at).as_secs_f64());
+    let mut text = "partition,record,producer,sent_s,outcome,ended_s,offset,in_log_at_end,error\r\n".to_owned();
+    for event in &outcome.trace {
+        let TraceKind::Sent { partition, value } = &event.what else { continue };
+        let _ = write!(text, "{partition},{value},{},{},", event.machine, seconds(event.at));
+        let is_there = match outcome.end == End::Complete {
+            true => found.contains(&(&**partition, *value)).to_string(),
+            false => String::new(),
+        };
+        let _ = match ended.get(&(&**partition, *value)) {
+            Some(Ended { at, outcome, offset, error }) => {
+                let offset = offset.map_or_else(String::new, |offset| offset.to_string());
+                write!(text, "{outcome},{},{offset},{is_there},{}\r\n", seconds(*at), quoted(error))
+            }
+            None => write!(text, "unknown,,,{is_there},\r\n"),
+        };
+    }
+    text
+}
+
+fn quoted(text: &str) -> String {
+    match text.contains([',', '"', '\n']) {
+        true => format!("\"{}\"", text.replace('"', "\"\"")),
+        false => text.to_owned(),
+    }
+}

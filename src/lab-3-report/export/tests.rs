@@ -1,0 +1,60 @@
+use std::collections::BTreeMap;
+
+use faultline_runner::run::run_one;
+use faultline_trace::outcome::RunOutcome;
+use faultline_world::Time;
+
+use super::*;
+
+fn outcome() -> RunOutcome {
+    let text = "# A claim.\n[[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
+                [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 5\nrate = 10\nacks = \"all\"\n\n\
+                [[fault]]\nat = \"200ms\"\ndo = \"crash\"\ntarget = \"broker(1)\"\nfor = \"1s\"\n";
+    let scenario =
+        faultline_scenario::parse("a", "a", text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
+    run_one(&scenario, 0, 1)
+}
+
+#[test]
+fn every_record_has_a_row() {
+    let table = records(&outcome());
+    let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split(',').collect()).collect();
+    assert_eq!(rows.len(), 6);
+    assert!(rows.iter().all(|row| row.len() == rows[0].len()), "{table}");
+    assert!(rows[1..].iter().all(|row| (row[4], row[7]) == ("acknowledged", "true")), "{table}");
+}
+
+#[test]
+fn perfetto_gets_spans_that_do_not_overlap() {
+    let json = perfetto(&outcome(), &["crash broker(1)".to_owned()]);
+    let file: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    let mut lanes: BTreeMap<(u64, u64), Vec<(f64, f64)>> = BTreeMap::new();
+    for event in file["traceEvents"].as_array().expect("a list").iter().filter(|event| event["ph"] == "X") {
+        let number = |key: &str| event[key].as_u64().expect("a number");
+        let (from, lasts) = (event["ts"].as_f64().expect("a time"), event["dur"].as_f64().expect("a duration"));
+        lanes.entry((number("pid"), number("tid"))).or_default().push((from, from + lasts));
+    }
+    assert!(lanes.len() > 3, "roles, the fault and the outage");
+    for spans in lanes.values_mut() {
+        spans.sort_by(|a, b| a.0.total_cmp(&b.0));
+        assert!(spans.is_sorted_by(|a, b| a.1 <= b.0 + 0.001), "{spans:?}");
+    }
+}
+
+/// The receiver of a message knows at least what its sender knew.
+#[test]
+fn vector_clocks_follow_a_record_to_the_followers_and_back() {
+    let outcome = outcome();
+    let log = shiviz(&outcome, &(Time::ZERO..outcome.ended_at));
+    let lines: Vec<&str> = log.lines().collect();
+    let clock_of = |host: &str, what: &str| {
+        let at = lines.chunks(2).find(|pair| pair[0].contains(what) && pair[1].starts_with(host));
+        let (_, clock) =
+            at.unwrap_or_else(|| panic!("{host} {what}: {log}"))[1].split_once(' ').expect("host and clock");
+        serde_json::from_str::<BTreeMap<String, u64>>(clock).expect("a clock")
+    };
+    let sent = clock_of("producer_1", "asked broker-");
+    let acknowledged = clock_of("producer_1", "acknowledged at");
+    assert_eq!(sent.len(), 1);
+    assert!(acknowledged.len() >= 4, "all brokers took part: {acknowledged:?}");
+}

@@ -1,0 +1,92 @@
+//! The report's directory: `report.json`, `report.html`, and if they are wanted the history and the trace of the runs that
+//! the page shows.
+
+use std::path::Path;
+use std::{fs, io};
+
+use faultline_trace::history::{self, HistoryConfig};
+use faultline_trace::outcome::RunOutcome;
+
+use super::html::{Row, html, index, tab};
+use super::model::{Report, RunReport};
+use crate::player::Tab;
+
+/// What is saved in addition to the report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Keep {
+    pub trace: bool,
+    pub history: bool,
+}
+
+/// What the files say of a run in detail. It is a small part of the run's outcome, which need not be kept for it.
+pub struct Kept {
+    tab: Option<Tab>,
+    event_digests: Vec<String>,
+    /// As JSON Lines, if they are wanted.
+    trace: Option<Vec<u8>>,
+    history: Option<Vec<u8>>,
+}
+
+impl Kept {
+    pub fn of(report: &RunReport, outcome: &RunOutcome, keep: Keep) -> io::Result<Kept> {
+        let text = |write: &dyn Fn(&mut Vec<u8>) -> io::Result<()>| {
+            let mut text = Vec::new();
+            write(&mut text).map(|()| text)
+        };
+        let history = |out: &mut Vec<u8>| history::write(out, &config_of(report), &outcome.history);
+        let trace = |out: &mut Vec<u8>| faultline_trace::write(out, &outcome.trace);
+        Ok(Kept {
+            tab: tab(report, outcome, None),
+            event_digests: faultline_trace::digests(&outcome.trace),
+            trace: keep.trace.then(|| text(&trace)).transpose()?,
+            history: keep.history.then(|| text(&history)).transpose()?,
+        })
+    }
+}
+
+/// Writes everything on one scenario's `runs` into `directory`, creating it; names the saved files in
+/// `runs`. `kept`: what is shown in detail, each with its place among the runs.
+pub fn write(directory: &Path, runs: &mut [RunReport], kept: Vec<(usize, Kept)>) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    for (run, of_run) in &kept {
+        let report = &mut runs[*run];
+        let suffix = if kept.len() == 1 { String::new() } else { format!("-{}", file_label(report)) };
+        report.event_digests.clone_from(&of_run.event_digests);
+        let save = |what: &str, text: &Option<Vec<u8>>| {
+            let name = format!("{what}{suffix}.jsonl");
+            text.as_ref().map(|text| fs::write(directory.join(&name), text).map(|()| name)).transpose()
+        };
+        report.history = save("history", &of_run.history)?;
+        report.trace = save("trace", &of_run.trace)?;
+    }
+    fs::write(directory.join("report.json"), Report::of(runs).to_json())?;
+    let detailed: Vec<&RunReport> = kept.iter().map(|(run, _)| &runs[*run]).collect();
+    let tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
+    if !detailed.is_empty() {
+        fs::write(directory.join("report.html"), html(&detailed, &tabs, runs).map_err(io::Error::other)?)?;
+    }
+    Ok(())
+}
+
+/// Writes `report.json`, which holds `json`, and `index.html` on several scenarios into `directory`, the parent of their own.
+pub fn write_combined(directory: &Path, json: &str, scenarios: &[Row]) -> io::Result<()> {
+    fs::write(directory.join("report.json"), json)?;
+    fs::write(directory.join("index.html"), index(scenarios).map_err(io::Error::other)?)
+}
+
+/// What the judge expected, so that `check` says the same of the saved history.
+fn config_of(report: &RunReport) -> HistoryConfig {
+    let is_bug = |rule: &str| report.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
+    let expected = report.findings.iter().filter(|finding| !is_bug(finding.rule));
+    let reasons: serde_json::Map<String, serde_json::Value> =
+        expected.map(|finding| (finding.rule.to_owned(), report.ruling_text(finding.rule).into())).collect();
+    let mut config = HistoryConfig::default();
+    config.set("expected", reasons);
+    config
+}
+
+/// `acks=1-7`: variant and seed, fit for a file name.
+fn file_label(run: &RunReport) -> String {
+    let fit = |c: char| if c.is_ascii_alphanumeric() || "=,._-".contains(c) { c } else { '_' };
+    format!("{}-{}", run.label.chars().map(fit).collect::<String>(), run.seed)
+}

@@ -1,0 +1,105 @@
+//! When lost records were lost: when their last copy went.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
+use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{Replica, TraceKind, broker_of, covering};
+use faultline_world::Time;
+use rustc_hash::FxHashMap;
+
+use super::run::LostRecord;
+
+/// A lost record whose batch is known.
+struct Lost {
+    offset: Offset,
+    batch: BatchInfo,
+    gone_at: Option<Time>,
+}
+
+/// One partition's replicas, and what will be lost of it.
+#[derive(Default)]
+struct Partition {
+    replicas: BTreeMap<BrokerId, Replica>,
+    lost: Vec<Lost>,
+}
+
+impl Partition {
+    fn look(&mut self, at: Time) {
+        let Partition { replicas, lost } = self;
+        for record in lost.iter_mut().filter(|record| record.gone_at.is_none()) {
+            let holds = |replica: &Replica| replica.has(&record.batch) && record.offset < replica.sure_end();
+            if !replicas.values().any(holds) {
+                record.gone_at = Some(at);
+            }
+        }
+    }
+}
+
+/// When the last copy of each lost record went, ascending; for one that no log ever had, when it was acknowledged.
+pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
+    let mut wanted: FxHashMap<(&str, i64), &LostRecord<'_>> = FxHashMap::default();
+    let mut times = Vec::new();
+    for record in lost {
+        match record.offset {
+            Some(offset) => drop(wanted.insert((record.key, offset), record)),
+            None => times.push(record.acked_at),
+        }
+    }
+    let mut partitions: BTreeMap<TopicPartition, Partition> = BTreeMap::new();
+    for event in &outcome.trace {
+        let broker = broker_of(&event.machine);
+        match (&event.what, broker) {
+            (TraceKind::Acked { partition, value, offset: Some(offset) }, _) => {
+                let is_lost = wanted
+                    .get(&(&**partition, *offset))
+                    .is_some_and(|record| record.acked_at == event.at && record.value.as_u64() == Some(*value));
+                let Some(name) = TopicPartition::parse(partition).filter(|_| is_lost) else { continue };
+                let of = partitions.entry(name).or_default();
+                let offset = Offset(*offset);
+                match of.replicas.values().find_map(|replica| covering(&replica.batches, offset)) {
+                    Some(batch) => of.lost.push(Lost { offset, batch, gone_at: None }),
+                    None => times.push(event.at),
+                }
+            }
+            (TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. })), _) => {
+                let lost = partitions.entry(*partition).or_default().lost.iter_mut();
+                lost.for_each(|record| _ = record.gone_at.get_or_insert(event.at));
+            }
+            (TraceKind::Stopped { power_lost: true }, Some(broker)) => {
+                for of in partitions.values_mut() {
+                    if let Some(replica) = of.replicas.get_mut(&broker) {
+                        replica.power_lost = true;
+                        of.look(event.at);
+                    }
+                }
+            }
+            (TraceKind::Observed(Observation::Log(partition, what)), Some(broker)) => {
+                let of = partitions.entry(*partition).or_default();
+                of.replicas.entry(broker).or_default().apply(what, Offset::ZERO);
+                if !matches!(what, LogEvent::Appended { .. } | LogEvent::Flushed { .. }) {
+                    of.look(event.at);
+                }
+            }
+            (
+                TraceKind::Observed(Observation::Replica(
+                    partition,
+                    what @ (ReplicaEvent::BecameLeader { leader_epoch, log_end, .. }
+                    | ReplicaEvent::BecameFollower { leader_epoch, log_end, .. }),
+                )),
+                Some(broker),
+            ) => {
+                let of = partitions.entry(*partition).or_default();
+                let leads = matches!(what, ReplicaEvent::BecameLeader { .. });
+                of.replicas.entry(broker).or_default().begin(*leader_epoch, leads, *log_end);
+                of.look(event.at);
+            }
+            _ => {}
+        }
+    }
+    let lost = partitions.values().flat_map(|partition| &partition.lost);
+    times.extend(lost.map(|record| record.gone_at.unwrap_or(outcome.ended_at)));
+    times.sort_unstable();
+    times
+}

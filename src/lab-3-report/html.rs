@@ -1,0 +1,225 @@
+//! The report as one self-contained HTML page per scenario: no request to anywhere.
+
+use std::time::Duration;
+
+use faultline_protocol::{Offset, TopicPartition};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::seconds;
+use faultline_world::Time;
+use minijinja::{Environment, context};
+use serde::{Deserialize, Serialize};
+
+use super::columns::{Column, columns};
+use super::model::{Report, RunReport, Verdict};
+use super::run::lost_times;
+use super::service::rates;
+use crate::player::{self, Focus, Scene, Story, Tab, Texts};
+
+/// Into how many parts the player divides a run for its rates.
+const PARTS: u32 = 160;
+
+#[derive(Serialize)]
+struct RunPage<'a> {
+    /// Anchor and heading.
+    id: String,
+    label: &'a str,
+    report: &'a RunReport,
+    verdict: String,
+    class: &'static str,
+    /// Of a run that is not as expected.
+    command: Option<String>,
+    /// Its row in the table.
+    figures: Vec<String>,
+    faults: Vec<FaultRow<'a>>,
+    found: Vec<FoundRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct FaultRow<'a> {
+    when: String,
+    what: &'a str,
+    target: &'a str,
+    resolved: &'a str,
+}
+
+#[derive(Serialize)]
+struct FoundRow<'a> {
+    name: &'a str,
+    count: u64,
+    judged: String,
+    detail: String,
+}
+
+fn templates() -> Result<Environment<'static>, minijinja::Error> {
+    let mut environment = Environment::new();
+    environment.add_global("palette", include_str!("templates/palette.css").trim_end());
+    environment.add_template("report.html", include_str!("templates/report.html"))?;
+    environment.add_template("index.html", include_str!("templates/index.html"))?;
+    Ok(environment)
+}
+
+/// The page on `all` runs of one scenario, with details of `runs`; `tabs`: those of them that the player shows.
+pub fn html(runs: &[&RunReport], tabs: &[Tab], all: &[RunReport]) -> Result<String, minijinja::Error> {
+    let environment = templates()?;
+    let first = runs[0];
+    // A report leads with what needs attention.
+    let leading = worst(all.iter());
+    let report = Report::of(all);
+    let outcomes: Vec<(&str, [String; 4])> = report.outcomes.iter().map(|of| (of.variant, of.cells())).collect();
+    let columns = columns(runs.iter().copied());
+    let pages: Vec<RunPage<'_>> = runs.iter().map(|run| page(run, &columns)).collect();
+    let opens = tabs.iter().position(|tab| tab.label == leading.label).unwrap_or(0);
+    let legend: Vec<(&str, &str)> = columns.iter().map(|column| (column.name, column.meaning)).collect();
+    environment.get_template("report.html")?.render(context! {
+        scenario => first.scenario.as_str(),
+        title => first.title.as_str(),
+        verdict => leading.headline(),
+        class => class(leading),
+        unexpected => runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count(),
+        command => leading.command(),
+        columns => legend,
+        outcomes => minijinja::Value::from(minijinja::value::Serde(outcomes)),
+        player => (!tabs.is_empty()).then(|| player::html(tabs, opens)),
+        runs => minijinja::Value::from(minijinja::value::Serde(pages)),
+    })
+}
+
+/// One scenario of several, in the list of all.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Row {
+    pub scenario: String,
+    claim: String,
+    /// As seen from the list.
+    pub page: String,
+    lost: u64,
+    /// Of the run that needs attention most.
+    pub outcome: String,
+    pub verdict: Verdict,
+    class: String,
+}
+
+impl Row {
+    pub fn of(runs: &[RunReport], page: String) -> Row {
+        let (first, worst) = (&runs[0], worst(runs.iter()));
+        Row {
+            scenario: first.scenario.clone(),
+            claim: first.title.clone(),
+            page,
+            lost: runs.iter().map(RunReport::destroyed).sum(),
+            outcome: worst.headline(),
+            verdict: worst.verdict,
+            class: class(worst).to_owned(),
+        }
+    }
+}
+
+/// The list of several scenarios, each with its page.
+pub fn index(rows: &[Row]) -> Result<String, minijinja::Error> {
+    let environment = templates()?;
+    let rows = minijinja::Value::from(minijinja::value::Serde(rows));
+    environment.get_template("index.html")?.render(context! { rows })
+}
+
+/// The run that needs attention most.
+fn worst<'a>(runs: impl Iterator<Item = &'a RunReport>) -> &'a RunReport {
+    let attention = |run: &&RunReport| (run.verdict, !run.is_harmless(), run.destroyed());
+    runs.max_by_key(attention).expect("a scenario has runs")
+}
+
+fn page<'a>(run: &'a RunReport, columns: &[&Column]) -> RunPage<'a> {
+    RunPage {
+        id: format!("{}-{}", run.label, run.seed),
+        label: if run.label == "-" { "the only variant" } else { &run.label },
+        report: run,
+        verdict: run.headline(),
+        class: class(run),
+        command: run.command().filter(|_| run.verdict != Verdict::AsExpected),
+        figures: columns.iter().map(|column| column.cell(run)).collect(),
+        faults: fault_rows(run),
+        found: found_rows(run),
+    }
+}
+
+/// The run in the player: the first account, or the first partition. `at`: shows the records of this moment instead of those
+/// that the account is about.
+pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Tab> {
+    let faults = run.faults.iter().map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
+    let faults = faults.map(|text| Texts::from([("en", text)]));
+    let account = run.accounts.first();
+    let (partition, offset, story) = match account {
+        Some(account) => (account.partition.clone(), account.offset.map(Offset), account.story.clone()),
+        None => (format!("{}-0", run.settings.topics.keys().next()?), None, Story::default()),
+    };
+    let about = account.and_then(|account| Some((account.title.to_owned(), account.value.as_u64()?)));
+    let partition = TopicPartition::parse(&partition)?;
+    let focus = match at {
+        Some(at) => Focus { partition, offset: None, at },
+        None => Focus { partition, offset, at: story.decided_at(outcome) },
+    };
+    let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
+    Some(Tab {
+        label: run.label.clone(),
+        name: None,
+        scene: Scene::of(&run.settings, outcome, &focus),
+        about,
+        faults: faults.collect(),
+        stops: story.stops,
+        opens: story.decisive,
+        rates: Some(rates(outcome, &lost_times(outcome), part)),
+    })
+}
+
+fn fault_rows(run: &RunReport) -> Vec<FaultRow<'_>> {
+    let row = |fault: &'_ super::model::FaultReport| match (fault.at_ms, fault.ended_ms) {
+        (None, _) => "never".to_owned(),
+        (Some(at), None) => seconds(at),
+        (Some(at), Some(ended)) => format!("{} to {}", seconds(at), seconds(ended)),
+    };
+    let faults = run.faults.iter();
+    faults
+        .map(|fault| FaultRow {
+            when: row(fault),
+            what: &fault.action,
+            target: &fault.target,
+            resolved: &fault.resolved,
+        })
+        .collect()
+}
+
+/// Anomalies and violations that were found, each with how it is judged.
+fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
+    let judged = |name: &str| {
+        let expected = run.expectations.iter().find(|expectation| expectation.metric == name);
+        match expected {
+            Some(e) => format!("claimed {}: {}", e.expected, if e.passed { "holds" } else { "does not hold" }),
+            None => run.ruling_text(name),
+        }
+    };
+    let anomalies = run.anomalies.iter().filter(|(_, count)| **count > 0).map(|(name, count)| FoundRow {
+        name,
+        count: *count,
+        judged: judged(name),
+        detail: run
+            .evidence
+            .get(name)
+            .and_then(|cases| cases.first())
+            .map_or_else(String::new, |case| case.to_string()),
+    });
+    let violations = run.violations.iter().map(|violation| FoundRow {
+        name: violation.name,
+        count: violation.count,
+        judged: judged(violation.name),
+        detail: format!("{} in {}: {}", seconds(violation.at_ms), violation.partition, violation.detail),
+    });
+    anomalies.chain(violations).collect()
+}
+
+/// Green is for data that nothing happened to.
+fn class(run: &RunReport) -> &'static str {
+    match run.verdict {
+        Verdict::AsExpected if run.is_harmless() => "good",
+        Verdict::AsExpected => "loss",
+        Verdict::Unexpected => "bad",
+        Verdict::Unfinished | Verdict::Panicked => "broken",
+    }
+}

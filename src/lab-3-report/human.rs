@@ -1,0 +1,419 @@
+//! The terminal's report: one table per scenario, then what needs words.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use comfy_table::{CellAlignment, LineStyle, Table, presets};
+use faultline_judge::{Cause, Ruling};
+
+use super::columns::columns;
+use super::model::{Account, RunReport, Verdict};
+use super::share::{Outcome, Share};
+
+/// How the text is to look.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Look {
+    /// ANSI colours: for a terminal only.
+    pub color: bool,
+    /// Columns to wrap prose at.
+    pub width: usize,
+}
+
+impl Look {
+    pub fn paint(self, code: &str, text: &str) -> String {
+        if self.color { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    }
+
+    pub fn bold(self, text: &str) -> String {
+        self.paint("1", text)
+    }
+
+    /// Green is for data that nothing happened to.
+    fn headline(self, run: &RunReport) -> String {
+        let code = match run.verdict {
+            Verdict::AsExpected if run.is_harmless() => "32",
+            Verdict::AsExpected => "33",
+            Verdict::Unexpected => "1;31",
+            Verdict::Unfinished | Verdict::Panicked => "1;35",
+        };
+        self.paint(code, &run.headline())
+    }
+}
+
+/// How much is printed about one scenario.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Detail {
+    /// What fits on a screen: at most [`LINES_MAX`] lines.
+    Brief,
+    /// Every figure, and every account of what happened.
+    Everything,
+}
+
+/// Lines about one scenario, without the rows of its table, as long as nothing is unexpected.
+pub const LINES_MAX: usize = 40;
+
+/// The report on all runs: on one scenario what happened and why, of several a line per folder and what needs attention.
+pub fn human(runs: &[RunReport], look: Look, detail: Detail) -> String {
+    let mut text = String::new();
+    let scenarios: Vec<&[RunReport]> = runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)).collect();
+    if let [one] = scenarios.as_slice() {
+        write_scenario(&mut text, one, look, detail);
+        text.push('\n');
+    } else {
+        write_folders(&mut text, &scenarios, look);
+    }
+    let plural = if runs.len() == 1 { "" } else { "s" };
+    let _ = writeln!(text, "{} run{plural}: {}", runs.len(), summary(runs, look));
+    text
+}
+
+/// How many unexpected runs are printed at most; the reports have all of them.
+const UNEXPECTED_MAX: usize = 5;
+
+/// One line per folder, then the runs that are not as expected.
+fn write_folders(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
+    let folder = |runs: &[RunReport]| match Path::new(&runs[0].file).parent().and_then(Path::file_name) {
+        Some(folder) => folder.to_string_lossy().into_owned(),
+        None => "shipped".to_owned(),
+    };
+    let mut table = new_table(&["folder", "scenarios", "runs", "lost", "failed", "skipped", "outcome"]);
+    for of_folder in scenarios.chunk_by(|a, b| folder(a) == folder(b)) {
+        let runs = || of_folder.iter().flat_map(|runs| runs.iter());
+        let sum = |figure: fn(&RunReport) -> u64| runs().map(figure).sum::<u64>().to_string();
+        let unexpected = runs().filter(|run| run.verdict != Verdict::AsExpected).count();
+        table.add_row([
+            folder(of_folder[0]),
+            of_folder.len().to_string(),
+            runs().count().to_string(),
+            sum(RunReport::destroyed),
+            sum(|run| run.counts.failed),
+            sum(|run| run.groups.map_or(0, |groups| groups.skipped)),
+            if unexpected == 0 { "every claim holds".to_owned() } else { format!("{unexpected} not as expected") },
+        ]);
+    }
+    align(&mut table, 7);
+    for line in table.lines() {
+        let _ = writeln!(text, "{}", line.trim_end());
+    }
+    text.push('\n');
+    let unexpected = scenarios.iter().flat_map(|runs| runs.iter()).filter(|run| run.verdict != Verdict::AsExpected);
+    let unexpected: Vec<&RunReport> = unexpected.collect();
+    for run in unexpected.iter().take(UNEXPECTED_MAX) {
+        let _ = writeln!(text, "{}", look.bold(&run.scenario));
+        write_problems(text, run, look, Detail::Brief);
+    }
+    write_more(text, unexpected.len().saturating_sub(UNEXPECTED_MAX));
+}
+
+/// What happened to the data first; then whether anything needs attention.
+fn summary(runs: &[RunReport], look: Look) -> String {
+    let missing = |is_unread| runs.iter().filter(|run| run.is_unread() == is_unread).map(RunReport::destroyed).sum();
+    let (lost, unread): (u64, u64) = (missing(false), missing(true));
+    let unexpected = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count();
+    let records = |count| crate::explain::count(count, "acknowledged record");
+    let data = match (lost, unread) {
+        (0, 0) => look.paint("32", "no acknowledged record lost"),
+        (_, 0) => look.paint("33", &format!("{} lost", records(lost))),
+        (0, _) => look.paint("33", &format!("{} unreadable", records(unread))),
+        (_, _) => look.paint("33", &format!("{} lost, {unread} unreadable", records(lost))),
+    };
+    let claims = match unexpected {
+        0 if runs.iter().any(|run| !run.not_observed.is_empty()) => "some claims were not checked".to_owned(),
+        0 => "every claim holds".to_owned(),
+        count => look.paint("1;31", &format!("{count} not as expected")),
+    };
+    format!("{data}, {claims}")
+}
+
+fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Detail) {
+    let first = &runs[0];
+    let _ = writeln!(text, "{}", look.bold(&first.scenario));
+    if !first.title.is_empty() {
+        wrap(text, &first.title, "  ", look);
+    }
+    text.push('\n');
+    let by_variant = variants(runs);
+    let one_seed = by_variant.iter().all(|(_, runs)| runs.len() == 1);
+    let is_whole = match (one_seed, detail) {
+        (false, _) => {
+            write_outcomes(text, &by_variant, look, detail);
+            true
+        }
+        (true, Detail::Brief) => {
+            let (table, is_whole) = narrow(runs, look);
+            text.push_str(&color_headlines(&table, runs, look));
+            is_whole
+        }
+        (true, Detail::Everything) => {
+            text.push_str(&color_headlines(&table(runs, &[], str::to_owned), runs, look));
+            true
+        }
+    };
+    text.push('\n');
+    let is_told = |run: &&RunReport| one_seed || run.verdict != Verdict::AsExpected;
+    match detail {
+        Detail::Everything => {
+            for run in runs.iter().filter(is_told) {
+                write_problems(text, run, look, detail);
+                run.accounts.iter().for_each(|account| write_account(text, run, account, look));
+            }
+            write_findings(text, &by_variant, look);
+            text.push('\n');
+        }
+        Detail::Brief => {
+            let unexpected: Vec<&RunReport> = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).collect();
+            unexpected.iter().take(UNEXPECTED_MAX).for_each(|run| write_problems(text, run, look, detail));
+            write_more(text, unexpected.len().saturating_sub(UNEXPECTED_MAX));
+            let is_left = write_worst_account(text, runs.iter().filter(is_told), look);
+            if is_left || !is_whole {
+                let _ = writeln!(text, "There is more in the report, and with --verbose.\n");
+            }
+        }
+    }
+    if let Some(command) = first.command().filter(|_| one_seed) {
+        let _ = writeln!(text, "{} {command}", look.bold("Reproduce:"));
+    }
+}
+
+/// The account of the run that needs attention most, as far as there is room for it. Whether there is more to tell.
+fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a RunReport>, look: Look) -> bool {
+    let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
+    let Some(worst) = with_account.iter().rev().max_by_key(|run| {
+        (
+            run.verdict,
+            run.destroyed(),
+            run.groups.map(|groups| groups.skipped),
+            run.broken_rule().is_some(),
+            run.counts.failed,
+        )
+    }) else {
+        return false;
+    };
+    // What follows the account: what is left out, how to reproduce it, the sum of all.
+    const TAIL_LINES: usize = 5;
+    let room = LINES_MAX.saturating_sub(text.lines().count() + TAIL_LINES);
+    let mut account = worst.accounts[0].clone();
+    let is_cut = loop {
+        let mut written = String::new();
+        write_account(&mut written, worst, &account, look);
+        // The first events say how it began, the last ones how it ended.
+        let middle = account.events.start + account.events.len() / 2;
+        let dispensable = account.events.clone().filter(|at| !account.key_events.contains(&account.lines[*at]));
+        let is_long = written.lines().count() > room && account.events.len() > 1;
+        let Some(dropped) = dispensable.min_by_key(|at| at.abs_diff(middle)).filter(|_| is_long) else {
+            text.push_str(&written);
+            break account.events.len() < worst.accounts[0].events.len();
+        };
+        account.lines.remove(dropped);
+        account.events.end -= 1;
+    };
+    is_cut || with_account.len() > 1 || worst.accounts.len() > 1
+}
+
+fn write_more(text: &mut String, more: usize) {
+    if more > 0 {
+        let _ = writeln!(text, "{more} more runs are not as expected; the page of their scenario tells why.\n");
+    }
+}
+
+/// Columns that a narrow table can do without, the first ones first.
+const DISPENSABLE: &[&str] =
+    &["under-replicated", "unknown", "p99", "sent", "no owner", "acked", "unavailable", "processed", "read delay"];
+
+/// A label in lines of at most 22 characters, broken where its parts end.
+fn folded(label: &str) -> String {
+    const WIDTH: usize = 22;
+    let (mut lines, mut rest) = (Vec::new(), label);
+    while rest.len() > WIDTH {
+        let fits = &rest[..rest.floor_char_boundary(WIDTH)];
+        let marks = [',', '=', '.', '-'];
+        let end = marks.into_iter().find_map(|mark| fits.rfind(mark)).map_or(fits.len(), |at| at + 1);
+        lines.push(&rest[..end]);
+        rest = &rest[end..];
+    }
+    lines.push(rest);
+    lines.join("\n")
+}
+
+/// The table as wide as the terminal is: without some columns, and with an axis of the variant on each line. And whether
+/// nothing was left out.
+fn narrow(runs: &[RunReport], look: Look) -> (Table, bool) {
+    let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap_or(0);
+    let whole = table(runs, &[], str::to_owned);
+    if width(&whole) <= look.width {
+        return (whole, true);
+    }
+    let candidates = (0..=DISPENSABLE.len()).map(|count| table(runs, &DISPENSABLE[..count], folded));
+    let (mut narrowest, mut is_whole) = (whole, true);
+    for candidate in candidates {
+        (narrowest, is_whole) = (candidate, false);
+        if width(&narrowest) <= look.width {
+            break;
+        }
+    }
+    (narrowest, is_whole)
+}
+
+/// Runs by variant, in order of first appearance.
+fn variants(runs: &[RunReport]) -> Vec<(&str, Vec<&RunReport>)> {
+    let mut variants: Vec<(&str, Vec<&RunReport>)> = Vec::new();
+    for run in runs {
+        match variants.iter_mut().find(|(label, _)| *label == run.label) {
+            Some((_, of_variant)) => of_variant.push(run),
+            None => variants.push((&run.label, vec![run])),
+        }
+    }
+    variants
+}
+
+fn table(runs: &[RunReport], left_out: &[&str], label: fn(&str) -> String) -> Table {
+    let mut columns = columns(runs.iter());
+    columns.retain(|column| !left_out.contains(&column.name));
+    let header: Vec<&str> =
+        std::iter::once("variant").chain(columns.iter().map(|column| column.name)).chain(["outcome"]).collect();
+    let mut table = new_table(&header);
+    for run in runs {
+        let figures = columns.iter().map(|column| column.cell(run));
+        table.add_row(std::iter::once(label(&run.label)).chain(figures).chain([run.headline()]));
+    }
+    align(&mut table, header.len());
+    table
+}
+
+/// In how many runs of each variant something happened, and how much of it: least, median and most.
+fn write_outcomes(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look, detail: Detail) {
+    let row = |[name, runs, interval, amount]: &[String; 4]| {
+        let line = format!("   {name:<17}{runs:>11}{interval:>16}{amount:>30}");
+        line.trim_end().to_owned()
+    };
+    let header = ["", "runs", "95 % interval", "least / median / most"].map(str::to_owned);
+    let _ = writeln!(text, "{}\n{}", row(&header), "─".repeat(77));
+    for (label, runs) in variants {
+        if *label != "-" {
+            wrap(text, &label.replace(',', ", "), " ", look);
+        }
+        let figures = match detail {
+            Detail::Brief => Outcome::all(runs),
+            Detail::Everything => Outcome::figures(runs),
+        };
+        figures.iter().for_each(|figure| _ = writeln!(text, "{}", row(&figure.cells())));
+        let unexpected = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count() as u64;
+        if unexpected > 0 {
+            let share = Share::of(unexpected, runs.len() as u64);
+            let cells = ["not as expected".to_owned(), share.text(), share.interval_text(), String::new()];
+            let _ = writeln!(text, "{}", row(&cells));
+        }
+    }
+}
+
+fn new_table(header: &[&str]) -> Table {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING.header_separator(LineStyle::none().fill('─').junction('─')));
+    table.set_header(header.iter().copied());
+    table
+}
+
+fn align(table: &mut Table, columns: usize) {
+    for index in 1..columns - 1 {
+        if let Some(column) = table.column_mut(index) {
+            column.set_cell_alignment(CellAlignment::Right);
+        }
+    }
+}
+
+/// The headline is a row's last cell. Colouring it in the finished text leaves the widths alone.
+fn color_headlines(table: &Table, runs: &[RunReport], look: Look) -> String {
+    let mut text = String::new();
+    let mut runs = runs.iter().peekable();
+    for line in table.lines() {
+        let line = line.trim_end();
+        let before = runs.peek().and_then(|run| line.strip_suffix(&run.headline()));
+        let _ = match before {
+            Some(before) => writeln!(text, "{before}{}", look.headline(runs.next().expect("peeked"))),
+            None => writeln!(text, "{line}"),
+        };
+    }
+    text
+}
+
+fn heading(run: &RunReport) -> String {
+    let label = if run.label == "-" { String::new() } else { format!("{}, ", run.label) };
+    format!("{label}seed {}", run.seed)
+}
+
+fn write_problems(text: &mut String, run: &RunReport, look: Look, detail: Detail) {
+    if run.verdict == Verdict::AsExpected {
+        return;
+    }
+    let _ = writeln!(text, "{}: {}", look.bold(&heading(run)), look.headline(run));
+    for problem in &run.problems {
+        wrap(text, problem, "  - ", look);
+    }
+    for event in run.leading_events.iter().filter(|_| detail == Detail::Everything) {
+        let _ = writeln!(text, "    {event}");
+    }
+    if let Some(command) = run.command() {
+        let _ = writeln!(text, "  {command}");
+    }
+    text.push('\n');
+}
+
+fn write_account(text: &mut String, run: &RunReport, account: &Account, look: Look) {
+    let mut title = String::new();
+    wrap(&mut title, &format!("{}: {}", heading(run), account.title).replace(',', ", "), "", look);
+    let _ = writeln!(text, "{}", look.bold(title.trim_end()));
+    for line in &account.lines {
+        wrap(text, line, "  ", look);
+    }
+    text.push('\n');
+}
+
+/// What went wrong and may, one line per cause: the variants and rules that share it.
+fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look) {
+    let mut causes: Vec<(Cause, Vec<&str>, Vec<&str>)> = Vec::new();
+    for (label, runs) in variants {
+        for finding in runs.iter().flat_map(|run| &run.findings) {
+            let Ruling::Expected(cause) = finding.ruling else { continue };
+            let at = causes.iter().position(|(known, ..)| *known == cause).unwrap_or_else(|| {
+                causes.push((cause, Vec::new(), Vec::new()));
+                causes.len() - 1
+            });
+            let (_, labels, rules) = &mut causes[at];
+            if !labels.contains(label) {
+                labels.push(label);
+            }
+            if !rules.contains(&finding.rule) {
+                rules.push(finding.rule);
+            }
+        }
+    }
+    if causes.is_empty() {
+        return;
+    }
+    let _ = writeln!(text, "{}", look.bold("Found, and expected"));
+    for (cause, labels, rules) in causes {
+        let who = if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
+        let (setting, reason) = (cause.setting(), cause.reason());
+        wrap(text, &format!("{who}{}, with {setting}: {reason}", rules.join(", ")), "  - ", look);
+    }
+}
+
+/// Writes `prose` behind `lead`, continuation lines indented to match.
+pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
+    let indent = " ".repeat(lead.chars().count());
+    let mut line = lead.to_owned();
+    let mut is_empty = true;
+    for word in prose.split_whitespace() {
+        if !is_empty && line.chars().count() + 1 + word.chars().count() > look.width.max(40) {
+            let _ = writeln!(text, "{line}");
+            line.clone_from(&indent);
+            is_empty = true;
+        }
+        if !is_empty {
+            line.push(' ');
+        }
+        line.push_str(word);
+        is_empty = false;
+    }
+    let _ = writeln!(text, "{line}");
+}

@@ -1,0 +1,39 @@
+//! Reports on runs ([`RunReport::of`]), and what people and machines read of them: the terminal's
+//! table, JSON, JUnit, and a directory with an HTML page, the history and the trace.
+//!
+//! Plain data in, text out. Only [`files`] writes anything.
+
+mod columns;
+pub mod explain;
+pub mod export;
+pub mod files;
+pub mod glossary;
+mod gone;
+mod html;
+mod human;
+mod junit;
+mod markdown;
+mod model;
+pub mod player;
+mod run;
+mod service;
+mod share;
+mod steps;
+
+pub use columns::Column;
+pub use html::{Row, tab};
+pub use human::{Detail, LINES_MAX, Look, human, wrap};
+pub use junit::junit;
+pub use markdown::markdown;
+pub use model::{
+    Account, Counts, ExpectationReport, FaultReport, Report, RunReport, SCHEMA, Summary, Verdict, ViolationReport,
+};
+pub use run::counts;
+pub use service::{Pauses, produce_latency};
+pub use share::{Share, median};
+pub use steps::{Step, steps};
+
+pub use crate::explain::count;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,342 @@
+//! What a report holds: plain data, the same for the terminal, JSON, JUnit and HTML.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use faultline_judge::check::{Evidence, Spread};
+use faultline_judge::{Finding, Ruling};
+use faultline_trace::breach::Breach;
+use faultline_trace::outcome::GroupFigures;
+use indexmap::IndexMap;
+use serde::{Deserialize, Serialize};
+
+use super::service::Pauses;
+use super::share::Outcome;
+use crate::explain::Settings;
+use crate::player::Story;
+
+/// Version of the JSON.
+pub const SCHEMA: u32 = 1;
+
+/// How a run is judged.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    AsExpected,
+    /// An expectation failed, a bug was found that none names, or a fault did not take effect.
+    Unexpected,
+    /// It did not reach its end within the bound of simulated time.
+    Unfinished,
+    Panicked,
+}
+
+impl Verdict {
+    /// As people read it.
+    pub fn text(self) -> &'static str {
+        match self {
+            Verdict::AsExpected => "as expected",
+            Verdict::Unexpected => "unexpected",
+            Verdict::Unfinished => "unfinished",
+            Verdict::Panicked => "panicked",
+        }
+    }
+}
+
+/// Distinct values by what became of them. `sent` = `acked` + `failed` + `unknown`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Counts {
+    pub sent: u64,
+    pub acked: u64,
+    pub failed: u64,
+    /// Their application aborted the transaction.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub aborted: u64,
+    /// Sends without a certain outcome: timed out, disconnected, acks=0.
+    pub unknown: u64,
+    /// Distinct values that the final read returned.
+    pub read: u64,
+    /// Acknowledged, and the final read did not return it although compaction does not explain that.
+    pub lost: u64,
+    /// Those of the lost ones that were deleted by retention, by a client or with their topic.
+    pub deleted: u64,
+    /// Acknowledged, and compaction may have removed it: a tombstone, or not the latest value of its record key.
+    pub compacted: u64,
+    /// Of the unknown ones, those that the final read did not return: with acks=0 all that is missing.
+    pub sent_and_missing: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
+/// All violations of one name.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ViolationReport {
+    pub name: &'static str,
+    pub count: u64,
+    /// The first one, in milliseconds since the workloads began.
+    pub at_ms: u64,
+    pub partition: String,
+    pub detail: String,
+    /// The brokers, offsets and epochs of `detail` as fields.
+    pub facts: Breach,
+}
+
+/// One line of `[expect]`, judged.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ExpectationReport {
+    pub metric: String,
+    /// `> 0`
+    pub expected: String,
+    pub actual: u64,
+    pub passed: bool,
+    /// Finding nothing does not meet it.
+    #[serde(skip)]
+    pub is_positive: bool,
+}
+
+/// One entry of the fault schedule.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct FaultReport {
+    /// Since the workloads began; `null` if it never fired.
+    pub at_ms: Option<u64>,
+    pub ended_ms: Option<u64>,
+    #[serde(rename = "do")]
+    pub action: String,
+    pub target: String,
+    /// The machines that the target resolved to.
+    pub resolved: String,
+    /// Why the cluster refused what an administrator asked of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused: Option<String>,
+    /// Line in the scenario file, 0 for a generated one.
+    pub line: usize,
+}
+
+/// What happened to the clients, and why: lines of prose, times in seconds since the workloads began.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Account {
+    /// `the first lost record`, `sends that failed`, …
+    pub title: &'static str,
+    pub partition: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offset: Option<i64>,
+    pub value: serde_json::Value,
+    pub lines: Vec<String>,
+    /// Which of them are events.
+    #[serde(skip)]
+    pub events: Range<usize>,
+    /// Those of them that must stay when there is little room.
+    #[serde(skip)]
+    pub key_events: Vec<String>,
+    /// The same as events, for the player.
+    #[serde(skip)]
+    pub story: Story,
+}
+
+/// One run, judged.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct RunReport {
+    pub scenario: String,
+    pub file: String,
+    /// What it ran on, if it was not simulated: `Kafka 4.4.0`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on: Option<String>,
+    pub variant: IndexMap<String, String>,
+    #[serde(skip)]
+    pub label: String,
+    /// The claim of the scenario.
+    #[serde(skip)]
+    pub title: String,
+    pub seed: u64,
+    pub verdict: Verdict,
+    /// Why the verdict is not `as-expected`, one sentence each.
+    pub problems: Vec<String>,
+    pub counts: Counts,
+    /// Found ones, and those that an expectation names.
+    pub anomalies: BTreeMap<String, u64>,
+    /// Name -> the first cases.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub evidence: BTreeMap<String, Vec<Evidence>>,
+    pub violations: Vec<ViolationReport>,
+    /// The judge's ruling on each anomaly and violation.
+    pub findings: Vec<Finding>,
+    /// Records that consumers fetched from a follower (KIP-392).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_from_followers: Option<u64>,
+    /// What the consumer groups did, together; none without groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<GroupFigures>,
+    /// The worst partition's time without a successful send while one was tried; see [`super::judge`].
+    pub unavailable_ms: u64,
+    /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means nothing.
+    pub unavailable_measured: bool,
+    /// What `unavailable_ms` consists of.
+    pub pauses: Pauses,
+    /// `null` if nothing was acknowledged.
+    pub produce_latency_ms: Option<Spread>,
+    /// The longest time that a consumer needed to read an acknowledged record, if there are transactions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_delay_ms: Option<u64>,
+    /// How long at least one partition had fewer in-sync replicas than replicas.
+    pub under_replicated_ms: u64,
+    /// Records that a group processed after a newer one of the same key.
+    pub out_of_order: u64,
+    pub expectations: Vec<ExpectationReport>,
+    /// Metrics that `[expect]` names and that only a simulation can see.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_observed: Vec<String>,
+    pub faults: Vec<FaultReport>,
+    /// What the configuration promised; `explain` argues from it.
+    pub settings: Settings,
+    /// The worst first.
+    pub accounts: Vec<Account>,
+    /// Trace lines that lead up to the first violation, or to where the run got stuck.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leading_events: Vec<String>,
+    pub digest: String,
+    /// Of each thousand events of its trace, for the runs that the page shows; `replay` compares with them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub event_digests: Vec<String>,
+    pub sim_ms: u64,
+    pub wall_ms: u64,
+    pub messages: u64,
+    pub events: u64,
+    /// Saved trace, relative to the report; `replay` compares with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<String>,
+    /// Saved history, relative to the report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<String>,
+}
+
+impl RunReport {
+    /// The command that runs this scenario again under the same seed; `None` for a generated scenario.
+    pub fn command(&self) -> Option<String> {
+        let quote = |word: &str| match word.contains(|c: char| c.is_whitespace() || c == '\'') {
+            true => format!("'{}'", word.replace('\'', r"'\''")),
+            false => word.to_owned(),
+        };
+        let on = match &self.on {
+            None => "",
+            Some(on) if on.starts_with("Kafka") => " --on kafka",
+            Some(_) => " --on serve",
+        };
+        (!self.file.is_empty()).then(|| format!("faultline run {}{on} --seed {}", quote(&self.file), self.seed))
+    }
+
+    /// Acknowledged records that are gone although nobody deleted them.
+    pub fn destroyed(&self) -> u64 {
+        self.counts.lost - self.counts.deleted
+    }
+
+    /// Whether Kafka should have kept some of the lost records with these settings.
+    pub fn has_lost_by_bug(&self) -> bool {
+        let is_loss = |rule: &str| ["lost-write", "unseen"].contains(&rule);
+        self.findings.iter().any(|finding| is_loss(finding.rule) && finding.ruling.is_bug())
+    }
+
+    /// What happened to the data, and whether that is expected: `33 lost, expected`.
+    pub fn headline(&self) -> String {
+        match (self.verdict, self.unexpected_bug()) {
+            (_, Some(bug)) => format!("bug: {}", bug.rule),
+            (Verdict::Unexpected | Verdict::Unfinished | Verdict::Panicked, _) => self.verdict.text().to_owned(),
+            (Verdict::AsExpected, _) => self.harm().unwrap_or_else(|| "nothing lost".to_owned()),
+        }
+    }
+
+    /// The first bug that made the run unexpected.
+    pub fn unexpected_bug(&self) -> Option<&Finding> {
+        self.unnamed_bugs().next().filter(|_| self.verdict == Verdict::Unexpected)
+    }
+
+    /// Whether all missing records are in partitions that could not be read to the end.
+    pub fn is_unread(&self) -> bool {
+        let mut losses =
+            self.findings.iter().filter(|finding| ["lost-write", "unseen"].contains(&finding.rule)).peekable();
+        losses.peek().is_some() && losses.all(|finding| finding.ruling == Ruling::Unknown)
+    }
+
+    /// The worst thing that happened to the data, if anything did.
+    fn harm(&self) -> Option<String> {
+        let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
+        let groups = self.groups.unwrap_or_default();
+        let is_bug = |rule| self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
+        let lost = match (self.has_lost_by_bug(), self.is_unread()) {
+            (true, _) => "lost by a bug",
+            (false, true) => "unreadable",
+            (false, false) => "lost, expected",
+        };
+        if let Some(finding) = self.broken_rule() {
+            return Some(format!("{}, {}", finding.rule, if finding.ruling.is_bug() { "a bug" } else { "expected" }));
+        }
+        let harm = [
+            (self.destroyed(), lost),
+            (self.counts.sent_and_missing, "missing, expected"),
+            (groups.skipped, if is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
+            (duplicated, if is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
+            // An application knows of a send that failed, so that is the smaller harm.
+            (self.counts.failed, "failed"),
+            (self.out_of_order, "out of order"),
+        ];
+        match harm.iter().find(|(count, _)| *count > 0) {
+            Some((count, what)) => Some(format!("{count} {what}")),
+            None if self.counts.sent == 0 => Some("nothing sent".to_owned()),
+            None => self.has_rewound().then(|| "records read again".to_owned()),
+        }
+    }
+
+    /// Whether nothing happened to the data that a user would mind.
+    pub fn is_harmless(&self) -> bool {
+        self.verdict == Verdict::AsExpected && self.harm().is_none()
+    }
+
+    /// Why the judge expects something that was found.
+    pub fn ruling_text(&self, name: &str) -> String {
+        let rulings = self.findings.iter().filter(|finding| finding.rule == name);
+        let texts = rulings.map(|finding| match &finding.ruling {
+            Ruling::Expected(cause) => format!("expected with {}: {}", cause.setting(), cause.reason()),
+            Ruling::Bug(site) if site.is_empty() => "a bug".to_owned(),
+            Ruling::Bug(site) => format!("a bug ({site})"),
+            Ruling::Unknown => "unknown, because its partition could not be read to the end".to_owned(),
+        });
+        texts.collect::<Vec<_>>().join("; ")
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Summary {
+    pub runs: usize,
+    pub unexpected: usize,
+}
+
+/// Several runs, as saved in `report.json`.
+#[derive(Serialize)]
+pub struct Report<'a> {
+    pub schema: u32,
+    pub runs: &'a [RunReport],
+    pub summary: Summary,
+    /// What happened in how many runs of each variant; only of those that ran under several seeds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outcomes: Vec<Outcome<'a>>,
+}
+
+impl<'a> Report<'a> {
+    pub fn of(runs: &'a [RunReport]) -> Report<'a> {
+        let unexpected = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).count();
+        let mut variants: IndexMap<(&str, &str), Vec<&RunReport>> = IndexMap::new();
+        for run in runs {
+            variants.entry((&run.scenario, &run.label)).or_default().push(run);
+        }
+        let of_many = variants.values().filter(|runs| runs.len() > 1);
+        let outcomes = of_many.flat_map(|runs| Outcome::all(runs)).collect();
+        Report { schema: SCHEMA, runs, summary: Summary { runs: runs.len(), unexpected }, outcomes }
+    }
+
+    /// The JSON, ending in a line end.
+    pub fn to_json(&self) -> String {
+        let mut text = serde_json::to_string_pretty(self).expect("a report has string keys and finite numbers");
+        text.push('\n');
+        text
+    }
+}

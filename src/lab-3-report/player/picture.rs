@@ -1,0 +1,224 @@
+//! One moment of a scene as a picture, for slides and documents: SVG that is legible on light and dark paper.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use faultline_protocol::{BrokerId, LeaderEpoch};
+
+use super::scene::{Change, Scene};
+
+/// Sizes in pixels: a cell with the gap behind it, a row, and the room for the names of the rows.
+const CELL: i64 = 36;
+const ROW: i64 = 48;
+const NAMES: i64 = 190;
+/// Colours of the epochs, as the page has them.
+const EPOCHS: i32 = 6;
+const STYLE: &str = "\
+text{font:600 13px system-ui,sans-serif;fill:var(--ink)}.m{font-weight:400;fill:var(--muted)}.c{text-anchor:middle}.w{fill:var(--paper)}
+svg{--ink:#1c2026;--muted:#5d6673;--paper:#fff;--line:#c6ccd4;--gone:#c22a3a;--hw:#b36200;--e0:#2b5fb3;--e1:#187a50;--e2:#7d3fa6;--e3:#0d6f82;--e4:#a3326a;--e5:#87500f}
+@media(prefers-color-scheme:dark){svg{--ink:#e7e9ec;--muted:#9aa3af;--paper:#14171c;--line:#4a525d;--gone:#ff7a86;--hw:#f0b04a;--e0:#7fb0f5;--e1:#5fcf9f;--e2:#cfa2ee;--e3:#63cbdc;--e4:#f097c0;--e5:#d9b38c}}";
+
+#[derive(Default)]
+struct Row {
+    is_down: bool,
+    has_no_power: bool,
+    high_watermark: i64,
+    /// By offset: the value, its epoch, and whether the broker still has it.
+    log: BTreeMap<i64, (i64, i32, bool)>,
+}
+
+#[derive(Default)]
+struct Moment {
+    leader: Option<(BrokerId, LeaderEpoch)>,
+    isr: Vec<BrokerId>,
+    rows: BTreeMap<BrokerId, Row>,
+    acked: BTreeMap<u64, bool>,
+    lost: BTreeSet<u64>,
+}
+
+impl Moment {
+    fn of(scene: &Scene, at: u64) -> Moment {
+        let mut moment = Moment::default();
+        for broker in &scene.brokers {
+            moment.rows.insert(*broker, Row { high_watermark: scene.from.0, ..Row::default() });
+        }
+        for (_, change) in scene.changes.iter().take_while(|(time, _)| *time <= at) {
+            moment.apply(change);
+        }
+        moment
+    }
+
+    fn row(&mut self, broker: BrokerId) -> &mut Row {
+        self.rows.entry(broker).or_default()
+    }
+
+    fn apply(&mut self, change: &Change) {
+        match change {
+            Change::Sent(value) => drop(self.acked.insert(*value, false)),
+            Change::Acked(value) => drop(self.acked.insert(*value, true)),
+            Change::Lost(value, _) => drop(self.lost.insert(*value)),
+            Change::Back(value) => drop(self.lost.remove(value)),
+            Change::Has(broker, from, epoch, values) => {
+                let cells = values.iter().zip(from.0..).map(|(value, offset)| (offset, (*value, epoch.0, true)));
+                self.row(*broker).log.extend(cells);
+            }
+            Change::Gone(broker, from, to, _) => {
+                self.row(*broker).log.range_mut(from.0..to.0).for_each(|(_, cell)| cell.2 = false);
+            }
+            Change::Hw(broker, offset) => self.row(*broker).high_watermark = offset.0,
+            Change::Roles(leader, epoch, isr, _) => {
+                self.leader = (*leader != BrokerId::NONE).then_some((*leader, *epoch));
+                self.isr.clone_from(isr);
+            }
+            Change::Up(broker) => {
+                let row = self.row(*broker);
+                (row.is_down, row.has_no_power) = (false, false);
+            }
+            Change::Down(broker, power_lost) => {
+                let row = self.row(*broker);
+                (row.is_down, row.has_no_power) = (true, *power_lost);
+            }
+            Change::Failed(..)
+            | Change::Unknown(..)
+            | Change::Disk(..)
+            | Change::Leads(..)
+            | Change::Follows(..)
+            | Change::Fault(..)
+            | Change::Healed(_)
+            | Change::Read(..)
+            | Change::Commit(..)
+            | Change::Open(_)
+            | Change::Ended(..)
+            | Change::Stable(_) => {}
+        }
+    }
+}
+
+/// The scene at `at` microseconds since the workloads began. `title` stands above it.
+pub fn picture(scene: &Scene, title: &str, at: u64) -> String {
+    let moment = Moment::of(scene, at);
+    let columns = scene.to.0 - scene.from.0;
+    let sends = (moment.acked.len() as i64).div_euclid(columns) + 1;
+    let (width, height) = (NAMES + columns * CELL + 10, 34 + sends * CELL + 10 + moment.rows.len() as i64 * ROW);
+    let mut svg = format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" role=\"img\"><title>{0}</title>\n<style>{STYLE}</style>\n\
+         <rect width=\"100%\" height=\"100%\" fill=\"var(--paper)\"/><text class=\"m\" x=\"8\" y=\"20\">{0}, {1}.{2:03} s</text>\n",
+        escaped(title),
+        at / 1_000_000,
+        at / 1000 % 1000,
+    );
+    let mut y = 34;
+    name(&mut svg, y, "Producer", "");
+    for (index, (value, is_acked)) in moment.acked.iter().enumerate() {
+        let (x, y) = (NAMES + index as i64 % columns * CELL, y + index as i64 / columns * CELL);
+        let look = match (moment.lost.contains(value), is_acked) {
+            (true, true) => Look::Full("var(--gone)"),
+            (_, true) => Look::Outline("var(--line)"),
+            (_, false) => Look::Dashed("var(--muted)"),
+        };
+        cell(&mut svg, x, y, &value.to_string(), &look);
+    }
+    y += sends * CELL + 10;
+    for (broker, row) in &moment.rows {
+        let state = match (row.has_no_power, row.is_down, moment.isr.contains(broker)) {
+            (true, ..) => "no power",
+            (false, true, _) => "stopped",
+            (false, false, true) => "in sync",
+            (false, false, false) => "not in sync",
+        };
+        let role = moment.leader.filter(|(leader, _)| leader == broker);
+        let role = role.map_or_else(String::new, |(_, epoch)| format!(", leader, epoch {epoch}"));
+        name(&mut svg, y, &format!("Broker {broker}"), &format!("{state}{role}"));
+        for (offset, (value, epoch, is_there)) in &row.log {
+            let color = format!("var(--e{})", epoch.rem_euclid(EPOCHS));
+            let look = match (is_there, *offset < row.high_watermark) {
+                (false, _) => Look::Dashed("var(--gone)"),
+                (true, true) => Look::Full(&color),
+                (true, false) => Look::Outline(&color),
+            };
+            let text = if *value < 0 { "·".to_owned() } else { value.to_string() };
+            cell(&mut svg, NAMES + (offset - scene.from.0) * CELL, y, &text, &look);
+        }
+        if !row.is_down {
+            let x = NAMES + (row.high_watermark - scene.from.0) * CELL - 4;
+            let _ = writeln!(
+                svg,
+                "<rect x=\"{x}\" y=\"{}\" width=\"4\" height=\"38\" rx=\"2\" fill=\"var(--hw)\"/>",
+                y - 4
+            );
+        }
+        y += ROW;
+    }
+    svg + "</svg>\n"
+}
+
+enum Look<'a> {
+    Full(&'a str),
+    Outline(&'a str),
+    Dashed(&'a str),
+}
+
+fn cell(svg: &mut String, x: i64, y: i64, text: &str, look: &Look<'_>) {
+    let (fill, stroke, dash, class) = match look {
+        Look::Full(color) => (*color, *color, "", "c w"),
+        Look::Outline(color) => ("none", *color, "", "c"),
+        Look::Dashed(color) => ("none", *color, " stroke-dasharray=\"4 3\"", "c m"),
+    };
+    let squeezed = if text.len() > 3 { " textLength=\"27\" lengthAdjust=\"spacingAndGlyphs\"" } else { "" };
+    let _ = writeln!(
+        svg,
+        "<rect x=\"{}\" y=\"{}\" width=\"30\" height=\"28\" rx=\"5\" fill=\"{fill}\" stroke=\"{stroke}\" stroke-width=\"2\"{dash}/>\
+         <text class=\"{class}\" x=\"{}\" y=\"{}\"{squeezed}>{text}</text>",
+        x + 1,
+        y + 1,
+        x + 16,
+        y + 20,
+    );
+}
+
+fn name(svg: &mut String, y: i64, name: &str, state: &str) {
+    let (x, first, second) = (8, y + 14, y + 30);
+    let _ = writeln!(
+        svg,
+        "<text x=\"{x}\" y=\"{first}\">{name}</text><text class=\"m\" x=\"{x}\" y=\"{second}\">{state}</text>"
+    );
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;")
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_protocol::Offset;
+
+    use super::*;
+
+    #[test]
+    fn a_picture_shows_the_moment_and_not_the_future() {
+        let (one, two, epoch) = (BrokerId(1), BrokerId(2), LeaderEpoch(0));
+        let scene = Scene {
+            partition: "orders-0".to_owned(),
+            from: Offset(0),
+            to: Offset(5),
+            log_end: Offset(5),
+            brokers: vec![one, two],
+            readers: Vec::new(),
+            changes: vec![
+                (0, Change::Roles(one, epoch, vec![one, two], Vec::new())),
+                (10, Change::Sent(7)),
+                (20, Change::Has(one, Offset(0), epoch, vec![7])),
+                (30, Change::Acked(7)),
+                (40, Change::Down(one, true)),
+                (40, Change::Gone(one, Offset(0), Offset(1), "lost with power")),
+                (40, Change::Lost(7, "lost with power")),
+            ],
+            end: 50,
+        };
+        let (before, after) = (picture(&scene, "a < b", 30), picture(&scene, "a < b", 40));
+        assert!(before.contains("a &lt; b") && before.contains("in sync, leader, epoch 0"), "{before}");
+        assert!(!before.contains("no power") && !before.contains("fill=\"var(--gone)\""), "{before}");
+        assert!(after.contains("no power, leader, epoch 0") && after.contains("fill=\"var(--gone)\""), "{after}");
+        assert_eq!(after.matches("<rect").count(), after.matches("/>").count(), "every shape is closed");
+    }
+}

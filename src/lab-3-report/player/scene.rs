@@ -1,0 +1,842 @@
+//! What the player shows of one run: one partition, some of its records, and every change that can be seen there.
+//!
+//! Only changes are kept, so a scene is small however long its run was. The page plays them from the beginning to any
+//! moment (`player.js` has the other end of [`Change`]).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use faultline_protocol::observe::{
+    BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent,
+};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+use serde::Serialize;
+use smallvec::SmallVec;
+
+use crate::explain::{Replay, Settings};
+
+/// Offsets that fit into a row beside each other on a laptop.
+const OFFSETS: i64 = 20;
+/// A partition with so many records is shown as a whole.
+const OFFSETS_MAX: i64 = 24;
+/// How many offsets before the one that matters are shown.
+const BEFORE: i64 = 5;
+/// In a run with more changes than this, of roles that change faster than the page can show only the last ones are kept.
+const CHANGES_MAX: usize = 2_000;
+/// Moments that can be told apart on the page's line of the whole run.
+const MOMENTS: u64 = 1_000;
+/// Records shown that no log ever had.
+const NEVER_APPENDED_MAX: usize = 24;
+
+/// Which part of a run matters.
+#[derive(Clone, Debug)]
+pub struct Focus {
+    pub partition: TopicPartition,
+    /// The record that the story is about.
+    pub offset: Option<Offset>,
+    /// Otherwise the end of the leader's log at this time decides which records are shown.
+    pub at: Time,
+}
+
+/// One partition of one run, between two offsets.
+#[derive(Clone, Debug, Serialize)]
+pub struct Scene {
+    pub partition: String,
+    /// The first offset that is shown, and the one after the last.
+    pub from: Offset,
+    pub to: Offset,
+    /// Where the log ended in the whole run.
+    pub log_end: Offset,
+    /// Every broker that ever was a replica.
+    pub brokers: Vec<BrokerId>,
+    /// Consumers that read some of these records, each with its group.
+    pub readers: Vec<(String, Option<String>)>,
+    /// Microseconds since the workloads began, and what changed then; in order.
+    pub changes: Vec<(u64, Change)>,
+    /// When the run ended, in microseconds.
+    pub end: u64,
+}
+
+/// Something that looks different afterwards. A record is named by its value, which is its number within the partition.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Change {
+    Sent(u64),
+    Acked(u64),
+    /// With the error.
+    Failed(u64, String),
+    /// Nobody told the producer how it ended.
+    Unknown(u64, String),
+    /// The broker's log has these values from this offset on, written in this epoch. -1: no value is known.
+    Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),
+    /// The broker's log has nothing from the first offset up to the second any more, and why.
+    Gone(BrokerId, Offset, Offset, &'static str),
+    /// No broker has the record any more, and why.
+    Lost(u64, &'static str),
+    /// It was written again after that.
+    Back(u64),
+    /// The broker's view of the high watermark.
+    Hw(BrokerId, Offset),
+    /// What is below is on the broker's disk.
+    Disk(BrokerId, Offset),
+    /// What the controller says: leader (-1: none), epoch, ISR, ELR.
+    Roles(BrokerId, LeaderEpoch, Vec<BrokerId>, Vec<BrokerId>),
+    /// The broker believes that it leads in this epoch.
+    Leads(BrokerId, LeaderEpoch),
+    Follows(BrokerId, BrokerId),
+    Up(BrokerId),
+    /// Whether its power was lost.
+    Down(BrokerId, bool),
+    /// Fault number `.0` of the schedule began to hit these brokers.
+    Fault(usize, Vec<BrokerId>),
+    Healed(usize),
+    /// Reader number `.0` read, or processed, these values from this offset on.
+    Read(usize, Offset, Vec<i64>),
+    /// The reader's group continues here.
+    Commit(usize, Offset),
+    /// These records were written in a transaction that is open.
+    Open(Vec<u64>),
+    /// The marker at this offset, written in this epoch, committed (`true`) or aborted the transaction of these records.
+    Ended(Offset, LeaderEpoch, bool, Vec<u64>),
+    /// The leader's last stable offset: `isolation.level=read_committed` reads up to there.
+    Stable(Offset),
+}
+
+impl Scene {
+    pub fn of(settings: &Settings, outcome: &RunOutcome, focus: &Focus) -> Scene {
+        let (from, to, log_end) = offsets(&outcome.trace, focus);
+        let mut film = Film::new(outcome, &focus.partition, from, to);
+        film.wanted = wanted(&outcome.trace, &focus.partition, &film.values, from, to);
+        let readers = settings.consumers.iter().map(|(name, consumer)| (name.clone(), consumer.group_id.clone()));
+        film.readers = readers.collect();
+        for at in 0..outcome.trace.len() {
+            film.step(at);
+        }
+        film.read(&outcome.history);
+        film.finish(log_end)
+    }
+}
+
+/// The offsets to show, and where the log ended.
+fn offsets(trace: &[TraceEvent], focus: &Focus) -> (Offset, Offset, Offset) {
+    let (mut end, mut end_then) = (0, 0);
+    for event in trace {
+        if let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader, .. })) =
+            &event.what
+            && *partition == focus.partition
+            && let Some(last) = batches.last()
+        {
+            end = end.max(last.last_offset.0 + 1);
+            if *as_leader && event.at <= focus.at {
+                end_then = last.last_offset.0 + 1;
+            }
+        }
+    }
+    if end <= OFFSETS_MAX {
+        return (Offset::ZERO, Offset(end.max(1)), Offset(end));
+    }
+    let from = match focus.offset {
+        Some(offset) => offset.0 - BEFORE,
+        None => end_then - OFFSETS / 2,
+    };
+    let from = from.clamp(0, end - OFFSETS);
+    (Offset(from), Offset(from + OFFSETS), Offset(end))
+}
+
+/// The values of every batch of a partition, by its CRC.
+type Values = FxHashMap<u32, SmallVec<[u64; 2]>>;
+
+fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
+    let mut by_crc = Values::default();
+    // Producers with a transactional id do not tell their batches. A log has their records in the order in which they were sent.
+    let mut ids: FxHashMap<i64, &str> = FxHashMap::default();
+    let mut unwritten: BTreeMap<&str, (Name, VecDeque<u64>)> = BTreeMap::new();
+    for event in trace {
+        match &event.what {
+            TraceKind::BatchSent { partition, crc, values, .. } if *partition == wanted.name && !values.is_empty() => {
+                by_crc.insert(*crc, values.clone());
+            }
+            TraceKind::Transaction { id, call: TransactionCall::Begin } => {
+                unwritten.insert(id.as_str(), (event.machine, VecDeque::new()));
+            }
+            TraceKind::Sent { partition, value } if *partition == wanted.name => {
+                let own = unwritten.values_mut().find(|(machine, _)| *machine == event.machine);
+                own.into_iter().for_each(|(_, values)| values.push_back(*value));
+            }
+            TraceKind::Observed(Observation::Transaction(
+                id,
+                TransactionEvent::Initialized { producer_id, .. } | TransactionEvent::Added { producer_id, .. },
+            )) => {
+                ids.insert(*producer_id, id);
+            }
+            TraceKind::Observed(Observation::Log(
+                partition,
+                LogEvent::Appended { as_leader: true, batches, sequences: Some(sequences), .. },
+            )) if partition == wanted => {
+                let id = ids.get(&sequences.producer_id);
+                let Some((_, values)) = id.and_then(|id| unwritten.get_mut(id)) else { continue };
+                for batch in batches {
+                    let count = (batch.last_offset.0 - batch.base_offset.0 + 1) as usize;
+                    by_crc.insert(batch.crc, values.drain(..count.min(values.len())).collect());
+                }
+            }
+            _ => {}
+        }
+    }
+    by_crc
+}
+
+/// The records to follow: those that some log had between the offsets, and those that never arrived and were sent right
+/// after them.
+fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: Offset, to: Offset) -> BTreeSet<u64> {
+    let (mut appended, mut shown) = (Vec::new(), BTreeSet::new());
+    for event in trace {
+        let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader: true, .. })) =
+            &event.what
+        else {
+            continue;
+        };
+        if partition != wanted {
+            continue;
+        }
+        for batch in batches {
+            let Some(held) = values.get(&batch.crc) else { continue };
+            for (value, offset) in held.iter().zip(batch.base_offset.0..) {
+                appended.push(*value);
+                if (from.0..to.0).contains(&offset) {
+                    shown.insert(*value);
+                }
+            }
+        }
+    }
+    let sent = trace.iter().filter_map(|event| match &event.what {
+        TraceKind::Sent { partition, value } if *partition == wanted.name => Some(*value),
+        _ => None,
+    });
+    appended.sort_unstable();
+    let is_next = |value: &u64| {
+        let at = appended.partition_point(|other| other < value);
+        let before = at.checked_sub(1).map(|before| appended[before]);
+        appended.get(at) != Some(value) && before.map_or(from == Offset::ZERO, |before| shown.contains(&before))
+    };
+    let never_appended: Vec<u64> = sent.filter(is_next).take(NEVER_APPENDED_MAX).collect();
+    shown.extend(never_appended);
+    shown
+}
+
+/// Why `replicas` do not have the record at `offset` any more. What compaction removes, they do not note.
+fn why<'r>(replicas: impl Iterator<Item = &'r Replica>, offset: Offset) -> &'static str {
+    let known = replicas.map(|replica| replica.gone(offset)).filter(|gone| *gone != Gone::NeverHad);
+    known.last().map_or("compacted", Gone::text)
+}
+
+/// Follows a run and writes down what changes between the two offsets.
+struct Film<'a> {
+    outcome: &'a RunOutcome,
+    partition: &'a TopicPartition,
+    from: Offset,
+    to: Offset,
+    values: Values,
+    wanted: BTreeSet<u64>,
+    readers: Vec<(String, Option<String>)>,
+    replay: Replay<'a>,
+    /// Value of the record that a leader wrote at an offset in an epoch.
+    written: FxHashMap<(i64, LeaderEpoch), u64>,
+    /// Where leaders wrote each record that is followed, and those of which there is no copy now.
+    places: BTreeMap<u64, Vec<(Offset, LeaderEpoch)>>,
+    lost: BTreeSet<u64>,
+    /// What was written down last of each broker.
+    logs: BTreeMap<BrokerId, Shown>,
+    roles: Option<Change>,
+    committed: BTreeMap<usize, Offset>,
+    /// Ids of producers that write in transactions, and what each has written in the one that is open here.
+    transactional: BTreeMap<i64, Option<Written>>,
+    stable: Option<Offset>,
+    brokers: BTreeSet<BrokerId>,
+    changes: Vec<(u64, Change)>,
+}
+
+/// What a transaction has written to the partition.
+struct Written {
+    first: (Offset, LeaderEpoch),
+    /// Those of its records that are followed.
+    values: Vec<u64>,
+}
+
+/// A broker's log between the offsets: the epoch of each record that it has.
+#[derive(Clone)]
+struct Shown {
+    epochs: Vec<Option<LeaderEpoch>>,
+    high_watermark: i64,
+    flushed: i64,
+}
+
+impl<'a> Film<'a> {
+    fn new(outcome: &'a RunOutcome, partition: &'a TopicPartition, from: Offset, to: Offset) -> Film<'a> {
+        Film {
+            outcome,
+            partition,
+            from,
+            to,
+            values: values(&outcome.trace, partition),
+            wanted: BTreeSet::new(),
+            readers: Vec::new(),
+            replay: Replay::new(&outcome.trace, partition),
+            written: FxHashMap::default(),
+            places: BTreeMap::new(),
+            lost: BTreeSet::new(),
+            logs: BTreeMap::new(),
+            roles: None,
+            committed: BTreeMap::new(),
+            transactional: BTreeMap::new(),
+            stable: None,
+            brokers: BTreeSet::new(),
+            changes: Vec::new(),
+        }
+    }
+
+    fn note(&mut self, at: Time, change: Change) {
+        self.changes.push((self.micros(at), change));
+    }
+
+    fn micros(&self, at: Time) -> u64 {
+        u64::try_from(at.since(self.outcome.started_at).as_micros()).unwrap_or(u64::MAX)
+    }
+
+    fn shown(&mut self, broker: BrokerId) -> &mut Shown {
+        let (from, to) = (self.from.0, self.to.0);
+        let nothing = || Shown { epochs: vec![None; (to - from) as usize], high_watermark: from, flushed: from };
+        self.logs.entry(broker).or_insert_with(nothing)
+    }
+
+    fn within(&self, offset: Offset) -> Offset {
+        offset.clamp(self.from, self.to)
+    }
+
+    fn step(&mut self, index: usize) {
+        let event = &self.outcome.trace[index];
+        self.replay.step(index);
+        let broker = broker_of(&event.machine);
+        match &event.what {
+            TraceKind::Observed(observation) => {
+                self.observe(event.at, broker, observation);
+                self.settle(event.at);
+            }
+            TraceKind::Sent { partition, value } => self.of_record(event.at, partition, *value, Change::Sent(*value)),
+            TraceKind::Acked { partition, value, .. } => {
+                self.of_record(event.at, partition, *value, Change::Acked(*value));
+            }
+            TraceKind::Failed { partition, value, error } => {
+                self.of_record(event.at, partition, *value, Change::Failed(*value, error.clone()));
+            }
+            TraceKind::Unknown { partition, value, error } => {
+                self.of_record(event.at, partition, *value, Change::Unknown(*value, error.clone()));
+            }
+            TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
+                let value = value.map_or(-1, |value| i64::try_from(value).unwrap_or(-1));
+                let reader = self.reader(&event.machine).filter(|_| (self.from.0..self.to.0).contains(offset));
+                if let Some(reader) = reader {
+                    self.note(event.at, Change::Read(reader, Offset(*offset), vec![value]));
+                }
+            }
+            TraceKind::Committed { partition, offset } if *partition == self.partition.name => {
+                let offset = self.within(Offset(*offset));
+                if let Some(reader) = self.reader(&event.machine)
+                    && self.committed.insert(reader, offset) != Some(offset)
+                {
+                    self.note(event.at, Change::Commit(reader, offset));
+                }
+            }
+            TraceKind::FaultStarted { index, targets } => {
+                let brokers = targets.iter().filter_map(|target| broker_of(target)).collect();
+                self.note(event.at, Change::Fault(*index, brokers));
+            }
+            TraceKind::FaultEnded { index, .. } => self.note(event.at, Change::Healed(*index)),
+            TraceKind::Started => {
+                if let Some(broker) = broker {
+                    self.note(event.at, Change::Up(broker));
+                }
+            }
+            TraceKind::Stopped { power_lost } => {
+                if let Some(broker) = broker {
+                    self.note(event.at, Change::Down(broker, *power_lost));
+                    self.compare(event.at, broker);
+                    self.look(event.at);
+                }
+            }
+            TraceKind::BatchSent { .. }
+            | TraceKind::BatchRetried { .. }
+            | TraceKind::PositionReset { .. }
+            | TraceKind::Processed { .. }
+            | TraceKind::Unfinished { .. }
+            | TraceKind::Committed { .. }
+            | TraceKind::Transaction { .. }
+            | TraceKind::ReadFailed { .. }
+            | TraceKind::Process { .. }
+            | TraceKind::Joined { .. }
+            | TraceKind::Violated { .. }
+            | TraceKind::FaultHit { .. }
+            | TraceKind::Phase(_) => {}
+        }
+    }
+
+    fn of_record(&mut self, at: Time, partition: &str, value: u64, change: Change) {
+        if *partition == *self.partition.name && self.wanted.contains(&value) {
+            self.note(at, change);
+        }
+    }
+
+    fn reader(&self, machine: &str) -> Option<usize> {
+        self.readers.iter().position(|(name, _)| name == machine)
+    }
+
+    fn observe(&mut self, at: Time, broker: Option<BrokerId>, observation: &Observation) {
+        if self.replay.is_deleted && observation.partition() == Some(*self.partition) {
+            if matches!(observation, Observation::Controller(ControllerEvent::PartitionDeleted { .. })) {
+                self.delete(at);
+            }
+            return;
+        }
+        match (observation, broker) {
+            (Observation::Log(partition, event), Some(broker)) if partition == self.partition => {
+                if let LogEvent::Appended { as_leader, batches, sequences, .. } = event {
+                    if *as_leader {
+                        batches.iter().for_each(|batch| self.write(at, batch));
+                        if let Some(sequences) = sequences {
+                            batches.iter().for_each(|batch| self.join(at, sequences.producer_id, batch));
+                        }
+                    } else {
+                        self.arrive(batches);
+                    }
+                    let is_outside =
+                        batches.iter().all(|batch| batch.last_offset < self.from || batch.base_offset >= self.to);
+                    if !is_outside {
+                        self.compare(at, broker);
+                    }
+                    return;
+                }
+                if let LogEvent::TransactionEnded { offset, producer_id, is_commit } = event {
+                    self.end(at, broker, (*offset, *producer_id, *is_commit));
+                    return;
+                }
+                if let LogEvent::Loaded { high_watermark, .. } = event {
+                    self.high_watermark(at, broker, *high_watermark);
+                }
+                self.compare(at, broker);
+                if !matches!(event, LogEvent::Flushed { .. }) {
+                    self.look(at);
+                }
+            }
+            (Observation::Replica(partition, event), Some(broker)) if partition == self.partition => match event {
+                ReplicaEvent::HighWatermark { offset, .. } => self.high_watermark(at, broker, *offset),
+                ReplicaEvent::BecameLeader { leader_epoch, .. } => {
+                    self.note(at, Change::Leads(broker, *leader_epoch));
+                    self.compare(at, broker);
+                    self.look(at);
+                }
+                ReplicaEvent::BecameFollower { leader, .. } => {
+                    self.note(at, Change::Follows(broker, *leader));
+                    self.compare(at, broker);
+                    self.look(at);
+                }
+                ReplicaEvent::IsrView { .. } | ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {}
+            },
+            (Observation::Controller(ControllerEvent::PartitionChanged { partition, replicas, .. }), _)
+                if partition == self.partition =>
+            {
+                self.brokers.extend(replicas);
+                let Replay { leader, leader_epoch, isr, elr, .. } = &self.replay;
+                let roles = Change::Roles(*leader, *leader_epoch, isr.clone(), elr.clone());
+                if self.roles.as_ref() != Some(&roles) {
+                    self.roles = Some(roles.clone());
+                    self.note(at, roles);
+                }
+            }
+            (
+                Observation::Transaction(
+                    _,
+                    TransactionEvent::Initialized { producer_id, .. } | TransactionEvent::Added { producer_id, .. },
+                ),
+                _,
+            ) => drop(self.transactional.entry(*producer_id).or_default()),
+            (Observation::Broker(BrokerEvent::CleanShutdown), Some(broker)) => {
+                self.note(at, Change::Down(broker, false))
+            }
+            _ => {}
+        }
+    }
+
+    /// The topic was deleted.
+    fn delete(&mut self, at: Time) {
+        for replica in self.replay.replicas.values_mut() {
+            replica.remove_from(Offset::ZERO, Gone::TopicDeleted);
+        }
+        for broker in self.brokers.clone() {
+            self.compare(at, broker);
+        }
+        self.look(at);
+        self.note(at, Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()));
+    }
+
+    /// A leader appended a batch.
+    fn write(&mut self, at: Time, batch: &BatchInfo) {
+        let held = self.values.get(&batch.crc).cloned().unwrap_or_default();
+        for (value, offset) in held.iter().zip(batch.base_offset.0..) {
+            if self.wanted.contains(value) {
+                self.written.insert((offset, batch.leader_epoch), *value);
+                self.places.entry(*value).or_default().push((Offset(offset), batch.leader_epoch));
+                if self.lost.remove(value) {
+                    self.note(at, Change::Back(*value));
+                }
+            }
+        }
+    }
+
+    /// A follower got copies of these batches. A record that no log had shortly before was on its way, and not lost.
+    fn arrive(&mut self, batches: &[BatchInfo]) {
+        let is_there = |(offset, epoch): &(Offset, LeaderEpoch)| {
+            let mut of_epoch = batches.iter().filter(|batch| batch.leader_epoch == *epoch);
+            of_epoch.any(|batch| (batch.base_offset..=batch.last_offset).contains(offset))
+        };
+        let arrived = self.lost.iter().copied().filter(|value| self.places[value].iter().any(is_there));
+        for value in arrived.collect::<Vec<u64>>() {
+            self.lost.remove(&value);
+            let is_loss = |(_, change): &(u64, Change)| matches!(change, Change::Lost(of, _) if *of == value);
+            let loss = self.changes.iter().rposition(is_loss).expect("what is lost was written down");
+            self.changes.remove(loss);
+        }
+    }
+
+    /// A producer's batch is part of its transaction, if it has one.
+    fn join(&mut self, at: Time, producer_id: i64, batch: &BatchInfo) {
+        let Some(open) = self.transactional.get_mut(&producer_id) else { return };
+        let held = self.values.get(&batch.crc).cloned().unwrap_or_default();
+        let values: Vec<u64> = held.iter().copied().filter(|value| self.wanted.contains(value)).collect();
+        let first = (batch.base_offset, batch.leader_epoch);
+        open.get_or_insert_with(|| Written { first, values: Vec::new() }).values.extend(&values);
+        if !values.is_empty() {
+            self.note(at, Change::Open(values));
+        }
+    }
+
+    /// The leader appended the marker of a producer's transaction.
+    fn end(&mut self, at: Time, leader: BrokerId, (offset, producer_id, is_commit): (Offset, i64, bool)) {
+        let values = self.transactional.get_mut(&producer_id).and_then(Option::take).map_or(Vec::new(), |of| of.values);
+        let marker = self.replay.replicas.get(&leader).and_then(|replica| covering(&replica.batches, offset));
+        let is_shown = !values.is_empty() || (self.from..self.to).contains(&offset);
+        if let Some(epoch) = marker.filter(|_| is_shown).map(|batch| batch.leader_epoch) {
+            self.note(at, Change::Ended(offset, epoch, is_commit, values));
+        }
+    }
+
+    /// Notes where the leader's last stable offset is: at the high watermark, or at the first record of an open transaction.
+    fn settle(&mut self, at: Time) {
+        if self.transactional.is_empty() {
+            return;
+        }
+        let Some(replica) = self.replay.replicas.get(&self.replay.leader) else { return };
+        let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
+            covering(&replica.batches, *offset).is_some_and(|batch| batch.leader_epoch == *epoch)
+        };
+        let open =
+            self.transactional.values().flatten().map(|of| of.first).filter(holds).map(|(offset, _)| offset).min();
+        let high_watermark = Offset(self.shown(self.replay.leader).high_watermark);
+        let stable = open.map_or(high_watermark, |open| self.within(open).min(high_watermark));
+        if self.stable.replace(stable) != Some(stable) {
+            self.note(at, Change::Stable(stable));
+        }
+    }
+
+    /// Looks for records of which the last copy has just gone.
+    fn look(&mut self, at: Time) {
+        let replicas = &self.replay.replicas;
+        let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
+            let covers = |replica: &Replica| {
+                let batch = covering(&replica.batches, *offset).filter(|batch| batch.leader_epoch == *epoch);
+                batch.is_some() && *offset >= replica.log_start() && *offset < replica.log_end()
+            };
+            replicas.values().any(covers)
+        };
+        let gone: Vec<(u64, &'static str)> = self
+            .places
+            .iter()
+            .filter(|(value, places)| !self.lost.contains(value) && !places.iter().any(holds))
+            .map(|(value, places)| (*value, places.last().map_or("", |(offset, _)| why(replicas.values(), *offset))))
+            .collect();
+        for (value, why) in gone {
+            self.lost.insert(value);
+            self.note(at, Change::Lost(value, why));
+        }
+    }
+
+    fn high_watermark(&mut self, at: Time, broker: BrokerId, offset: Offset) {
+        let offset = self.within(offset);
+        let shown = self.shown(broker);
+        if std::mem::replace(&mut shown.high_watermark, offset.0) != offset.0 {
+            self.note(at, Change::Hw(broker, offset));
+        }
+    }
+
+    /// Writes down what differs between the broker's log and what was written down of it.
+    fn compare(&mut self, at: Time, broker: BrokerId) {
+        let Some(replica) = self.replay.replicas.get(&broker) else { return };
+        let mut epochs = vec![None; (self.to.0 - self.from.0) as usize];
+        for batch in range(&replica.batches, self.from, self.to) {
+            let first = batch.base_offset.max(self.from).max(replica.log_start());
+            let end = (batch.last_offset + 1).min(self.to).min(replica.log_end());
+            for offset in first.0..end.0 {
+                epochs[(offset - self.from.0) as usize] = Some(batch.leader_epoch);
+            }
+        }
+        let flushed = self.within(replica.flushed());
+        let shown = self.shown(broker);
+        let before = std::mem::replace(&mut shown.epochs, epochs.clone());
+        let is_flushed = std::mem::replace(&mut shown.flushed, flushed.0) != flushed.0;
+        let replica = &self.replay.replicas[&broker];
+        let offsets = |from: usize| Offset(self.from.0 + from as i64);
+        let mut new = Vec::new();
+        let mut index = 0;
+        while index < epochs.len() {
+            let (old, now) = (before[index], epochs[index]);
+            let run = (index..epochs.len()).take_while(|i| (before[*i], epochs[*i]) == (old, now)).count();
+            if old != now {
+                if old.is_some() {
+                    let why = why(std::iter::once(replica), offsets(index));
+                    new.push(Change::Gone(broker, offsets(index), offsets(index + run), why));
+                }
+                if let Some(epoch) = now {
+                    let value = |offset: i64| self.written.get(&(offset, epoch)).map_or(-1, |value| *value as i64);
+                    let first = offsets(index);
+                    let values = (first.0..first.0 + run as i64).map(value).collect();
+                    new.push(Change::Has(broker, first, epoch, values));
+                }
+            }
+            index += run;
+        }
+        new.extend(is_flushed.then_some(Change::Disk(broker, flushed)));
+        new.into_iter().for_each(|change| self.note(at, change));
+    }
+
+    /// What consumers without a group read is in the history only.
+    fn read(&mut self, history: &[HistoryEvent]) {
+        let mut readers: FxHashMap<i64, usize> = FxHashMap::default();
+        for event in &self.outcome.trace {
+            if let TraceKind::Process { process } = event.what
+                && let Some(reader) = self.reader(&event.machine)
+                && self.readers[reader].1.is_none()
+            {
+                readers.insert(process, reader);
+            }
+        }
+        if readers.is_empty() {
+            return;
+        }
+        for event in history.iter().filter(|event| event.kind == EventType::Ok) {
+            let Some(reader) = readers.get(&event.process) else { continue };
+            for op in event.ops() {
+                let MicroOp::Poll { records } = op else { continue };
+                let polled = records.get(&self.partition.name).map_or(&[] as &[_], Vec::as_slice);
+                for (offset, value) in polled {
+                    let shown = offset.filter(|offset| (self.from.0..self.to.0).contains(offset));
+                    if let Some(offset) = shown {
+                        let value = value.as_i64().unwrap_or(-1);
+                        self.note(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
+                    }
+                }
+            }
+        }
+        self.changes.sort_by_key(|(at, _)| *at);
+    }
+
+    fn finish(mut self, log_end: Offset) -> Scene {
+        // Those that read nothing of this are not shown, so the others get new numbers.
+        let reads: BTreeSet<usize> = self
+            .changes
+            .iter()
+            .filter_map(|(_, change)| if let Change::Read(reader, ..) = change { Some(*reader) } else { None })
+            .collect();
+        let place = |reader: &usize| reads.iter().position(|other| other == reader);
+        self.changes.retain_mut(|(_, change)| match change {
+            Change::Read(reader, ..) | Change::Commit(reader, _) => match place(reader) {
+                Some(new) => {
+                    *reader = new;
+                    true
+                }
+                None => false,
+            },
+            _ => true,
+        });
+        let end = self.micros(self.outcome.ended_at);
+        if self.changes.len() > CHANGES_MAX {
+            thin_out(&mut self.changes, end / MOMENTS);
+        }
+        Scene {
+            partition: self.partition.to_string(),
+            from: self.from,
+            to: self.to,
+            log_end,
+            brokers: self.brokers.into_iter().collect(),
+            readers: reads.iter().map(|reader| self.readers[*reader].clone()).collect(),
+            end,
+            changes: self.changes,
+        }
+    }
+}
+
+/// Removes changes of roles that others follow within `micros`.
+fn thin_out(changes: &mut Vec<(u64, Change)>, micros: u64) {
+    let mut next = u64::MAX;
+    changes.reverse();
+    changes.retain(|(at, change)| {
+        let is_kept = !matches!(change, Change::Roles(..)) || next - at > micros;
+        if is_kept && matches!(change, Change::Roles(..)) {
+            next = *at;
+        }
+        is_kept
+    });
+    changes.reverse();
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_runner::run::run_one;
+    use faultline_scenario::Scenario;
+
+    use super::*;
+
+    fn scenario(acks: &str) -> Scenario {
+        let text = format!(
+            "# A claim.\n[cluster.config]\n\"broker.session.timeout.ms\" = 2000\n\"broker.heartbeat.interval.ms\" = 300\n\n\
+             [[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
+             [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 60\nrate = 30\nacks = \"{acks}\"\n\n\
+             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"500ms\"\nfor = \"2s\"\n\n\
+             [[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"leader(orders-0)\"\nfor = \"4s\"\n"
+        );
+        faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
+    }
+
+    /// What the page would show at the end, against what the last reader of the run found.
+    #[test]
+    fn the_last_moment_is_what_the_run_ended_with() {
+        for acks in ["1", "all"] {
+            let scenario = scenario(acks);
+            let outcome = run_one(&scenario, 0, 1);
+            let settings = Settings::of(&scenario.variants[0]);
+            let partition = TopicPartition::parse("orders-0").expect("a partition");
+            let scene =
+                Scene::of(&settings, &outcome, &Focus { partition, offset: Some(Offset(30)), at: outcome.ended_at });
+            assert_eq!(scene.to.0 - scene.from.0, OFFSETS);
+            let mut logs: BTreeMap<BrokerId, BTreeMap<i64, i64>> = BTreeMap::new();
+            for (_, change) in &scene.changes {
+                match change {
+                    Change::Has(broker, from, _, values) => {
+                        logs.entry(*broker).or_default().extend((from.0..).zip(values.iter().copied()));
+                    }
+                    Change::Gone(broker, from, to, _) => {
+                        logs.entry(*broker).or_default().retain(|offset, _| !(from.0..to.0).contains(offset));
+                    }
+                    _ => {}
+                }
+            }
+            let mut read = BTreeMap::new();
+            for op in outcome.history.iter().filter(|event| event.kind == EventType::Ok).flat_map(|event| event.ops()) {
+                let MicroOp::Poll { records } = op else { continue };
+                for (offset, value) in records.get("orders-0").into_iter().flatten() {
+                    let offset = offset.expect("polls tell offsets");
+                    if (scene.from.0..scene.to.0).contains(&offset) {
+                        read.insert(offset, value.as_i64().expect("a number"));
+                    }
+                }
+            }
+            assert_eq!(logs.len(), 3);
+            assert!(logs.values().all(|log| *log == read), "acks={acks}: {logs:?} and {read:?}");
+        }
+    }
+
+    /// In the playground, with these faults.
+    fn played(faults: &str) -> (RunOutcome, Scene) {
+        let text = format!("{}\n{faults}", include_str!("../../lab-4-apps/playground/playground.toml"));
+        let scenario =
+            faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
+        let outcome = run_one(&scenario, 0, 1);
+        let partition = TopicPartition::parse("orders-0").expect("a partition");
+        let focus = Focus { partition, offset: None, at: outcome.ended_at };
+        let scene = Scene::of(&Settings::of(&scenario.variants[0]), &outcome, &focus);
+        (outcome, scene)
+    }
+
+    #[test]
+    fn a_copy_on_its_way_is_not_lost() {
+        // The power fails while the followers' copies of a record are on their way, which takes 300 ms.
+        let (_, scene) = played(
+            "[[fault]]\nat = \"1s\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"300ms\"\n\n\
+             [[fault]]\nwhen = \"sent(orders) >= 8\"\nafter = \"200ms\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n",
+        );
+        let down = scene.changes.iter().position(|(_, change)| *change == Change::Down(BrokerId(1), true));
+        let (before, after) = scene.changes.split_at(down.expect("the power fails"));
+        let copies = |changes: &[(u64, Change)]| -> BTreeSet<i64> {
+            let copies = changes.iter().filter_map(|(_, change)| match change {
+                Change::Has(BrokerId(2 | 3), _, LeaderEpoch(0), values) => Some(values.clone()),
+                _ => None,
+            });
+            copies.flatten().collect()
+        };
+        assert!(!copies(after).is_subset(&copies(before)), "no copy was on its way: {:?}", scene.changes);
+        let lost: Vec<&(u64, Change)> =
+            scene.changes.iter().filter(|(_, change)| matches!(change, Change::Lost(..))).collect();
+        assert!(lost.is_empty(), "{lost:?}");
+    }
+
+    #[test]
+    fn records_that_no_log_ever_had_are_shown() {
+        let (outcome, scene) = played(
+            "[[fault]]\nat = \"2s\"\ndo = \"partition\"\ngroups = [[\"broker(1)\", \"broker(2)\"], [\"broker(3)\"]]\n\n\
+             [[fault]]\nat = \"6.674s\"\ndo = \"power-loss\"\ntarget = \"broker(1)\"\n\n\
+             [[fault]]\nat = \"8.376s\"\ndo = \"power-loss\"\ntarget = \"broker(2)\"\n",
+        );
+        let failed = outcome.trace.iter().filter(|event| matches!(event.what, TraceKind::Failed { .. })).count();
+        assert!(failed > 1, "{failed}");
+        let count = |is: fn(&Change) -> bool| scene.changes.iter().filter(|(_, change)| is(change)).count();
+        assert_eq!(count(|change| matches!(change, Change::Sent(_))), 24);
+        assert_eq!(count(|change| matches!(change, Change::Failed(..))), failed);
+    }
+
+    #[test]
+    fn an_open_transaction_holds_back_the_last_stable_offset() {
+        let text = include_str!("../../../scenarios/lessons/11-transactions.toml");
+        let scenario = faultline_scenario::parse("a", "a", text).expect("it is shipped");
+        let outcome = run_one(&scenario, 0, scenario.seed);
+        let partition = TopicPartition::parse("orders-0").expect("a partition");
+        let focus = Focus { partition, offset: None, at: outcome.ended_at };
+        let scene = Scene::of(&Settings::of(&scenario.variants[0]), &outcome, &focus);
+        let (mut open, mut ended, mut stable) = (BTreeSet::<u64>::new(), Vec::new(), Vec::new());
+        for (_, change) in &scene.changes {
+            match change {
+                Change::Open(values) => open.extend(values),
+                Change::Ended(_, _, is_commit, values) => {
+                    assert!(values.iter().all(|value| open.remove(value)));
+                    ended.push((*is_commit, values.len()));
+                }
+                Change::Stable(offset) => stable.push(offset.0),
+                _ => {}
+            }
+        }
+        assert!(open.is_empty(), "{open:?}");
+        assert_eq!(ended, [(true, 3), (false, 2)]);
+        assert!(stable.is_sorted() && stable.contains(&4), "the second transaction begins at offset 4: {stable:?}");
+        assert_eq!(stable.last(), Some(&scene.log_end.0));
+    }
+
+    #[test]
+    fn roles_that_flap_are_thinned_out() {
+        let roles = |at: u64| (at, Change::Roles(BrokerId(1), LeaderEpoch(0), vec![BrokerId(at as i32)], Vec::new()));
+        let mut changes = vec![roles(0), roles(50), (55, Change::Sent(1)), roles(60), roles(500)];
+        thin_out(&mut changes, 100);
+        assert_eq!(changes, [(55, Change::Sent(1)), roles(60), roles(500)]);
+    }
+}

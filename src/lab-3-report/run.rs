@@ -1,0 +1,626 @@
+//! The report on one run: what became of the records, what went wrong with the judge's ruling on it, and the verdict
+//! against what the scenario expects.
+
+use std::collections::BTreeMap;
+
+use faultline_config::{Acks, ReplicaSelector};
+use faultline_judge::check::{self, Anomalies, Evidence};
+use faultline_judge::{Keys, Ruling};
+use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_scenario::{Expectation, Scenario, Variant, Workload, metric};
+use faultline_trace::history::{EventType, MicroOp};
+use faultline_trace::outcome::{ABORTED, End, FINAL_READER, RunOutcome, Violation};
+use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_world::Time;
+use rustc_hash::FxHashMap;
+
+use super::gone;
+use super::model::{Account, Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
+use super::service::{self, Pauses};
+use crate::explain::{self, Case, Explanation, Facts, Settings};
+use crate::player::Story;
+
+/// Evidence kept of each anomaly.
+const EVIDENCE_MAX: usize = 8;
+
+/// Events told of the first lost record.
+const ACCOUNT_EVENTS_MAX: usize = 8;
+
+/// Trace lines shown before a violation or the point where a run got stuck.
+const LEADING_EVENTS_MAX: usize = 12;
+
+/// The title of the account of records that a group skipped.
+const SKIPPED: &str = "records that nobody processed";
+
+/// Metrics that say that acknowledged records are gone.
+const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
+
+/// What follows once a bug has lost committed records: a scenario that claims the loss need not name all of it.
+const FOLLOWS_FROM_LOSS: [&str; 17] = [
+    "candidate-completeness",
+    "committed-too-far",
+    "high-watermark-went-back",
+    "inconsistent-offsets",
+    "latest-offset-went-back",
+    "leader-completeness",
+    "log-matching",
+    "lost-latest",
+    "lost-write",
+    "nonmonotonic-poll",
+    "nonmonotonic-send",
+    "offset-rewind",
+    "owned-twice",
+    "poll-skip",
+    "skipped-record",
+    "strong-isr",
+    "unseen",
+];
+
+impl RunReport {
+    /// Reports on run `outcome` of `scenario`'s variant number `variant`.
+    ///
+    /// A metric that an expectation names is judged by the expectation alone. Every other anomaly or violation that the
+    /// judge calls a bug makes the run unexpected. So does a fault that never took effect or that the cluster refused,
+    /// because the scenario did not happen as written.
+    pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> RunReport {
+        let point = &scenario.variants[variant];
+        let anomalies = anomalies_of(outcome);
+        let findings = faultline_judge::findings(point, outcome, &anomalies);
+        let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
+        report.tell_harm(point, outcome);
+        report.conclude(outcome, &point.expect);
+        // A member did process the input of an aborted transaction, so only the violation tells that it was skipped.
+        let is_untold = point.has_transactions() && report.destroyed() == 0;
+        let is_untold = is_untold && report.accounts.iter().all(|account| account.title != SKIPPED);
+        let skipped = report.findings.iter().find(|finding| is_untold && finding.rule == "skipped-record");
+        if let Some(rule) = report.broken_rule().or(skipped).map(|finding| finding.rule) {
+            let first = explain::broken(&Facts::of(&Case::of_run(point, outcome)), rule);
+            report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
+        }
+        report
+    }
+
+    /// The same for a run on real processes, `on` which is their name. Expectations of what nobody could see there are left
+    /// out, and named. `simulated`: the report on the simulated run.
+    pub fn on_real_processes(
+        (scenario, variant): (&Scenario, usize),
+        outcome: &RunOutcome,
+        simulated: &RunReport,
+        on: String,
+    ) -> RunReport {
+        let point = &scenario.variants[variant];
+        let anomalies = anomalies_of(outcome);
+        let findings = faultline_judge::findings_from_outside(point, outcome, &anomalies, &simulated.findings);
+        let is_seen = |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
+        let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = point.expect.iter().cloned().partition(is_seen);
+        let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
+        report.on = Some(on);
+        report.counts.deleted = below_log_start(outcome).min(report.counts.lost);
+        report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
+        report.conclude(outcome, &expect);
+        report
+    }
+
+    /// All but the verdict, and what is said about harm.
+    fn begin(
+        (scenario, point): (&Scenario, &Variant),
+        outcome: &RunOutcome,
+        anomalies: &Anomalies,
+        findings: Vec<faultline_judge::Finding>,
+    ) -> RunReport {
+        let topics = point.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let mut report = RunReport {
+            scenario: scenario.name.clone(),
+            file: scenario.file.clone(),
+            on: None,
+            variant: point.point.iter().cloned().collect(),
+            label: point.label(),
+            title: scenario.title.clone(),
+            seed: outcome.seed,
+            verdict: Verdict::AsExpected,
+            problems: Vec::new(),
+            counts: counts(outcome),
+            anomalies: anomalies.iter().map(|(name, evidence)| (name.to_owned(), evidence.len() as u64)).collect(),
+            evidence: first_evidence(anomalies),
+            violations: group_violations(&outcome.violations, outcome.started_at),
+            findings,
+            read_from_followers: (point.cluster.config.replica_selector != ReplicaSelector::Leader)
+                .then(|| check::read_from_followers(&outcome.trace)),
+            groups: outcome.groups,
+            unavailable_ms: 0,
+            unavailable_measured: waits_for_acks(point),
+            expectations: Vec::new(),
+            not_observed: Vec::new(),
+            faults: fault_reports(point, outcome),
+            settings: Settings::of(point),
+            accounts: Vec::new(),
+            pauses: Pauses::of(&outcome.history),
+            produce_latency_ms: service::produce_latency(&outcome.history),
+            read_delay_ms: point.has_transactions().then(|| service::read_delay(&outcome.history)),
+            under_replicated_ms: service::under_replicated(outcome, &topics).as_millis() as u64,
+            out_of_order: 0,
+            leading_events: leading_events(outcome),
+            digest: format!("{:016x}", outcome.digest),
+            event_digests: Vec::new(),
+            sim_ms: outcome.ended_at.as_millis(),
+            wall_ms: outcome.wall_ms,
+            messages: outcome.messages,
+            events: outcome.events,
+            trace: None,
+            history: None,
+        };
+        if !report.unavailable_measured {
+            report.pauses = Pauses::default();
+        }
+        report.unavailable_ms = report.pauses.sum_ms;
+        if report.groups.is_some() {
+            let groups = report.settings.groups();
+            report.out_of_order = explain::out_of_order(&outcome.trace, &outcome.history, &groups).len() as u64;
+        }
+        report
+    }
+
+    /// Tells what happened to records and clients.
+    fn tell_harm(&mut self, point: &Variant, outcome: &RunOutcome) {
+        let has_lost = outcome.end == End::Complete && self.counts.lost > 0;
+        let has_harmed_clients = self.has_harmed_clients();
+        if has_lost || has_harmed_clients {
+            let case = Case::of_run(point, outcome);
+            let facts = Facts::of(&case);
+            if has_lost {
+                self.counts.deleted = explain::deleted(&facts).min(self.counts.lost);
+                self.accounts.extend(account(&facts));
+            }
+            if has_harmed_clients {
+                self.accounts.extend(explain::noticed(&facts).into_iter().map(Account::of));
+            }
+            // Records that were deleted on purpose matter less than those that a group skipped.
+            let has_skipped = self.groups.is_some_and(|groups| groups.skipped > 0);
+            if has_lost && self.destroyed() == 0 && has_skipped && !self.accounts.is_empty() {
+                self.accounts.rotate_left(1);
+            }
+        }
+    }
+
+    fn conclude(&mut self, outcome: &RunOutcome, expect: &[Expectation]) {
+        (self.verdict, self.problems) = match &outcome.end {
+            End::Panicked(message) => (Verdict::Panicked, vec![format!("panicked: {message}")]),
+            End::Unfinished(waiting) => (Verdict::Unfinished, vec![format!("did not finish: {waiting}")]),
+            End::Complete => self.judge_complete(expect),
+        };
+    }
+
+    fn judge_complete(&mut self, expect: &[Expectation]) -> (Verdict, Vec<String>) {
+        let mut problems = Vec::new();
+        for expectation in expect {
+            let judged = judge_expectation(expectation, self);
+            if !judged.passed {
+                let found = written(&judged.metric, judged.actual);
+                problems.push(format!("expected {} {}, found {found}", judged.metric, judged.expected));
+            }
+            if check::ANOMALIES.contains(&judged.metric.as_str()) {
+                self.anomalies.entry(judged.metric.clone()).or_insert(0);
+            }
+            self.expectations.push(judged);
+        }
+        for finding in self.unnamed_bugs() {
+            let site = match &finding.ruling {
+                Ruling::Bug(site) if !site.is_empty() => format!(" ({site})"),
+                _ => String::new(),
+            };
+            problems.push(format!("a bug: {}{site}, found {}: {}", finding.rule, finding.count, finding.first));
+        }
+        for (index, fault) in self.faults.iter().enumerate() {
+            let went_wrong = match (&fault.refused, fault.at_ms) {
+                (Some(error), _) => format!("was refused: {error}"),
+                (None, None) => "never took effect".to_owned(),
+                (None, Some(_)) => continue,
+            };
+            let place = if fault.line > 0 { format!(", line {}", fault.line) } else { String::new() };
+            let what = [fault.action.as_str(), fault.target.as_str()].join(" ");
+            problems.push(format!("fault {} ({}{place}) {went_wrong}", index + 1, what.trim_end()));
+        }
+        (if problems.is_empty() { Verdict::AsExpected } else { Verdict::Unexpected }, problems)
+    }
+
+    /// What a metric of `[expect]` is, as text; a time also in seconds: `unavailable-s`.
+    pub fn number(&self, metric: &str) -> Option<String> {
+        let time = metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
+        if let Some(time) = time {
+            return Some(format!("{:.1}", metric_value(time, self) as f64 / 1000.0));
+        }
+        faultline_scenario::metric(metric).map(|_| metric_value(metric, self).to_string())
+    }
+
+    /// Whether there is more to tell of than lost records.
+    fn has_harmed_clients(&self) -> bool {
+        let groups = self.groups.unwrap_or_default();
+        let harm = [
+            self.counts.failed,
+            if self.unavailable_measured { self.counts.unknown } else { 0 },
+            groups.skipped,
+            groups.reprocessed,
+            self.out_of_order,
+            self.pauses.count,
+        ];
+        harm.iter().any(|count| *count > 0) || self.has_rewound()
+    }
+
+    /// The invariant that this run is about: a bug broke it, the scenario claims that it breaks, or nothing could be sent.
+    /// `None` if records were lost, skipped or duplicated, because that matters more. An aborted read always counts, unless its
+    /// consumer asked for uncommitted records.
+    pub fn broken_rule(&self) -> Option<&faultline_judge::Finding> {
+        let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
+        if self.destroyed() + self.groups.unwrap_or_default().skipped + duplicated > 0 {
+            return None;
+        }
+        let is_claimed = |rule| self.expectations.iter().any(|claim| claim.metric == rule && claim.is_positive);
+        let invariants = self.findings.iter().filter(|finding| !check::ANOMALIES.contains(&finding.rule));
+        let is_unwanted = |finding: &&faultline_judge::Finding| {
+            finding.ruling != Ruling::Expected(faultline_judge::Cause::ReadUncommitted)
+        };
+        let aborted_reads = self.findings.iter().filter(|finding| finding.rule == "aborted-read").filter(is_unwanted);
+        invariants
+            .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule) || self.counts.sent == 0)
+            .chain(aborted_reads)
+            .min_by_key(|finding| !finding.ruling.is_bug())
+    }
+
+    /// Whether a consumer went back in a partition on its own.
+    pub fn has_rewound(&self) -> bool {
+        self.findings.iter().any(|finding| finding.rule == "nonmonotonic-poll" && !finding.ruling.is_wanted_move())
+    }
+
+    /// Bugs that no expectation names.
+    pub fn unnamed_bugs(&self) -> impl Iterator<Item = &faultline_judge::Finding> {
+        let named = |name: &str| self.expectations.iter().find(|expectation| expectation.metric == name);
+        let is_bug = |name: &str| self.findings.iter().any(|finding| finding.rule == name && finding.ruling.is_bug());
+        // `lost-write = "> 0"`: only a loss meets it, and this one is a bug.
+        let claims_loss =
+            |name: &&str| named(name).is_some_and(|claim| claim.is_positive) && (is_bug(name) || *name == "lost");
+        let names_loss = LOSSES.iter().any(claims_loss);
+        let is_named = move |name: &str| named(name).is_some() || (names_loss && FOLLOWS_FROM_LOSS.contains(&name));
+        self.findings.iter().filter(move |finding| finding.ruling.is_bug() && !is_named(finding.rule))
+    }
+}
+
+impl Account {
+    /// Of what clients noticed, in short.
+    fn of(explanation: Explanation) -> Account {
+        let title = match explanation.kind.as_str() {
+            "duplicate" => "records written twice",
+            "failed" => "sends that failed",
+            "skipped" => SKIPPED,
+            "out-of-order" => "records out of order",
+            "nonmonotonic-poll" => "records read again",
+            "reprocessed" => "records processed again",
+            _ => "the longest pause",
+        };
+        let ((lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
+        let (key_events, value) = (explanation.key_events(), explanation.value.unwrap_or_default());
+        Account {
+            title,
+            partition: explanation.partition,
+            offset: explanation.offset,
+            value,
+            lines,
+            events,
+            key_events,
+            story,
+        }
+    }
+}
+
+/// Without the final read nothing can be said about what was never read.
+fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
+    let mut anomalies = check::analyze(&outcome.history);
+    if outcome.end != End::Complete {
+        anomalies.remove("unseen");
+    }
+    anomalies
+}
+
+/// The first lost record, in short.
+fn account(facts: &Facts<'_>) -> Option<Account> {
+    let (explanation, all) = explain::first_lost(facts)?;
+    let ((mut lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
+    let (key_events, partition) = (explanation.key_events(), explanation.partition);
+    let is_kept = explanation.ruling == Some(Ruling::Unknown);
+    let deleted = match explanation.ruling {
+        Some(Ruling::Expected(faultline_judge::Cause::Expired)) => Some("Deleted"),
+        Some(Ruling::Expected(faultline_judge::Cause::TopicDeleted)) => Some("Deleted with the topic"),
+        _ => None,
+    };
+    let title = match (deleted, is_kept) {
+        (Some(_), _) => "the first deleted record",
+        (None, true) => "the first unreadable record",
+        (None, false) => "the first lost record",
+    };
+    lines.push(match (all.text(), is_kept) {
+        (Some(offsets), _) if let Some(deleted) = deleted => {
+            format!("{deleted}: offsets {offsets} of {partition}.")
+        }
+        (Some(lost), false) if all.offsets.is_empty() => format!("Lost in all: {lost} of {partition}."),
+        (Some(lost), false) => format!("Lost in all: offsets {lost} of {partition}."),
+        (None, false) => format!("It is the only acknowledged record of {partition} that was lost."),
+        (Some(unread), true) => {
+            format!("The final read did not return the acknowledged offsets {unread} of {partition}.")
+        }
+        (None, true) => {
+            format!("It is the only acknowledged record of {partition} that the final read did not return.")
+        }
+    });
+    let (offset, value) = (explanation.offset, explanation.value.unwrap_or_default());
+    Some(Account { title, partition, offset, value, lines, events, key_events, story })
+}
+
+fn judge_expectation(expectation: &Expectation, report: &RunReport) -> ExpectationReport {
+    let Expectation { metric, compare, value } = expectation;
+    let actual = metric_value(metric, report);
+    ExpectationReport {
+        metric: metric.clone(),
+        expected: format!("{compare} {}", written(metric, *value)),
+        actual,
+        passed: compare.holds(actual, *value),
+        is_positive: !compare.holds(0, *value),
+    }
+}
+
+/// The value of a metric as scenario files write it.
+fn written(name: &str, value: u64) -> String {
+    metric(name).map_or_else(|| value.to_string(), |metric| metric.written(value))
+}
+
+/// A count, a time in milliseconds, an anomaly or a violation; what was not found is 0.
+fn metric_value(metric: &str, report: &RunReport) -> u64 {
+    let counts = &report.counts;
+    let groups = report.groups.unwrap_or_default();
+    match metric {
+        "sent" => counts.sent,
+        "acked" => counts.acked,
+        "failed" => counts.failed,
+        "unknown" => counts.unknown,
+        "read" => counts.read,
+        "lost" => counts.lost,
+        "deleted" => counts.deleted,
+        "compacted" => counts.compacted,
+        "sent-and-missing" | "sent_and_missing" => counts.sent_and_missing,
+        "out-of-order" => report.out_of_order,
+        "under-replicated" => report.under_replicated_ms,
+        "unavailable" => report.unavailable_ms,
+        "aborted" => counts.aborted,
+        "read-delay" => report.read_delay_ms.unwrap_or(0),
+        "read-from-followers" | "read_from_followers" => report.read_from_followers.unwrap_or(0),
+        "processed" => groups.processed,
+        "reprocessed" => groups.reprocessed,
+        "skipped" => groups.skipped,
+        "rebalances" => groups.rebalances,
+        "windows" => groups.windows,
+        "broken-windows" => groups.broken_windows,
+        "unowned" => groups.unowned_ms,
+        name => {
+            let violations = report.violations.iter().find(|violation| violation.name == name);
+            report.anomalies.get(name).copied().or(violations.map(|violation| violation.count)).unwrap_or(0)
+        }
+    }
+}
+
+/// What became of each value.
+struct Values<'a> {
+    /// (key, value) -> its place in `all`.
+    known: FxHashMap<(&'a str, &'a serde_json::Value), usize>,
+    all: Vec<ValueOutcome<'a>>,
+    /// Of a run in which something was compacted.
+    keys: Option<Keys<'a>>,
+}
+
+struct ValueOutcome<'a> {
+    key: &'a str,
+    value: &'a serde_json::Value,
+    sent: bool,
+    failed: bool,
+    aborted: bool,
+    acked: Option<LostRecord<'a>>,
+    read_back: bool,
+}
+
+/// An acknowledged record that is gone.
+#[derive(Clone, Copy, Debug)]
+pub struct LostRecord<'a> {
+    pub key: &'a str,
+    pub value: &'a serde_json::Value,
+    pub offset: Option<i64>,
+    pub acked_at: Time,
+}
+
+impl<'a> Values<'a> {
+    /// If there was no final read, every ok poll counts as read back.
+    fn of(outcome: &'a RunOutcome) -> Values<'a> {
+        let keys = was_compacted(&outcome.trace).then(|| Keys::of(&outcome.history));
+        let mut values = Values { known: FxHashMap::default(), all: Vec::new(), keys };
+        let read_from = final_read_at(&outcome.trace).unwrap_or(Time::ZERO);
+        for event in &outcome.history {
+            let at = Time::from_nanos(event.time);
+            for op in event.ops() {
+                match op {
+                    MicroOp::Send { key, value, offset, .. } => {
+                        let outcome = values.entry(key, value);
+                        outcome.sent = true;
+                        let is_aborted = event.error.as_deref() == Some(ABORTED);
+                        outcome.failed |= event.kind == EventType::Fail && !is_aborted;
+                        outcome.aborted |= is_aborted;
+                        if event.kind == EventType::Ok {
+                            outcome.acked.get_or_insert(LostRecord { key, value, offset: *offset, acked_at: at });
+                        }
+                    }
+                    MicroOp::Poll { records } if event.kind == EventType::Ok && at >= read_from => {
+                        for (key, records) in records {
+                            for (_, value) in records {
+                                values.entry(key, value).read_back = true;
+                            }
+                        }
+                    }
+                    MicroOp::Poll { .. } => {}
+                }
+            }
+        }
+        values
+    }
+
+    /// Compaction may have removed it.
+    fn may_be_compacted(&self, outcome: &ValueOutcome<'a>) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.may_be_compacted(outcome.key, outcome.value))
+    }
+
+    fn entry(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
+        let all = &mut self.all;
+        let at = *self.known.entry((key, value)).or_insert_with(|| {
+            all.push(ValueOutcome {
+                key,
+                value,
+                sent: false,
+                failed: false,
+                aborted: false,
+                acked: None,
+                read_back: false,
+            });
+            all.len() - 1
+        });
+        &mut self.all[at]
+    }
+
+    fn counts(&self, complete: bool) -> Counts {
+        let mut counts = Counts::default();
+        for outcome in &self.all {
+            let is_unknown = outcome.sent && outcome.acked.is_none() && !outcome.failed && !outcome.aborted;
+            counts.sent += u64::from(outcome.sent);
+            counts.acked += u64::from(outcome.acked.is_some());
+            counts.failed += u64::from(outcome.failed && outcome.acked.is_none());
+            counts.aborted += u64::from(outcome.aborted && !outcome.failed && outcome.acked.is_none());
+            counts.unknown += u64::from(is_unknown);
+            counts.read += u64::from(outcome.read_back);
+            if complete && !outcome.read_back {
+                let is_compacted = self.may_be_compacted(outcome);
+                counts.lost += u64::from(outcome.acked.is_some() && !is_compacted);
+                counts.compacted += u64::from(outcome.acked.is_some() && is_compacted);
+                counts.sent_and_missing += u64::from(is_unknown);
+            }
+        }
+        counts
+    }
+
+    /// Acknowledged and not read back, in the order of acknowledgement.
+    fn lost(&self) -> Vec<LostRecord<'a>> {
+        let mut lost: Vec<LostRecord<'a>> = self
+            .all
+            .iter()
+            .filter(|outcome| !outcome.read_back && !self.may_be_compacted(outcome))
+            .filter_map(|outcome| {
+                debug_assert!(
+                    outcome.acked.is_none_or(|acked| acked.key == outcome.key && acked.value == outcome.value)
+                );
+                outcome.acked
+            })
+            .collect();
+        lost.sort_by(|a, b| (a.acked_at, a.key, a.offset).cmp(&(b.acked_at, b.key, b.offset)));
+        lost
+    }
+}
+
+/// What became of the records of a run, without asking who or what deleted some of them.
+pub fn counts(outcome: &RunOutcome) -> Counts {
+    Values::of(outcome).counts(outcome.end == End::Complete)
+}
+
+/// When each lost record was lost, ascending; nothing for a run that did not complete.
+pub fn lost_times(outcome: &RunOutcome) -> Vec<Time> {
+    if outcome.end != End::Complete {
+        return Vec::new();
+    }
+    let values = Values::of(outcome);
+    gone::lost_times(outcome, &values.lost())
+}
+
+/// How many lost records lie below the offset at which the final reader had to begin.
+fn below_log_start(outcome: &RunOutcome) -> u64 {
+    let mut starts = BTreeMap::new();
+    for event in outcome.trace.iter().filter(|event| event.machine.as_str() == FINAL_READER) {
+        if let TraceKind::PositionReset { partition, to, .. } = &event.what {
+            starts.insert(partition.as_str(), *to);
+        }
+    }
+    let is_below =
+        |lost: &&LostRecord<'_>| lost.offset.zip(starts.get(lost.key)).is_some_and(|(at, start)| at < *start);
+    Values::of(outcome).lost().iter().filter(is_below).count() as u64
+}
+
+fn was_compacted(trace: &[TraceEvent]) -> bool {
+    let is_compaction =
+        |what: &TraceKind| matches!(what, TraceKind::Observed(Observation::Log(_, LogEvent::Compacted { .. })));
+    trace.iter().any(|event| is_compaction(&event.what))
+}
+
+fn final_read_at(trace: &[TraceEvent]) -> Option<Time> {
+    trace.iter().find(|event| event.what == TraceKind::Phase(Phase::FinalRead)).map(|event| event.at)
+}
+
+fn waits_for_acks(variant: &Variant) -> bool {
+    variant.workloads.iter().any(|workload| match workload {
+        Workload::Produce { config, .. } => config.acks != Acks::Zero,
+        Workload::Consume { .. } => false,
+    })
+}
+
+fn first_evidence(anomalies: &Anomalies) -> BTreeMap<String, Vec<Evidence>> {
+    anomalies
+        .iter()
+        .map(|(name, evidence)| (name.to_owned(), evidence.iter().take(EVIDENCE_MAX).cloned().collect()))
+        .collect()
+}
+
+fn group_violations(violations: &[Violation], started_at: Time) -> Vec<ViolationReport> {
+    let mut groups: Vec<ViolationReport> = Vec::new();
+    for Violation { name, at, partition, breach } in violations {
+        match groups.iter_mut().find(|group| group.name == *name) {
+            Some(group) => group.count += 1,
+            None => groups.push(ViolationReport {
+                name,
+                count: 1,
+                at_ms: at.since(started_at).as_millis() as u64,
+                partition: partition.clone(),
+                detail: breach.to_string(),
+                facts: breach.clone(),
+            }),
+        }
+    }
+    groups
+}
+
+fn leading_events(outcome: &RunOutcome) -> Vec<String> {
+    match (&outcome.end, outcome.violations.first()) {
+        (_, Some(violation)) => {
+            faultline_trace::leading_up_to(&outcome.trace, violation.at, Some(&violation.partition), LEADING_EVENTS_MAX)
+        }
+        (End::Complete, None) => Vec::new(),
+        (End::Panicked(_) | End::Unfinished(_), None) => {
+            let end = outcome.trace.last().map_or(Time::ZERO, |event| event.at);
+            faultline_trace::leading_up_to(&outcome.trace, end, None, LEADING_EVENTS_MAX)
+        }
+    }
+}
+
+fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {
+    let report = |(index, fault): (usize, &faultline_scenario::Fault)| {
+        let fired = outcome.faults.iter().find(|fired| fired.index == index);
+        FaultReport {
+            at_ms: fired.map(|fired| fired.at.as_millis()),
+            ended_ms: fired.and_then(|fired| fired.ended_at).map(Time::as_millis),
+            action: fault.text.0.clone(),
+            target: fault.text.1.clone(),
+            resolved: fired.map(|fired| fired.resolved.join(", ")).unwrap_or_default(),
+            refused: fired.and_then(|fired| fired.refused.clone()),
+            line: fault.line,
+        }
+    };
+    variant.faults.iter().enumerate().map(report).collect()
+}

@@ -1,0 +1,154 @@
+//! What a run's clients got apart from their records: how long a send took, when none succeeded, and for how long partitions
+//! had fewer in-sync replicas than replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use faultline_judge::check::{self, Spread};
+use faultline_protocol::BrokerId;
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_trace::TraceKind;
+use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::outcome::RunOutcome;
+use faultline_world::Time;
+use rustc_hash::FxHashMap;
+use serde::Serialize;
+
+use crate::player::Rates;
+
+/// The worst partition's times above a second in which sends waited and none succeeded.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Pauses {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub partition: String,
+    pub count: u64,
+    pub sum_ms: u64,
+    pub longest_ms: u64,
+}
+
+impl Pauses {
+    pub fn of(history: &[HistoryEvent]) -> Pauses {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let pauses = check::pauses(history).into_iter().map(|(partition, pauses)| Pauses {
+            partition: partition.to_owned(),
+            count: pauses.len() as u64,
+            sum_ms: ms(pauses.iter().map(|pause| pause.tried).sum()),
+            longest_ms: pauses.iter().map(|pause| ms(pause.tried)).max().unwrap_or(0),
+        });
+        pauses.max_by_key(|pauses| pauses.sum_ms).unwrap_or_default()
+    }
+}
+
+/// From the application's send to its acknowledgement, in milliseconds.
+pub fn produce_latency(history: &[HistoryEvent]) -> Option<Spread> {
+    Spread::of(latencies(history).into_iter().map(|(_, took)| took).collect())
+}
+
+/// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time before
+/// that consumer began does not count.
+pub fn read_delay(history: &[HistoryEvent]) -> u64 {
+    let mut acked: FxHashMap<(&str, &serde_json::Value), u64> = FxHashMap::default();
+    let mut began: FxHashMap<i64, u64> = FxHashMap::default();
+    let mut longest = 0;
+    for event in history {
+        let began = *began.entry(event.process).or_insert(event.time);
+        for op in event.ops().iter().filter(|_| event.kind == EventType::Ok) {
+            match op {
+                MicroOp::Send { key, value, .. } => drop(acked.insert((key, value), event.time)),
+                MicroOp::Poll { records } => {
+                    for (key, (_, value)) in records.iter().flat_map(|(key, of)| of.iter().map(move |r| (key, r))) {
+                        let since = acked.remove(&(&**key, value)).map_or(event.time, |acked| acked.max(began));
+                        longest = longest.max(event.time - since);
+                    }
+                }
+            }
+        }
+    }
+    longest / 1_000_000
+}
+
+/// When each record was acknowledged, and how long after it was sent; both in nanoseconds.
+fn latencies(history: &[HistoryEvent]) -> Vec<(u64, u64)> {
+    let mut sent: FxHashMap<(&str, &serde_json::Value), u64> = FxHashMap::default();
+    let mut took = Vec::new();
+    for event in history {
+        for op in event.ops() {
+            let MicroOp::Send { key, value, .. } = op else { continue };
+            match event.kind {
+                EventType::Invoke => {
+                    sent.insert((key, value), event.time);
+                }
+                EventType::Ok => took.extend(sent.remove(&(&**key, value)).map(|at| (event.time, event.time - at))),
+                EventType::Fail | EventType::Info => {}
+            }
+        }
+    }
+    took
+}
+
+/// What producers sent and got over the whole run, in parts of this length.
+pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
+    let length = outcome.ended_at.since(outcome.started_at).as_nanos() as u64;
+    let part = (part.as_nanos() as u64).max(1);
+    let parts = length.div_ceil(part).max(1) as usize;
+    let place = |at: u64| ((at.saturating_sub(outcome.started_at.as_nanos()) / part) as usize).min(parts - 1);
+    let none = || vec![0; parts];
+    let mut rates = Rates { part: part / 1000, sent: none(), acked: none(), lost: none(), p99_ms: none() };
+    for event in outcome.history.iter().filter(|event| event.kind == EventType::Invoke) {
+        let sends = event.ops().iter().filter(|op| matches!(op, MicroOp::Send { .. })).count();
+        rates.sent[place(event.time)] += sends as u64;
+    }
+    lost_at.iter().for_each(|at| rates.lost[place(at.as_nanos())] += 1);
+    let mut took = vec![Vec::new(); parts];
+    latencies(&outcome.history).into_iter().for_each(|(at, latency)| took[place(at)].push(latency));
+    for (part, took) in took.into_iter().enumerate() {
+        rates.acked[part] = took.len() as u64;
+        rates.p99_ms[part] = Spread::of(took).map_or(0, |spread| spread.p99.round() as u64);
+    }
+    rates
+}
+
+/// A partition as the controller had it.
+pub struct Replication<'a> {
+    pub topic: &'a str,
+    /// [`BrokerId::NONE`] if there is none.
+    pub leader: BrokerId,
+    pub isr: &'a [BrokerId],
+    pub replicas: &'a [BrokerId],
+}
+
+/// When at least one partition was as `is_meant` says.
+pub fn spans(outcome: &RunOutcome, is_meant: impl Fn(&Replication<'_>) -> bool) -> Vec<(Time, Time)> {
+    let mut partitions: BTreeMap<&str, bool> = BTreeMap::new();
+    let (mut since, mut spans): (Option<Time>, Vec<(Time, Time)>) = (None, Vec::new());
+    for event in &outcome.trace {
+        let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+            partition,
+            leader,
+            isr,
+            replicas,
+            ..
+        })) = &event.what
+        else {
+            continue;
+        };
+        let of = Replication { topic: partition.topic.as_str(), leader: *leader, isr, replicas };
+        partitions.insert(partition.name.as_str(), is_meant(&of));
+        match (since, partitions.values().any(|is_so| *is_so)) {
+            (None, true) => since = Some(event.at),
+            (Some(from), false) => {
+                spans.push((from, event.at));
+                since = None;
+            }
+            _ => {}
+        }
+    }
+    spans.extend(since.map(|from| (from, outcome.ended_at)));
+    spans
+}
+
+/// How long at least one partition of `topics` was under-replicated, as the controller had it.
+pub fn under_replicated(outcome: &RunOutcome, topics: &BTreeSet<&str>) -> Duration {
+    let is_under = |of: &Replication<'_>| topics.contains(of.topic) && of.isr.len() < of.replicas.len();
+    spans(outcome, is_under).into_iter().map(|(from, to)| to.since(from)).sum()
+}

@@ -1,0 +1,338 @@
+//! The machines of one run: controllers, brokers, and short-lived administrative clients.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use faultline_broker::{Broker, BrokerOptions, CLUSTER_ID};
+use faultline_client::{Admin, AdminResult, NewTopic};
+use faultline_config::BrokerConfig;
+use faultline_controller::{Controller, ControllerConfig};
+use faultline_protocol::{BrokerId, TopicPartition};
+use faultline_scenario::topology::{combined, controllers};
+use faultline_scenario::{AdminAction, Topic, Variant};
+use faultline_trace::machine_of;
+use faultline_world::sim::{ProcessFuture, Simulation};
+use faultline_world::{Endpoint, Event, HostPort, Process, Time, World, poll_process};
+
+use super::admin::{self, AdminContext};
+use super::recorder::{Recorder, RunState};
+use super::testbed::Testbed;
+
+const CONTROLLER_PORT: u16 = 9093;
+const BROKER_PORT: u16 = 9092;
+
+/// Names and addresses of one run's machines, and how to start them.
+#[derive(Clone)]
+pub struct Cluster {
+    pub testbed: Rc<dyn Testbed>,
+    pub recorder: Recorder,
+    pub brokers: u32,
+    /// Their machines.
+    pub controllers: Vec<String>,
+    /// The broker and the controller of each combined node. They are two machines that suffer the same faults.
+    pub combined: Vec<(String, String)>,
+    /// The rack of each broker, in the order of their ids; empty: none.
+    racks: Vec<String>,
+    configs: Configs,
+    admins: Rc<Cell<u32>>,
+}
+
+/// The configuration with which each server machine starts next, by its name.
+#[derive(Clone)]
+pub(super) struct Configs {
+    shared: BrokerConfig,
+    own: Arc<Mutex<BTreeMap<String, BrokerConfig>>>,
+}
+
+impl Configs {
+    pub(super) fn new(variant: &Variant) -> Configs {
+        let shared = variant.cluster.config.clone().with_defects(variant.cluster.defects);
+        Configs { shared, own: Arc::default() }
+    }
+
+    pub(super) fn of(&self, machine: &str) -> BrokerConfig {
+        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
+        own.get(machine).unwrap_or(&self.shared).clone()
+    }
+
+    fn amend(&self, machine: &str, changes: &BTreeMap<String, String>) {
+        let mut config = self.of(machine);
+        for (key, value) in changes {
+            config.set(key, value).expect("checked when the scenario was read");
+        }
+        self.own.lock().unwrap_or_else(PoisonError::into_inner).insert(machine.to_owned(), config);
+    }
+}
+
+impl Cluster {
+    /// The cluster of a variant, whose servers somebody else starts with `configs`.
+    pub(super) fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
+        let (brokers, racks) = (variant.cluster.brokers, variant.cluster.racks.clone());
+        let controllers = controllers(variant.cluster.controllers);
+        Cluster {
+            testbed,
+            recorder,
+            combined: combined(variant),
+            brokers,
+            controllers,
+            racks,
+            configs,
+            admins: Rc::default(),
+        }
+    }
+
+    /// Adds the controllers and the brokers to a simulated world. They boot at once.
+    pub fn start(sim: &Simulation, recorder: Recorder, variant: &Variant) -> Cluster {
+        let configs = Configs::new(variant);
+        let config = configs.shared.clone();
+        let observer = recorder.observer();
+        let voters = voters(variant, CONTROLLER_PORT);
+        recorder.state().ghost.quorum.voters = voters.len();
+        let first = &voters[..voters.len() - variant.cluster.observers as usize];
+        let initial = (config.kraft_version > 0)
+            .then(|| faultline_controller::initial_voters(first, Testbed::rng(sim, "initial-voters")));
+        let log_dir = if variant.cluster.is_combined { &variant.cluster.log_dirs[0] } else { "data" };
+        for (node_id, listen) in voters.clone() {
+            let machine = listen.host.clone();
+            let controller = ControllerConfig::new(node_id, &voters, config.clone(), log_dir);
+            // Only the first disk is formatted with voters. A controller with a later one is an observer.
+            let to_format = Rc::new(Cell::new(initial.clone().filter(|_| first.contains(&(node_id, listen)))));
+            let (sink, latest) = (observer.clone(), configs.clone());
+            sim.add_machine(&machine.clone(), true, move |world, net| {
+                let (controller, sink) = (controller.clone(), sink.clone());
+                let controller = ControllerConfig { broker: latest.of(&machine), ..controller };
+                let to_format = to_format.take();
+                program(net, move || {
+                    if to_format.is_some() {
+                        controller.format(&world, to_format).ok()?;
+                    }
+                    Controller::open(world, controller, sink).ok()
+                })
+            });
+        }
+        for (i, id) in (1..=variant.cluster.brokers).enumerate() {
+            let id = BrokerId(i32::try_from(id).expect("a scenario has few brokers"));
+            let options = BrokerOptions {
+                cluster_id: CLUSTER_ID.to_owned(),
+                id,
+                listen: HostPort::new(machine_of(id), BROKER_PORT),
+                controllers: voters.clone(),
+                config: config.clone(),
+                log_dirs: variant.cluster.log_dirs.clone(),
+                rack: variant.cluster.rack_aware.then(|| variant.cluster.racks.get(i).cloned()).flatten(),
+            };
+            let (sink, latest, place) = (observer.clone(), configs.clone(), sim.clone());
+            sim.add_machine(&machine_of(id), true, move |world, net| {
+                let (options, sink, machine) = (options.clone(), sink.clone(), machine_of(id));
+                let listen = HostPort::new(place.address_of(&machine), BROKER_PORT);
+                let options = BrokerOptions { config: latest.of(&machine), listen, ..options };
+                program(net, move || Broker::open(world, options, sink).ok())
+            });
+        }
+        Cluster::new(Rc::new(sim.clone()), recorder, variant, configs)
+    }
+
+    /// For faults that only simulated machines suffer.
+    pub fn simulation(&self) -> &Simulation {
+        self.testbed.simulation().expect("`real::missing` refuses scenarios that need one")
+    }
+
+    /// Changes the configuration with which a server machine starts from now on.
+    pub fn reconfigure(&self, machine: &str, changes: &BTreeMap<String, String>) {
+        if !changes.is_empty() {
+            self.configs.amend(machine, changes);
+        }
+    }
+
+    /// The brokers of a rack.
+    pub fn rack(&self, name: &str) -> Vec<String> {
+        let brokers = self.broker_machines().into_iter().zip(&self.racks);
+        brokers.filter(|(_, rack)| *rack == name).map(|(broker, _)| broker).collect()
+    }
+
+    /// What clients call `bootstrap.servers`: names, which lead to the brokers whatever address these have.
+    pub fn bootstrap(&self) -> Vec<HostPort> {
+        self.broker_machines().into_iter().map(|m| HostPort::new(m, BROKER_PORT)).collect()
+    }
+
+    pub fn broker_machines(&self) -> Vec<String> {
+        (1..=self.brokers).map(|id| format!("broker-{id}")).collect()
+    }
+
+    /// Every machine that stores something.
+    pub fn server_machines(&self) -> Vec<String> {
+        let mut machines = self.broker_machines();
+        machines.extend(self.controllers.iter().cloned());
+        machines
+    }
+
+    /// The machine of the active controller, if there is one.
+    pub fn active_controller(&self, state: &RunState) -> Option<String> {
+        match self.controllers.as_slice() {
+            [only] => Some(only.clone()),
+            _ => state.ghost.quorum.leader.map(|leader| leader.to_string()),
+        }
+    }
+
+    pub fn admin_context(&self, partitions: Vec<TopicPartition>, topics: Vec<Topic>) -> AdminContext {
+        let nodes = faultline_protocol::controller_nodes(self.controllers.len() as u32).into_iter();
+        let controllers = nodes.map(|(id, machine)| (id, HostPort::new(machine, CONTROLLER_PORT))).collect();
+        AdminContext { partitions, topics, brokers: self.bootstrap(), controllers }
+    }
+
+    /// Sends one administrative request from a machine of its own; the result appears in `admin_done` under
+    /// the machine's name, which is returned.
+    pub fn administer(&self, request: AdminRequest) -> String {
+        self.admins.set(self.admins.get() + 1);
+        let name = format!("admin-{}", self.admins.get());
+        let (bootstrap, recorder, machine) = (self.bootstrap(), self.recorder.clone(), name.clone());
+        let boot = move |world, net| {
+            let (bootstrap, recorder, machine) = (bootstrap.clone(), recorder.clone(), machine.clone());
+            let request = request.clone();
+            program(net, move || Some(AdminProcess::new(world, bootstrap, request, recorder, machine)))
+        };
+        self.testbed.add_machine(&name, false, Box::new(boot));
+        name
+    }
+}
+
+/// Node ids and addresses of all controllers.
+pub(super) fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> {
+    let nodes = faultline_protocol::controller_nodes(variant.cluster.controllers).into_iter();
+    nodes.map(|(id, machine)| (id, HostPort::new(machine, port))).collect()
+}
+
+/// What a machine runs: the process that `open` yields, if any, until it finishes. A single future, because it is polled for
+/// every event.
+pub fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Option<P> + 'static) -> ProcessFuture {
+    if let Endpoint::Real(_) = net {
+        return Box::pin(async move {
+            if let Some(mut process) = open() {
+                faultline_world::run(&mut process, &mut net).await;
+            }
+        });
+    }
+    let (mut open, mut running) = (Some(open), None);
+    Box::pin(poll_fn(move |_| {
+        if running.is_none()
+            && let Some(mut process) = open.take().and_then(|open| open())
+        {
+            process.start(&mut net);
+            let deadline = process.deadline();
+            running = Some((process, deadline));
+        }
+        match &mut running {
+            Some((process, deadline)) => poll_process(process, &mut net, deadline),
+            None => Poll::Ready(()),
+        }
+    }))
+}
+
+/// As [`program`], but not before `start`.
+pub fn program_from<P: Process + 'static>(
+    (testbed, start): (Rc<dyn Testbed>, Time),
+    net: Endpoint,
+    open: impl FnOnce() -> P + 'static,
+) -> ProcessFuture {
+    let program = program(net, move || Some(open()));
+    if testbed.now() >= start {
+        return program;
+    }
+    Box::pin(async move {
+        testbed.sleep_until(start).await;
+        program.await;
+    })
+}
+
+/// What an administrative client is asked to do.
+#[derive(Clone, Debug)]
+pub enum AdminRequest {
+    CreateTopics(Vec<NewTopic>),
+    /// An action of a scenario, with what it refers to.
+    Act(AdminAction, AdminContext),
+}
+
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+struct AdminProcess {
+    admin: Admin,
+    world: World,
+    request: AdminRequest,
+    recorder: Recorder,
+    machine: String,
+    give_up_at: Time,
+    finished: bool,
+}
+
+impl AdminProcess {
+    fn new(
+        world: World,
+        bootstrap: Vec<HostPort>,
+        request: AdminRequest,
+        recorder: Recorder,
+        machine: String,
+    ) -> AdminProcess {
+        let give_up_at = world.now() + ADMIN_TIMEOUT;
+        let admin = Admin::new(&world, &machine, bootstrap);
+        AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false }
+    }
+
+    fn step(&mut self) {
+        let overdue = self.world.now() >= self.give_up_at;
+        let result = match self.admin.take_results().next() {
+            Some(AdminResult { outcome: Ok(outcome), .. }) => outcome.check(),
+            Some(AdminResult { outcome: Err(error), .. }) => Err(error.to_string()),
+            None if overdue => Err("no response".to_owned()),
+            None => return,
+        };
+        self.recorder.state().admin_done.insert(self.machine.clone(), result);
+        self.recorder.notify();
+        self.finished = true;
+    }
+}
+
+impl Process for AdminProcess {
+    fn start(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        match &self.request {
+            AdminRequest::CreateTopics(topics) => {
+                self.admin.create_topics(now, topics, net);
+            }
+            AdminRequest::Act(action, context) => admin::send(action, &mut self.admin, now, context, net),
+        }
+        self.step();
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        self.admin.on_event(&mut event, net);
+        self.step();
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        self.admin.on_timer(net);
+        self.step();
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.admin.deadline(), Some(self.give_up_at)])
+    }
+
+    fn is_finished(&self) -> bool {
+        self.finished
+    }
+}
+
+pub(super) fn new_topic(topic: &Topic, testbed: &dyn Testbed) -> NewTopic {
+    NewTopic {
+        assignments: testbed.assignments(topic),
+        name: topic.name.clone(),
+        partitions: topic.partitions,
+        replication_factor: topic.replication_factor,
+        configs: topic.config.clone(),
+    }
+}

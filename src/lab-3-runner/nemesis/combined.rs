@@ -1,0 +1,44 @@
+//! A broker and a controller in one process (`process.roles=broker,controller`). Here they are two machines: a fault hits
+//! both, no fault comes between them, and each ends when the other one does.
+
+use faultline_scenario::topology::whole_nodes;
+use faultline_scenario::{Link, Target};
+
+use super::Nemesis;
+
+impl Nemesis {
+    pub(super) fn resolve_nodes(&self, target: &Target) -> Vec<String> {
+        whole_nodes(self.resolve(target), &self.cluster.combined)
+    }
+
+    pub(super) fn controller_in(&self, broker: &str) -> Option<&String> {
+        self.cluster.combined.iter().find(|(known, _)| known == broker).map(|(_, controller)| controller)
+    }
+
+    /// This controller stops and starts with its broker.
+    pub(super) fn is_in_broker(&self, controller: &str) -> bool {
+        self.cluster.combined.iter().any(|(_, known)| known == controller)
+    }
+
+    pub(super) fn is_within_node(&self, (from, to): &Link) -> bool {
+        self.controller_in(from) == Some(to) || self.controller_in(to) == Some(from)
+    }
+
+    /// In an orderly stop the controller follows the broker, which may need it (`KafkaRaftServer.shutdown`).
+    pub(super) fn end_half_nodes(&mut self) {
+        let testbed = &self.cluster.testbed;
+        for (broker, controller) in &self.cluster.combined {
+            let is_orderly = self.shutting_down.contains(broker) || self.restarts.contains(broker);
+            match (testbed.is_running(broker), testbed.is_running(controller)) {
+                (false, true) if is_orderly => {
+                    if self.stopping_controllers.insert(controller.clone()) {
+                        testbed.terminate(controller);
+                    }
+                }
+                (false, true) => self.stop(controller, None, testbed.now()),
+                (true, false) => self.stop(broker, None, testbed.now()),
+                (true, true) | (false, false) => drop(self.stopping_controllers.remove(controller)),
+            }
+        }
+    }
+}

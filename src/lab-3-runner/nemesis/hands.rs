@@ -1,0 +1,145 @@
+//! What faults do to the cluster.
+
+use std::collections::BTreeMap;
+
+use faultline_scenario::{Link, Machines, Messages, Strike};
+use faultline_world::sim::{LinkConditions, Load, MessageEffect, Survivors};
+
+use super::{EntryState, Nemesis};
+
+impl Machines for Nemesis {
+    fn kill(&mut self, machine: &str) {
+        self.stop(machine, None, self.cluster.testbed.now());
+    }
+
+    fn cut_power(&mut self, machine: &str, survivors: Survivors) {
+        self.stop(machine, Some(survivors), self.cluster.testbed.now());
+    }
+
+    fn start(&mut self, machine: &str) {
+        self.boot(machine);
+    }
+
+    fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>) {
+        self.cluster.reconfigure(machine, config);
+    }
+
+    fn change_address(&mut self, machine: &str) {
+        self.cluster.simulation().change_address(machine);
+    }
+
+    fn restore_addresses(&mut self, machine: &str) {
+        self.cluster.simulation().restore_addresses(machine);
+    }
+
+    fn shut_down(&mut self, machine: &str) {
+        if self.is_in_broker(machine) {
+            return;
+        }
+        self.cluster.testbed.terminate(machine);
+        self.shutting_down.push(machine.to_owned());
+    }
+
+    fn start_after_shutdown(&mut self, machine: &str) {
+        if self.is_in_broker(machine) {
+            return;
+        }
+        let is_stopping = self.shutting_down.extract_if(.., |other| other == machine).count() > 0;
+        // Otherwise another fault has started it again.
+        if is_stopping || !self.cluster.testbed.is_running(machine) {
+            self.restarts.push(machine.to_owned());
+        }
+        self.boot_after_shutdown();
+    }
+
+    fn pause(&mut self, machine: &str) {
+        self.cluster.testbed.pause(machine);
+    }
+
+    fn resume(&mut self, machine: &str) {
+        self.cluster.testbed.resume(machine);
+    }
+
+    fn set_load(&mut self, fault: usize, machine: &str, load: Option<Load>) {
+        let of_machine = self.loads.entry(machine.to_owned()).or_default();
+        match load {
+            Some(load) => of_machine.insert(fault, load),
+            None => of_machine.remove(&fault),
+        };
+        let total = of_machine.values().fold(Load::default(), |sum, one| sum.and(*one));
+        self.cluster.simulation().set_load(machine, total);
+    }
+
+    fn step_clock(&mut self, machine: &str, by_ns: i64) {
+        self.cluster.simulation().step_clock(machine, by_ns);
+    }
+
+    fn add_clock_drift(&mut self, machine: &str, ppm: i64) {
+        self.cluster.simulation().add_clock_drift(machine, ppm);
+    }
+
+    fn freeze_clock(&mut self, machine: &str) {
+        self.cluster.simulation().freeze_clock(machine);
+    }
+
+    fn thaw_clock(&mut self, machine: &str) {
+        self.cluster.simulation().thaw_clock(machine);
+    }
+
+    fn cut(&mut self, link: &Link) {
+        let count = self.blocks.entry(link.clone()).or_default();
+        *count += 1;
+        if *count == 1 {
+            self.cluster.testbed.block(&link.0, &link.1);
+        }
+    }
+
+    fn mend(&mut self, link: &Link) {
+        // Healed in between: nothing to undo.
+        let Some(count) = self.blocks.get_mut(link) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.blocks.remove(link);
+            self.cluster.testbed.unblock(&link.0, &link.1);
+        }
+    }
+
+    fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>) {
+        for link in strike.links {
+            let of_link = self.conditions.entry(link.clone()).or_default();
+            match conditions {
+                Some(conditions) => of_link.insert(strike.fault, conditions),
+                None => of_link.remove(&strike.fault),
+            };
+            let total = of_link.values().fold(LinkConditions::default(), |sum, one| sum.and(*one));
+            self.cluster.testbed.set_conditions(&link.0, &link.1, total);
+        }
+    }
+
+    fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect) {
+        let rule = messages.rule(effect, &|target| self.resolve(target));
+        let id = self.cluster.testbed.add_rule(rule);
+        self.rules.insert(id, fault);
+    }
+
+    fn stop_aiming(&mut self, fault: usize) {
+        let of_fault: Vec<_> = self.rules.iter().filter(|(_, of)| **of == fault).map(|(id, _)| *id).collect();
+        for id in of_fault {
+            self.cluster.testbed.remove_rule(id);
+            self.rules.remove(&id);
+        }
+    }
+
+    fn heal_network(&mut self) {
+        let now = self.cluster.testbed.now();
+        self.forget_rules();
+        self.heal_links();
+        for index in 0..self.entries.len() {
+            let entry = &self.entries[index];
+            if entry.fault.action.is_of_network() && matches!(entry.state, EntryState::Started(_)) {
+                self.entries[index].turn = None;
+                self.note_end(index, now);
+            }
+        }
+    }
+}

@@ -1,0 +1,451 @@
+//! Runs on real processes: brokers and controllers of Apache Kafka, or our own, with the clients, the faults and the history of
+//! a simulated run. [`play`] is the entrance.
+//!
+//! | part | what it does |
+//! |---|---|
+//! | `servers` | starts and ends the processes |
+//! | `network` | carries every connection, and breaks links |
+//! | `durable` | takes away what was not synced when the power is lost |
+//! | `watch` | reads from the disks who leads, and where logs end |
+//! | `missing` | tells what a scenario needs that real processes do not have |
+//!
+//! Real time passes, and no two runs are the same.
+
+mod durable;
+mod missing;
+mod network;
+mod servers;
+mod watch;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use faultline_broker::creatable_topic;
+use faultline_client::NewTopic;
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::{BrokerId, TopicPartition, coordinators};
+use faultline_scenario::{Scenario, Topic, Variant};
+use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::{Phase, TraceKind};
+use faultline_world::name::Name;
+use faultline_world::real::{RealEndpoint, RealWorld};
+use faultline_world::sim::{
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, MessageTap, ProcessFuture, RuleId, Survivors,
+};
+use faultline_world::{Endpoint, Rng, Time, World};
+use futures_util::FutureExt as _;
+use futures_util::future::{Either, select};
+use tokio::task::{JoinHandle, LocalSet, spawn_local};
+
+pub use self::missing::missing;
+pub use self::servers::Software;
+use super::cluster::{Cluster, Configs};
+use super::environment::sim_config;
+use super::recorder::Recorder;
+use super::run::{Facts, Programs, blank_state, run_in_thread, supervise};
+use super::testbed::{Boot, Testbed};
+
+/// What `faultline node` prints when it begins its work.
+pub const NODE_STARTED: &str = "the node has started";
+
+/// How often somebody looks at the disks and the processes. Conditions hold so much later at most.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a new broker of Kafka gets to start its fetchers and coordinators, after it has created their logs.
+const LOADING: Duration = Duration::from_secs(3);
+
+const INTERNAL_TOPICS: [&str; 2] = [coordinators::OFFSETS_TOPIC, coordinators::TRANSACTION_TOPIC];
+
+/// Plays a variant on real processes, with their files in `directory`. `say` is called when a phase begins.
+pub fn play(
+    software: &Software,
+    (scenario, variant): (&Scenario, usize),
+    simulated: &RunOutcome,
+    directory: &Path,
+    say: impl Fn(Phase) + Send + 'static,
+) -> RunOutcome {
+    let mut state = blank_state(&scenario.variants[variant]);
+    state.ghost.is_outside = true;
+    let (seed, placement) = (simulated.seed, placement(simulated));
+    let (software, directory) = (software.clone(), directory.to_owned());
+    run_in_thread(state, (scenario, variant), seed, move |variant, duration, recorder| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let run = async {
+            let processes =
+                Processes::start(&software, variant, seed, placement, directory, recorder.clone(), Box::new(say))
+                    .await?;
+            let configs = processes.configs.clone();
+            let cluster = Cluster::new(processes.clone(), recorder, variant, configs);
+            let run = pin!(supervise(cluster, variant.clone(), duration, Programs::default()));
+            let done = match select(run, pin!(processes.watch_over())).await {
+                Either::Left((done, _)) => done,
+                Either::Right((never, _)) => match never {},
+            };
+            processes.servers.borrow_mut().kill_all();
+            Ok::<_, io::Error>(done)
+        };
+        let done = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, run));
+        done.unwrap_or_else(|error| (End::Unfinished(format!("the cluster to start: {error}")), Facts::default()))
+    })
+}
+
+type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
+
+/// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of `broker(1)`
+/// would not hit the role that the scenario means. A topic that was created after the first fault is left to Kafka.
+fn placement(simulated: &RunOutcome) -> Placement {
+    let mut placement = Placement::new();
+    let first_fault = simulated.faults.iter().map(|fault| simulated.started_at + fault.at.since(Time::ZERO)).min();
+    for event in simulated.trace.iter().take_while(|event| first_fault.is_none_or(|at| event.at <= at)) {
+        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+            partition,
+            replicas,
+            ..
+        })) = &event.what
+        {
+            placement.entry(*partition).or_insert_with(|| replicas.clone());
+        }
+    }
+    placement
+}
+
+/// Real processes on this machine. Clients run in this one.
+struct Processes {
+    world: RealWorld,
+    /// Of the clients, which write nothing.
+    directory: PathBuf,
+    configs: Configs,
+    servers: RefCell<servers::Servers>,
+    clients: RefCell<BTreeMap<String, Client>>,
+    network: Rc<network::Network>,
+    placement: Placement,
+    watch: RefCell<watch::Watch>,
+    recorder: Recorder,
+    /// Those whose logs are watched.
+    topics: Vec<String>,
+    failure: RefCell<Option<String>>,
+    /// How many have begun.
+    disk_faults: Cell<u64>,
+    /// When it was looked last, and how long servers have been starting since the workloads began.
+    looked_at: Cell<Time>,
+    time_to_start: Cell<Duration>,
+    /// When every replica of the first topics had a log, and how long brokers need after that.
+    logs_created_at: Cell<Option<Time>>,
+    loading: Duration,
+    say: Box<dyn Fn(Phase)>,
+}
+
+struct Client {
+    /// Until it has ended.
+    task: Option<JoinHandle<()>>,
+    pause: Rc<Pause>,
+}
+
+#[derive(Default)]
+struct Pause {
+    is_on: Cell<bool>,
+    waker: RefCell<Option<Waker>>,
+}
+
+/// A process that does nothing while it is paused.
+async fn pausable(mut process: ProcessFuture, pause: Rc<Pause>) {
+    poll_fn(|context| {
+        if pause.is_on.get() {
+            *pause.waker.borrow_mut() = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        process.as_mut().poll(context)
+    })
+    .await;
+}
+
+impl Processes {
+    async fn start(
+        software: &Software,
+        variant: &Variant,
+        seed: u64,
+        placement: Placement,
+        directory: PathBuf,
+        recorder: Recorder,
+        say: Box<dyn Fn(Phase)>,
+    ) -> io::Result<Rc<Processes>> {
+        let clients = directory.join("clients");
+        let (world, configs) = (RealWorld::new(clients.clone())?, Configs::new(variant));
+        let names = servers::Servers::names(variant);
+        let network = network::Network::open(world.clone(), seed, sim_config(variant), &names).await?;
+        let mut servers = servers::Servers::new(software, directory, variant, configs.clone(), network.port())?;
+        for name in &names {
+            servers.start(name, &network)?;
+        }
+        let watch = watch::Watch::new(servers.metadata_logs());
+        Ok(Rc::new(Processes {
+            looked_at: Cell::new(world.now()),
+            world,
+            directory: clients,
+            configs,
+            servers: RefCell::new(servers),
+            clients: RefCell::default(),
+            network,
+            placement,
+            watch: RefCell::new(watch),
+            recorder,
+            topics: variant.topics.iter().map(|topic| topic.name.clone()).collect(),
+            failure: RefCell::default(),
+            disk_faults: Cell::default(),
+            time_to_start: Cell::default(),
+            logs_created_at: Cell::default(),
+            loading: software.release().map_or(Duration::ZERO, |_| LOADING),
+            say,
+        }))
+    }
+
+    /// Looks again and again, for as long as the run lasts.
+    async fn watch_over(&self) -> Infallible {
+        loop {
+            self.note_news();
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Tells the recorder what has happened since the last look.
+    fn note_news(&self) {
+        for client in self.clients.borrow_mut().values_mut() {
+            let ended = client.task.as_mut().and_then(|task| task.now_or_never());
+            if let Some(ended) = ended {
+                client.task = None;
+                // A panic of a client is one of the run.
+                ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+            }
+        }
+        let now = self.now();
+        let since = now.since(self.looked_at.replace(now));
+        {
+            let mut servers = self.servers.borrow_mut();
+            if servers.is_any_starting() {
+                self.time_to_start.set(self.time_to_start.get() + since);
+            }
+            if let Err(failure) = servers.look() {
+                self.failure.borrow_mut().get_or_insert(failure);
+            }
+        }
+        let mut watch = self.watch.borrow_mut();
+        let active = watch.active_controller().map(Name::of);
+        let (observer, machine) = (self.recorder.observer(), active.unwrap_or_else(|| Name::of("controller")));
+        watch.changes().into_iter().for_each(|event| observer(now, machine, Observation::Controller(event)));
+        let mut state = self.recorder.state();
+        state.ghost.quorum.leader = active;
+        let is_watched =
+            |partition: &&TopicPartition| self.topics.iter().any(|topic| *topic == partition.topic.0.as_str());
+        let partitions: Vec<TopicPartition> = state.ghost.partitions.keys().filter(is_watched).copied().collect();
+        let servers = self.servers.borrow();
+        for partition in &partitions {
+            watch.note_ends(partition, &mut state.ghost, |broker| servers.data_of(broker));
+        }
+        drop(state);
+        self.recorder.notify();
+    }
+
+    /// What cannot be done to a process ends the run.
+    fn note(&self, machine: &str, done: io::Result<()>) {
+        if let Err(error) = done {
+            self.failure.borrow_mut().get_or_insert(format!("{machine}: {error}"));
+        }
+    }
+
+    fn is_server(&self, name: &str) -> bool {
+        self.servers.borrow().has(name)
+    }
+
+    fn set_paused(&self, name: &str, is_paused: bool) {
+        if self.is_server(name) {
+            let servers = self.servers.borrow();
+            return if is_paused { servers.pause(name) } else { servers.resume(name) };
+        }
+        if let Some(Client { pause, .. }) = self.clients.borrow().get(name) {
+            pause.is_on.set(is_paused);
+            pause.waker.take().into_iter().for_each(Waker::wake);
+        }
+    }
+}
+
+impl Testbed for Processes {
+    fn now(&self) -> Time {
+        self.world.now()
+    }
+
+    fn rng(&self, stream: &str) -> Rng {
+        self.world.rng(stream)
+    }
+
+    fn sleep_until(&self, at: Time) -> ProcessFuture {
+        let left = at.since(self.now());
+        Box::pin(async move { tokio::time::sleep(left).await })
+    }
+
+    /// It is polled after every look.
+    fn wake_by(&self, _deadline: Time) {}
+
+    /// Clients: the servers are there from the beginning.
+    fn add_machine(&self, name: &str, _listens: bool, boot: Boot) {
+        // Each has random streams of its own.
+        let world = RealWorld::new(self.directory.clone()).expect("the first one of this directory could be made");
+        let endpoint = RealEndpoint::new().dialing(self.network.dial(name));
+        let process = boot(World::Real(world), Endpoint::Real(endpoint));
+        let pause = Rc::<Pause>::default();
+        let client = Client { task: Some(spawn_local(pausable(process, pause.clone()))), pause };
+        self.clients.borrow_mut().insert(name.to_owned(), client);
+    }
+
+    fn is_running(&self, name: &str) -> bool {
+        match self.clients.borrow().get(name) {
+            Some(client) => client.task.is_some(),
+            None => self.servers.borrow().is_running(name),
+        }
+    }
+
+    fn start(&self, name: &str) {
+        self.network.set_power(name, true);
+        let started = self.servers.borrow_mut().start(name, &self.network);
+        self.note(name, started);
+    }
+
+    fn kill(&self, name: &str) {
+        self.servers.borrow_mut().kill(name);
+    }
+
+    fn power_off_leaving(&self, name: &str, survivors: Survivors) {
+        // First of all: nobody hears the last words of its operating system.
+        self.network.set_power(name, false);
+        let done = self.servers.borrow_mut().lose_power(name, survivors);
+        self.note(name, done);
+    }
+
+    fn terminate(&self, name: &str) {
+        self.servers.borrow_mut().terminate(name);
+    }
+
+    fn pause(&self, name: &str) {
+        self.set_paused(name, true);
+    }
+
+    fn resume(&self, name: &str) {
+        self.set_paused(name, false);
+    }
+
+    fn block(&self, from: &str, to: &str) {
+        self.network.set_cut(from, to, true);
+    }
+
+    fn unblock(&self, from: &str, to: &str) {
+        self.network.set_cut(from, to, false);
+    }
+
+    fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
+        self.network.set_conditions(from, to, conditions);
+    }
+
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
+        let id = FaultId(self.disk_faults.replace(self.disk_faults.get() + 1));
+        self.note(machine, self.servers.borrow().sync_faults(machine).begin(id, &fault, &scope));
+        id
+    }
+
+    fn end_disk_fault(&self, machine: &str, fault: FaultId) {
+        self.servers.borrow().sync_faults(machine).end(fault);
+    }
+
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool {
+        self.servers.borrow().sync_faults(machine).has_struck(fault)
+    }
+
+    fn heal_disks(&self) {
+        self.servers.borrow().heal_disks();
+    }
+
+    fn heal(&self) {
+        self.network.heal();
+    }
+
+    fn add_rule(&self, rule: MessageRule) -> RuleId {
+        self.network.tap(|tap| tap.add(rule))
+    }
+
+    fn remove_rule(&self, id: RuleId) {
+        self.network.tap(|tap| tap.remove(id));
+    }
+
+    fn take_hits(&self) -> Vec<Hit> {
+        self.network.tap(MessageTap::take_hits)
+    }
+
+    fn on_hit(&self, notify: Rc<dyn Fn()>) {
+        self.network.tap(|tap| tap.on_hit(notify));
+    }
+
+    fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {
+        let replicas = |index| self.placement.get(&TopicPartition::new(&topic.name, index)).cloned();
+        (0..topic.partitions).filter_map(replicas).collect()
+    }
+
+    /// Kafka needs seconds to create them, and a short scenario would be over by then.
+    fn internal_topics(&self) -> Vec<NewTopic> {
+        let new_topic = |name: &str| {
+            let replicas = |index| self.placement.get(&TopicPartition::new(name, index)).cloned();
+            let topic = creatable_topic(&TopicPartition::new(name, 0).topic, &self.configs.of("broker-1"));
+            let configs =
+                topic.configs.iter().filter_map(|c| Some((c.name.to_string(), c.value.as_ref()?.to_string())));
+            Some(NewTopic {
+                name: name.to_owned(),
+                partitions: topic.num_partitions,
+                replication_factor: topic.replication_factor,
+                assignments: (0..topic.num_partitions).map(replicas).collect::<Option<_>>()?,
+                configs: configs.collect(),
+            })
+        };
+        INTERNAL_TOPICS.into_iter().filter_map(new_topic).collect()
+    }
+
+    fn look(&self) {
+        self.note_news();
+    }
+
+    fn has_loaded_topics(&self) -> bool {
+        let servers = self.servers.borrow();
+        let has_logs = |(partition, replicas): (&TopicPartition, &Vec<BrokerId>)| {
+            replicas.iter().all(|broker| servers.data_of(*broker).any(|data| data.join(partition.to_string()).exists()))
+        };
+        let is_created = |topic: &str| INTERNAL_TOPICS.contains(&topic) || self.topics.iter().any(|own| own == topic);
+        let mut created = self.placement.iter().filter(|(partition, _)| is_created(partition.topic.as_str()));
+        if self.logs_created_at.get().is_none() && created.all(has_logs) {
+            self.logs_created_at.set(Some(self.now()));
+        }
+        self.logs_created_at.get().is_some_and(|at| self.now() >= at + self.loading)
+    }
+
+    fn time_to_start(&self) -> Duration {
+        self.time_to_start.get()
+    }
+
+    fn is_starting(&self, name: &str) -> bool {
+        self.servers.borrow().is_starting(name)
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.failure.borrow().clone()
+    }
+
+    fn enter(&self, phase: Phase) {
+        if phase == Phase::Workload {
+            self.time_to_start.set(Duration::ZERO);
+        }
+        (self.say)(phase);
+    }
+}

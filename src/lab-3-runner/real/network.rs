@@ -1,0 +1,385 @@
+//! The network between real processes. Every connection passes through here, so that links can be cut, slowed down and
+//! listened to. The rules for messages and the arithmetic of links are those of the simulated network.
+//!
+//! Each server has an address of its own on the loopback interface. For each other server there is one more address, which
+//! leads here, so that it is known the two ends of the connection. Clients say who they are.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use faultline_world::real::{Dial, RealWorld, read_frame};
+use faultline_world::sim::{LinkConditions, LinkTiming, MessageEffect, MessageTap, SimConfig};
+use faultline_world::{ConnId, Time};
+use futures_util::future::{Either, select};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::spawn_local;
+
+use super::super::nemesis::FRAME_READER;
+
+/// Messages that wait on a link, per connection and direction. Then its sender has to wait.
+const QUEUED_MAX: usize = 1_024;
+
+/// The system's timers are no more precise than this. A message that is due sooner leaves at once.
+const TIMER_PRECISION: Duration = Duration::from_millis(1);
+
+/// How long to wait when the system refuses to accept a connection.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// What a client reads first on a connection that is established.
+const ESTABLISHED: u8 = b'+';
+
+/// A machine's name as the rules for messages want it.
+type Machine = Arc<str>;
+
+pub struct Network {
+    world: RealWorld,
+    seed: u64,
+    config: SimConfig,
+    servers: Vec<Machine>,
+    /// Of all servers: only their addresses differ.
+    port: u16,
+    /// Where clients connect to.
+    gateway: SocketAddr,
+    links: RefCell<BTreeMap<(Machine, Machine), Link>>,
+    without_power: RefCell<BTreeSet<Machine>>,
+    tap: RefCell<MessageTap>,
+    /// Something can pass that could not before.
+    opened: Notify,
+    connections: Cell<u64>,
+}
+
+struct Link {
+    timing: LinkTiming,
+    is_cut: bool,
+}
+
+/// One direction of a connection.
+struct Leg {
+    conn: ConnId,
+    is_request: bool,
+    from: Machine,
+    to: Machine,
+}
+
+/// Server number `to` as number `from` knows it; its own address if that is `None`.
+fn address(from: Option<usize>, to: usize) -> Ipv4Addr {
+    let octet = |number: usize| u8::try_from(number).expect("a cluster has fewer than 250 servers");
+    Ipv4Addr::new(127, 77, octet(from.map_or(0, |from| from + 1)), octet(to + 1))
+}
+
+impl Network {
+    /// Begins to listen for the servers of these names. To be called on a `LocalSet`.
+    pub async fn open(world: RealWorld, seed: u64, config: SimConfig, servers: &[String]) -> io::Result<Rc<Network>> {
+        // A port that is free on every address.
+        let port = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await?.local_addr()?.port();
+        let gateway = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let network = Rc::new(Network {
+            world,
+            seed,
+            config,
+            servers: servers.iter().map(|name| name.as_str().into()).collect(),
+            port,
+            gateway: gateway.local_addr()?,
+            links: RefCell::default(),
+            without_power: RefCell::default(),
+            tap: RefCell::new(MessageTap::new(FRAME_READER)),
+            opened: Notify::new(),
+            connections: Cell::new(0),
+        });
+        spawn_local(network.clone().accept(gateway, None));
+        for from in 0..servers.len() {
+            for to in (0..servers.len()).filter(|to| *to != from) {
+                let listener = TcpListener::bind((address(Some(from), to), port)).await?;
+                let ends = [network.servers[from].clone(), network.servers[to].clone()];
+                spawn_local(network.clone().accept(listener, Some(ends)));
+            }
+        }
+        Ok(network)
+    }
+
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    fn number(&self, server: &str) -> Option<usize> {
+        self.servers.iter().position(|name| **name == *server)
+    }
+
+    /// Where a server has to listen.
+    pub fn listen_address(&self, server: &str) -> SocketAddrV4 {
+        SocketAddrV4::new(address(None, self.number(server).expect("it is one of the servers")), self.port)
+    }
+
+    /// The addresses of all servers as one of them has to know them, in the format of `/etc/hosts`.
+    pub fn hosts(&self, server: &str) -> String {
+        let from = self.number(server).expect("it is one of the servers");
+        let line = |(to, name): (usize, &Machine)| {
+            let from = Some(from).filter(|from| *from != to);
+            format!("{} {name}\n", address(from, to))
+        };
+        self.servers.iter().enumerate().map(line).collect()
+    }
+
+    /// How a client connects to servers.
+    pub fn dial(&self, client: &str) -> Dial {
+        let (gateway, client) = (self.gateway, client.to_owned());
+        Arc::new(move |to| {
+            let ends = format!("{client} {}\n", to.host);
+            Box::pin(async move {
+                let mut stream = TcpStream::connect(gateway).await?;
+                stream.write_all(ends.as_bytes()).await?;
+                // The connection ends if the server refuses it.
+                stream.read_u8().await?;
+                Ok(stream)
+            })
+        })
+    }
+
+    /// `ends`: the two ends of the connection. Clients say it themselves.
+    async fn accept(self: Rc<Network>, listener: TcpListener, ends: Option<[Machine; 2]>) {
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => drop(spawn_local(self.clone().serve(stream, ends.clone()))),
+                Err(error) => {
+                    tracing::warn!("a connection cannot be accepted: {error}");
+                    tokio::time::sleep(ACCEPT_RETRY).await;
+                }
+            }
+        }
+    }
+
+    async fn serve(self: Rc<Network>, mut near: TcpStream, ends: Option<[Machine; 2]>) {
+        let is_client = ends.is_none();
+        let ends = match ends {
+            Some(ends) => Some(ends),
+            None => read_ends(&mut near).await,
+        };
+        let Some([from, to]) = ends else { return };
+        let Some(server) = self.number(&to) else { return };
+        // A SYN needs the way there, and its answer the way back.
+        self.until(|| self.is_open(&from, &to) && self.is_open(&to, &from)).await;
+        let Ok(mut far) = TcpStream::connect((address(None, server), self.port)).await else { return };
+        if is_client && near.write_u8(ESTABLISHED).await.is_err() {
+            return;
+        }
+        for stream in [&mut near, &mut far] {
+            // It is only slower without.
+            let _ = stream.set_nodelay(true);
+        }
+        let conn = self.connections.replace(self.connections.get() + 2);
+        let there = Leg { conn: ConnId(conn), is_request: true, from: from.clone(), to: to.clone() };
+        let back = Leg { conn: ConnId(conn + 1), is_request: false, from: to, to: from };
+        let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+        select(pin!(self.carry(&there, near_in, far_out)), pin!(self.carry(&back, far_in, near_out))).await;
+        self.tap.borrow_mut().forget(there.conn);
+    }
+
+    /// Moves messages until the sender closes the connection or a message is dropped, and all before are delivered.
+    async fn carry(&self, leg: &Leg, reader: OwnedReadHalf, mut writer: OwnedWriteHalf) {
+        let (queue, mut queued) = mpsc::channel(QUEUED_MAX);
+        let reading = async move {
+            let mut reader = BufReader::new(reader);
+            while let Ok(Some(frame)) = read_frame(&mut reader, None).await {
+                let Some(due) = self.arrival(leg, &frame) else { return };
+                if queue.send((due, frame)).await.is_err() {
+                    return;
+                }
+            }
+        };
+        let writing = async move {
+            while let Some((due, frame)) = queued.recv().await {
+                let left = due.since(self.world.now());
+                if left > TIMER_PRECISION {
+                    tokio::time::sleep(left).await;
+                }
+                self.until(|| self.is_open(&leg.from, &leg.to)).await;
+                let length = u32::try_from(frame.len()).expect("a frame says its length in 32 bits");
+                if writer.write_u32(length).await.is_err() || writer.write_all(&frame).await.is_err() {
+                    return;
+                }
+            }
+            // Nobody hears of the end of a connection either, while nothing passes.
+            self.until(|| self.is_open(&leg.from, &leg.to)).await;
+        };
+        if let Either::Left(((), writing)) = select(pin!(reading), pin!(writing)).await {
+            writing.await;
+        }
+    }
+
+    /// When a message is to be delivered. `None`: never.
+    fn arrival(&self, leg: &Leg, frame: &[u8]) -> Option<Time> {
+        let now = self.world.now();
+        let Leg { conn, is_request, from, to } = leg;
+        let effect = self.tap.borrow_mut().effect_on(*conn, *is_request, frame, [from, to], now);
+        let at = self.link(from, to, |link| link.timing.arrival(now, frame.len()));
+        match effect {
+            None => Some(at),
+            Some(MessageEffect::Delay(by)) => Some(at + by),
+            Some(MessageEffect::Drop) => None,
+        }
+    }
+
+    fn link<T>(&self, from: &str, to: &str, act: impl FnOnce(&mut Link) -> T) -> T {
+        let mut links = self.links.borrow_mut();
+        act(links.entry((from.into(), to.into())).or_insert_with(|| {
+            let names = [from.to_owned(), to.to_owned()];
+            let model = *self.config.links.get(&(from.to_owned(), to.to_owned())).unwrap_or(&self.config.link);
+            Link { timing: LinkTiming::new(self.seed, names, model), is_cut: false }
+        }))
+    }
+
+    /// A machine without power says nothing and hears nothing.
+    fn is_open(&self, from: &str, to: &str) -> bool {
+        let without_power = self.without_power.borrow();
+        !without_power.contains(from) && !without_power.contains(to) && !self.link(from, to, |link| link.is_cut)
+    }
+
+    async fn until(&self, holds: impl Fn() -> bool) {
+        while !holds() {
+            let mut opened = pin!(self.opened.notified());
+            opened.as_mut().enable();
+            if !holds() {
+                opened.await;
+            }
+        }
+    }
+
+    pub fn set_cut(&self, from: &str, to: &str, is_cut: bool) {
+        self.link(from, to, |link| link.is_cut = is_cut);
+        self.opened.notify_waiters();
+    }
+
+    pub fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
+        self.link(from, to, |link| link.timing.set_conditions(conditions));
+    }
+
+    pub fn set_power(&self, machine: &str, has_power: bool) {
+        match has_power {
+            true => self.without_power.borrow_mut().remove(machine),
+            false => self.without_power.borrow_mut().insert(machine.into()),
+        };
+        self.opened.notify_waiters();
+    }
+
+    /// Removes every block, condition and rule.
+    pub fn heal(&self) {
+        for link in self.links.borrow_mut().values_mut() {
+            link.is_cut = false;
+            link.timing.set_conditions(LinkConditions::default());
+        }
+        self.tap.borrow_mut().remove_all();
+        self.opened.notify_waiters();
+    }
+
+    /// The rules for messages.
+    pub fn tap<T>(&self, act: impl FnOnce(&mut MessageTap) -> T) -> T {
+        act(&mut self.tap.borrow_mut())
+    }
+}
+
+/// The line that a client begins with: its own name, and the server's.
+async fn read_ends(stream: &mut TcpStream) -> Option<[Machine; 2]> {
+    let mut line = Vec::new();
+    loop {
+        match stream.read_u8().await.ok()? {
+            b'\n' => break,
+            byte => line.push(byte),
+        }
+    }
+    let (from, to) = std::str::from_utf8(&line).ok()?.split_once(' ')?;
+    Some([from.into(), to.into()])
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_world::sim::{Direction, MessageRule};
+    use tokio::task::LocalSet;
+
+    use super::*;
+
+    const FETCH: [u8; 8] = [0, 1, 0, 12, 0, 0, 0, 7];
+
+    /// A broker that answers each request with its number, and a client that asks it once.
+    fn with_connection(test: impl AsyncFnOnce(Rc<Network>, TcpStream)) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        LocalSet::new().block_on(&runtime, async {
+            let world = RealWorld::new(std::env::temp_dir()).unwrap();
+            let servers = ["broker-1".to_owned(), "broker-2".to_owned()];
+            let network = Network::open(world, 1, SimConfig::default(), &servers).await.unwrap();
+            let listener = TcpListener::bind(network.listen_address("broker-1")).await.unwrap();
+            spawn_local(async move {
+                let (stream, _) = listener.accept().await.unwrap();
+                let (reader, mut writer) = stream.into_split();
+                let mut reader = BufReader::new(reader);
+                while let Ok(Some(request)) = read_frame(&mut reader, None).await {
+                    writer.write_all(&[&[0, 0, 0, 4], &request[4..8]].concat()).await.unwrap();
+                }
+            });
+            let stream = network.dial("client")(faultline_world::HostPort::new("broker-1", 1)).await.unwrap();
+            test(network, stream).await;
+        });
+    }
+
+    async fn ask(stream: &mut TcpStream) -> io::Result<u32> {
+        stream.write_all(&[&[0, 0, 0, 8], &FETCH[..]].concat()).await?;
+        stream.read_u32().await?;
+        stream.read_u32().await
+    }
+
+    #[test]
+    fn a_cut_link_holds_messages_until_it_is_whole_again() {
+        with_connection(async |network, mut stream| {
+            assert_eq!(ask(&mut stream).await.unwrap(), 7);
+            network.set_cut("broker-1", "client", true);
+            {
+                let mut asking = pin!(ask(&mut stream));
+                assert!(tokio::time::timeout(Duration::from_millis(50), asking.as_mut()).await.is_err());
+                network.heal();
+                assert_eq!(asking.await.unwrap(), 7);
+            }
+            network.set_power("broker-1", false);
+            assert!(tokio::time::timeout(Duration::from_millis(50), ask(&mut stream)).await.is_err());
+        });
+    }
+
+    #[test]
+    fn messages_of_one_kind_are_late_or_end_their_connection() {
+        with_connection(async |network, mut stream| {
+            let late = Duration::from_millis(60);
+            let rule = |effect| MessageRule {
+                kind: 1,
+                direction: Direction::Request,
+                from: None,
+                to: Some(vec!["broker-1".to_owned()]),
+                effect,
+                count: Some(1),
+            };
+            network.tap(|tap| tap.add(rule(MessageEffect::Delay(late))));
+            let before = network.world.now();
+            assert_eq!(ask(&mut stream).await.unwrap(), 7);
+            assert!(network.world.now().since(before) >= late);
+            let hits = network.tap(MessageTap::take_hits);
+            assert_eq!(hits.iter().map(|hit| (&*hit.from, &*hit.to)).collect::<Vec<_>>(), [("client", "broker-1")]);
+            network.tap(|tap| tap.add(rule(MessageEffect::Drop)));
+            assert!(ask(&mut stream).await.is_err());
+        });
+    }
+
+    #[test]
+    fn a_server_knows_the_others_by_addresses_of_its_own() {
+        with_connection(async |network, _| {
+            assert_eq!(network.hosts("broker-2"), "127.77.2.1 broker-1\n127.77.0.2 broker-2\n");
+            let nobody = network.dial("client")(faultline_world::HostPort::new("broker-2", 1)).await;
+            assert!(nobody.is_err(), "nothing listens there");
+        });
+    }
+}

@@ -1,0 +1,446 @@
+//! Brokers and controllers as processes of the operating system.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use faultline_config::BrokerConfig;
+use faultline_protocol::BrokerId;
+use faultline_protocol::defect::Release;
+use faultline_scenario::{Action, ProcessAction, Variant};
+use faultline_server::metadata::CLUSTER_ID;
+use faultline_trace::machine_of;
+use faultline_world::World;
+use faultline_world::real::RealWorld;
+use faultline_world::sim::Survivors;
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::super::cluster::{Configs, voters};
+use super::durable;
+use super::network::Network;
+
+/// What the servers are.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Software {
+    /// Apache Kafka: the folder with its jars, and its version.
+    Kafka { libs: PathBuf, version: String },
+    /// `faultline node`: this program.
+    Faultline(PathBuf),
+}
+
+impl Software {
+    /// Apache Kafka as `tests/kafka/kafka install` leaves it in `home`.
+    pub fn kafka(home: &Path) -> Option<Software> {
+        let libs = home.join("libs");
+        let names = fs::read_dir(&libs).into_iter().flatten().flatten().map(|entry| entry.file_name());
+        let version = names.filter_map(|name| {
+            let name = name.into_string().ok()?;
+            Some(name.strip_prefix("kafka-clients-")?.strip_suffix(".jar")?.to_owned())
+        });
+        Some(Software::Kafka { version: version.max()?, libs })
+    }
+
+    /// As reports call it.
+    pub fn name(&self) -> String {
+        match self {
+            Software::Kafka { version, .. } => format!("Kafka {version}"),
+            Software::Faultline(_) => "faultline serve".to_owned(),
+        }
+    }
+
+    /// Whose defects it has.
+    pub fn release(&self) -> Option<Release> {
+        match self {
+            Software::Kafka { version, .. } => version.parse().ok(),
+            Software::Faultline(_) => None,
+        }
+    }
+
+    /// What a server says when it begins its work: everything before is the start of a process, which takes no time in a
+    /// simulation.
+    fn first_words(&self) -> [&'static str; 2] {
+        match self {
+            Software::Kafka { .. } => ["is now STARTING", "Kafka Server started"],
+            Software::Faultline(_) => [super::NODE_STARTED; 2],
+        }
+    }
+}
+
+struct Server {
+    id: BrokerId,
+    is_controller: bool,
+    rack: Option<String>,
+    process: Option<Child>,
+    /// It was asked to stop, or is meant to be down.
+    may_end: bool,
+    /// Where its log began when it was started last. `None`: it has begun its work.
+    starting_from: Option<u64>,
+}
+
+/// The servers of one cluster. Dropping them ends them.
+pub struct Servers {
+    software: Software,
+    /// Each server has a folder of its own below.
+    directory: PathBuf,
+    configs: Configs,
+    voters: String,
+    log_dirs: Vec<String>,
+    /// To be preloaded.
+    library: Option<PathBuf>,
+    all: BTreeMap<String, Server>,
+}
+
+impl Servers {
+    /// Lays out the directories of a variant's servers, and starts nobody.
+    pub fn new(
+        software: &Software,
+        directory: PathBuf,
+        variant: &Variant,
+        configs: Configs,
+        port: u16,
+    ) -> io::Result<Servers> {
+        let mut actions = variant.faults.iter().map(|fault| &fault.action);
+        let needs_library =
+            actions.any(|action| matches!(action, Action::Process(ProcessAction::PowerLoss(_)) | Action::Disk { .. }));
+        fs::create_dir_all(&directory)?;
+        let library = needs_library.then(|| durable::library(&directory)).transpose()?;
+        let voters = voters(variant, port);
+        let server = |id, is_controller, rack| Server {
+            id,
+            is_controller,
+            rack,
+            process: None,
+            may_end: true,
+            starting_from: None,
+        };
+        let controllers = voters.iter().map(|(id, address)| (address.host.clone(), server(*id, true, None)));
+        let brokers = (0..variant.cluster.brokers as usize).map(|index| {
+            let id = BrokerId(i32::try_from(index + 1).expect("a scenario has few brokers"));
+            let rack = variant.cluster.racks.get(index).filter(|_| variant.cluster.rack_aware).cloned();
+            (machine_of(id), server(id, false, rack))
+        });
+        let all: BTreeMap<String, Server> = controllers.chain(brokers).collect();
+        let voters: Vec<String> = voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        let log_dirs = variant.cluster.log_dirs.clone();
+        let servers = Servers {
+            software: software.clone(),
+            directory,
+            configs,
+            voters: voters.join(","),
+            log_dirs,
+            library,
+            all,
+        };
+        for (name, server) in &servers.all {
+            servers.format(name, server)?;
+        }
+        Ok(servers)
+    }
+
+    pub fn names(variant: &Variant) -> Vec<String> {
+        let brokers = (1..=variant.cluster.brokers).map(|id| format!("broker-{id}"));
+        voters(variant, 0).into_iter().map(|(_, address)| address.host).chain(brokers).collect()
+    }
+
+    /// As `kafka-storage format` does it.
+    fn format(&self, name: &str, server: &Server) -> io::Result<()> {
+        let directory = self.directory(name);
+        let disk = World::Real(RealWorld::new(directory.clone())?).disk();
+        for log_dir in self.log_dirs_of(server) {
+            fs::create_dir_all(directory.join(log_dir))?;
+            faultline_log::format(&disk, log_dir, CLUSTER_ID, server.id)?;
+        }
+        if let Software::Kafka { libs, .. } = &self.software
+            && server.is_controller
+        {
+            let metadata = formatted(libs, &self.configs.of(name))?;
+            let to = directory.join(&self.log_dirs_of(server)[0]).join(METADATA);
+            fs::create_dir_all(&to)?;
+            for entry in fs::read_dir(metadata)? {
+                let entry = entry?;
+                let name = entry.file_name();
+                fs::copy(entry.path(), if name == BOOTSTRAP { to.with_file_name(name) } else { to.join(name) })?;
+            }
+        }
+        if self.library.is_some() { durable::note_all(&directory) } else { Ok(()) }
+    }
+
+    pub fn directory(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
+    pub fn sync_faults(&self, name: &str) -> durable::SyncFaults {
+        durable::SyncFaults { directory: self.directory.join(format!("{name}.faults")) }
+    }
+
+    pub fn heal_disks(&self) {
+        self.all.keys().for_each(|name| self.sync_faults(name).end_all());
+    }
+
+    /// What it prints.
+    fn log(&self, name: &str) -> PathBuf {
+        self.directory.join(format!("{name}.log"))
+    }
+
+    /// Controllers have one.
+    fn log_dirs_of(&self, server: &Server) -> &[String] {
+        if server.is_controller { &self.log_dirs[..1] } else { &self.log_dirs }
+    }
+
+    /// Where the metadata log of each controller is, with its node id.
+    pub fn metadata_logs(&self) -> Vec<(BrokerId, String, PathBuf)> {
+        let controllers = self.all.iter().filter(|(_, server)| server.is_controller);
+        let log = |(name, server): (&String, &Server)| {
+            (server.id, name.clone(), self.directory(name).join(&self.log_dirs_of(server)[0]).join(METADATA))
+        };
+        controllers.map(log).collect()
+    }
+
+    /// The log directories of a broker.
+    pub fn data_of(&self, broker: BrokerId) -> impl Iterator<Item = PathBuf> {
+        let directory = self.directory(&machine_of(broker));
+        self.log_dirs.iter().map(move |log_dir| directory.join(log_dir))
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.all.contains_key(name)
+    }
+
+    pub fn is_running(&self, name: &str) -> bool {
+        self.all[name].process.is_some()
+    }
+
+    pub fn is_starting(&self, name: &str) -> bool {
+        self.all.get(name).is_some_and(|server| server.process.is_some() && server.starting_from.is_some())
+    }
+
+    pub fn is_any_starting(&self) -> bool {
+        self.all.keys().any(|name| self.is_starting(name))
+    }
+
+    /// Starts the process, if it does not run, with the configuration that it is to have now.
+    pub fn start(&mut self, name: &str, network: &Network) -> io::Result<()> {
+        if self.is_running(name) {
+            return Ok(());
+        }
+        let (properties, hosts) =
+            (self.directory.join(format!("{name}.properties")), self.directory.join(name.to_owned() + ".hosts"));
+        fs::write(&properties, self.properties(name, network))?;
+        let own_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        fs::write(&hosts, format!("{}127.0.0.1 localhost\n127.0.0.1 {own_name}\n", network.hosts(name)))?;
+        let mut command = match &self.software {
+            Software::Kafka { libs, .. } => {
+                let mut command = java(libs);
+                command.arg(format!("-Djdk.net.hosts.file={}", hosts.display())).arg("kafka.Kafka").arg(&properties);
+                command
+            }
+            Software::Faultline(program) => {
+                let mut command = Command::new(program);
+                command.arg("node").args([&properties, &hosts]);
+                command
+            }
+        };
+        command.envs(self.library.iter().map(|library| ("LD_PRELOAD", library)));
+        command.env("DURABLE_FAULTS", self.sync_faults(name).directory);
+        let log = fs::File::options().create(true).append(true).open(self.log(name))?;
+        let starting_from = Some(log.metadata()?.len());
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        // Ctrl-C is for this process alone, which then ends the others.
+        command.process_group(0);
+        // SAFETY: between fork and exec it only makes a system call.
+        #[cfg(target_os = "linux")]
+        unsafe {
+            command.pre_exec(|| Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?));
+        }
+        let process = Some(command.spawn()?);
+        let server = self.all.get_mut(name).expect("asked about above");
+        (server.process, server.starting_from, server.may_end) = (process, starting_from, false);
+        Ok(())
+    }
+
+    /// Its `server.properties`.
+    fn properties(&self, name: &str, network: &Network) -> String {
+        let (server, listen) = (&self.all[name], network.listen_address(name));
+        let (role, listener) =
+            if server.is_controller { ("controller", "CONTROLLER") } else { ("broker", "PLAINTEXT") };
+        let directory = self.directory(name);
+        let log_dirs: Vec<String> =
+            self.log_dirs_of(server).iter().map(|log_dir| directory.join(log_dir).display().to_string()).collect();
+        let mut lines = vec![
+            format!("process.roles={role}"),
+            format!("node.id={}", server.id),
+            format!("controller.quorum.voters={}", self.voters),
+            "controller.listener.names=CONTROLLER".to_owned(),
+            format!("listeners={listener}://{listen}"),
+            format!("advertised.listeners={listener}://{name}:{}", listen.port()),
+            "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned(),
+            format!("log.dirs={}", log_dirs.join(",")),
+        ];
+        lines.extend(server.rack.as_ref().map(|rack| format!("broker.rack={rack}")));
+        if let Software::Kafka { .. } = self.software {
+            // Many brokers share one machine. These say how much of it they take, and nothing about what they do.
+            lines.extend(
+                ["num.network.threads=2", "num.io.threads=4", "log.cleaner.dedupe.buffer.size=8388608"]
+                    .map(str::to_owned),
+            );
+        }
+        let defaults = BrokerConfig::default().entries();
+        let config = self.configs.of(name).entries();
+        let changed = config.iter().filter(|(key, value)| defaults.get(*key) != Some(*value));
+        lines.extend(changed.map(|(key, value)| format!("{key}={value}")));
+        lines.join("\n") + "\n"
+    }
+
+    fn signal(&self, name: &str, signal: Signal) {
+        if let Some(process) = &self.all[name].process {
+            // An error says that it has ended by itself, which is noticed soon.
+            let _ = kill_process(Pid::from_child(process), signal);
+        }
+    }
+
+    pub fn pause(&self, name: &str) {
+        self.signal(name, Signal::STOP);
+    }
+
+    pub fn resume(&self, name: &str) {
+        self.signal(name, Signal::CONT);
+    }
+
+    pub fn terminate(&mut self, name: &str) {
+        self.all.get_mut(name).expect("it is a server").may_end = true;
+        self.signal(name, Signal::TERM);
+    }
+
+    pub fn kill(&mut self, name: &str) {
+        let server = self.all.get_mut(name).expect("it is a server");
+        server.may_end = true;
+        if let Some(mut process) = server.process.take() {
+            // It may have ended by itself.
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+
+    pub fn kill_all(&mut self) {
+        for name in self.all.keys().cloned().collect::<Vec<_>>() {
+            self.kill(&name);
+        }
+    }
+
+    pub fn lose_power(&mut self, name: &str, survivors: Survivors) -> io::Result<()> {
+        self.kill(name);
+        durable::cut(&self.directory(name), survivors)
+    }
+
+    /// Notes who has begun its work and who has ended. The error names one that has ended by itself.
+    pub fn look(&mut self) -> Result<(), String> {
+        let first_words = self.software.first_words();
+        for name in self.all.keys().cloned().collect::<Vec<_>>() {
+            let path = self.log(&name);
+            // A broker halts when its only log directory fails.
+            let has_bad_disk = self.sync_faults(&name).directory.exists();
+            let server = self.all.get_mut(&name).expect("it is one of them");
+            if let Some(process) = &mut server.process
+                && let Ok(Some(status)) = process.try_wait()
+            {
+                server.process = None;
+                if !server.may_end && !has_bad_disk {
+                    return Err(format!("{name} has ended by itself ({status}); {}", last_words(&path)));
+                }
+            }
+            server.starting_from.take_if(|from| {
+                let said = said_since(&path, *from);
+                first_words.iter().any(|words| said.contains(words))
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Servers {
+    fn drop(&mut self) {
+        self.kill_all();
+    }
+}
+
+const METADATA: &str = "__cluster_metadata-0";
+/// Older releases keep the first metadata in this file, beside the metadata log.
+const BOOTSTRAP: &str = "bootstrap.checkpoint";
+
+fn java(libs: &Path) -> Command {
+    let mut command = Command::new("java");
+    command.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
+    // `tests/kafka/kafka install` leaves the classes of a server there, already parsed.
+    let classes = libs.with_file_name("classes.jsa");
+    command.args(classes.exists().then(|| format!("-XX:SharedArchiveFile={}", classes.display())));
+    command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "-cp"]).arg(libs.join("*"));
+    command
+}
+
+/// The metadata that a new cluster with these features begins with. Kafka's own tool makes it once, beside the jars.
+fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
+    let features = [
+        ("eligible.leader.replicas.version", config.initial_elr_version()),
+        ("transaction.version", config.transactions.transaction_version),
+    ];
+    let features = features.map(|(feature, level)| format!("{feature}={level}"));
+    // Our default stands for Kafka's: no rule of replication has changed since.
+    let version =
+        config.metadata_version.name().filter(|_| config.metadata_version != BrokerConfig::default().metadata_version);
+    let kept = libs.with_file_name(format!("formatted-{}{}", version.unwrap_or_default(), features.join("-")));
+    if kept.exists() {
+        return Ok(kept);
+    }
+    let work = libs.with_file_name(format!("formatting-{}-{:?}", std::process::id(), std::thread::current().id()));
+    fs::create_dir_all(&work)?;
+    let (properties, data) = (work.join("controller.properties"), work.join("data"));
+    let listen = "CONTROLLER://localhost:9093";
+    fs::write(
+        &properties,
+        format!(
+            "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@localhost:9093\nlisteners={listen}\n\
+             controller.listener.names=CONTROLLER\nlog.dirs={}\n",
+            data.display()
+        ),
+    )?;
+    let mut command = java(libs);
+    command.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]).arg(&properties);
+    command.args(version.into_iter().flat_map(|version| ["--release-version", version]));
+    command.args(features.iter().flat_map(|feature| ["--feature", feature]));
+    let output = command.output().map_err(|error| io::Error::other(format!("cannot run `java`: {error}")))?;
+    if data.join(BOOTSTRAP).exists() {
+        fs::create_dir_all(data.join(METADATA))?;
+        fs::rename(data.join(BOOTSTRAP), data.join(METADATA).join(BOOTSTRAP))?;
+    }
+    let moved = fs::rename(data.join(METADATA), &kept);
+    fs::remove_dir_all(&work)?;
+    // Somebody else may have been quicker.
+    if moved.is_err() && !kept.exists() {
+        let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+        let last = said.lines().last().unwrap_or_default();
+        return Err(io::Error::other(format!("kafka-storage cannot format a cluster: {last}")));
+    }
+    Ok(kept)
+}
+
+fn said_since(log: &Path, from: u64) -> String {
+    let read = || {
+        let mut file = fs::File::open(log)?;
+        file.seek(SeekFrom::Start(from))?;
+        let mut said = Vec::new();
+        file.read_to_end(&mut said)?;
+        Ok::<_, io::Error>(String::from_utf8_lossy(&said).into_owned())
+    };
+    read().unwrap_or_default()
+}
+
+/// Why it may have ended, for a person.
+fn last_words(log: &Path) -> String {
+    let said = said_since(log, 0);
+    let is_reason = |line: &&str| ["ERROR", "Exception", "error:"].iter().any(|word| line.contains(word));
+    let reason = said.lines().rev().find(is_reason).or(said.lines().next_back()).unwrap_or("it said nothing");
+    format!("{}: {reason}", log.display())
+}

@@ -1,0 +1,532 @@
+//! Everything that a run leaves behind, gathered while it runs and kept outside the runtime, so that a
+//! panic still reports. Also what state triggers look at.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use faultline_client::ConsumerRecord;
+use faultline_protocol::observe::{
+    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent, ResponseEvent,
+};
+use faultline_protocol::{Offset, TopicPartition};
+use faultline_trace::breach::Breach;
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
+use faultline_trace::outcome::{Content, Contents, FiredFault};
+use faultline_trace::{Phase, TraceEvent, TraceKind, is_controller};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use serde_json::Value as Json;
+use tokio::sync::Notify;
+
+use super::ghost::Ghost;
+use super::ghost::waiting::Standstill;
+use super::groups::Groups;
+use super::topics::Topics;
+use super::workload::number_of;
+
+/// Events of the history of one record: sent, and ended.
+const HISTORY_PER_RECORD: usize = 2;
+/// Events of the trace of one record in a batch of its own, with three replicas and a reader.
+const TRACE_PER_RECORD: usize = 11;
+/// Events that are of no record's: assignments, polls, what brokers go through when they start.
+const OTHER_EVENTS: usize = 500;
+/// Beyond so many the trace grows as it must.
+const RECORDS_RESERVED_MAX: usize = 100_000;
+
+/// Shared between the supervisor, the workloads and the product's observers.
+#[derive(Clone)]
+pub struct Recorder {
+    state: Rc<RefCell<RunState>>,
+    changed: Rc<Notify>,
+}
+
+/// How many records of one partition were sent and acknowledged so far.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Tally {
+    pub sent: u64,
+    pub acked: u64,
+}
+
+#[derive(Default)]
+pub struct RunState {
+    pub history: Vec<HistoryEvent>,
+    pub trace: Vec<TraceEvent>,
+    pub ghost: Ghost,
+    /// How many of the ghost's violations are in the trace.
+    traced_violations: usize,
+    pub groups: Groups,
+    pub topics: Topics,
+    pub faults: Vec<FiredFault>,
+    pub tallies: BTreeMap<TopicPartition, Tally>,
+    /// Workloads that still have something to do, by client name.
+    pub busy: Vec<Name>,
+    /// By topic, what it holds in the end; `None`: nobody asks.
+    pub contents: Option<Contents>,
+    /// What programs of others have sent, by partition and value.
+    pub of_programs: BTreeMap<(Name, u64), Written>,
+    /// Nobody waits for what is acknowledged or committed next: the supervisor need not be woken for each record.
+    pub ignores_progress: bool,
+    /// Workloads stop sending: the scenario's duration is over.
+    pub stop_sending: bool,
+    /// Partitions whose end the final reader has not reached, once there is one.
+    pub unread: Option<BTreeSet<TopicPartition>>,
+    /// No topic gets partitions, so that the records of a key all go to one.
+    pub keys_stay: bool,
+    /// Which partition of a topic has each record key.
+    key_places: BTreeMap<(String, String), i32>,
+    /// Batches that producers failed when their time was over: since when they had them, and when that was.
+    pub timed_out: Vec<(TopicPartition, Time, Time)>,
+    /// Where consumers without a group stand, once the workloads are over.
+    pub positions: BTreeMap<(Name, TopicPartition), Offset>,
+    pub standstills: Vec<Standstill>,
+    /// Administrative requests that have completed, by machine.
+    pub admin_done: BTreeMap<String, Result<(), String>>,
+    processes: i64,
+}
+
+/// What a poll of a group's member gave, and what has happened to it since the last one.
+pub struct GroupPoll<'a> {
+    pub records: &'a [(TopicPartition, Offset, Json)],
+    pub rebalanced: Vec<Vec<TopicPartition>>,
+    /// What was committed successfully.
+    pub committed: BTreeMap<TopicPartition, Offset>,
+}
+
+/// A client thread in the history. After an unknown outcome it continues as a new process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ProcessId(pub i64);
+
+impl Recorder {
+    pub fn new(state: RunState) -> Recorder {
+        Recorder { state: Rc::new(RefCell::new(state)), changed: Rc::new(Notify::new()) }
+    }
+
+    /// The state. A change to it wakes the supervisor only with [`Recorder::notify`].
+    pub fn state(&self) -> RefMut<'_, RunState> {
+        self.state.borrow_mut()
+    }
+
+    pub fn notify(&self) {
+        self.changed.notify_one();
+    }
+
+    /// Resolves after the next [`Recorder::notify`], or at once if there was one since the last wait.
+    pub async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
+    /// The sink to hand to the product.
+    pub fn observer(&self) -> Observer {
+        let recorder = self.clone();
+        Rc::new(move |at, machine, mut observation| {
+            let mut state = recorder.state();
+            if matches!(observation, Observation::Controller(_)) && state.ghost.quorum.is_repeating(machine) {
+                return;
+            }
+            state.topics.name(machine, &mut observation);
+            if matches!(observation, Observation::Log(_, LogEvent::OfTopic { .. })) {
+                return;
+            }
+            let matters = match &observation {
+                // What is recorded for every record.
+                Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
+                    *as_leader && !state.ignores_progress
+                }
+                Observation::Log(_, LogEvent::Appended { .. })
+                | Observation::Response(_, ResponseEvent::Acknowledged { .. }) => false,
+                other => state.note_change(at, other),
+            };
+            state.ghost.observe(at, machine, &observation);
+            let is_detail =
+                matches!(observation, Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. }));
+            if !is_detail {
+                state.trace.push(TraceEvent { at, machine, what: TraceKind::Observed(observation) });
+            }
+            state.trace_violations();
+            drop(state);
+            if matters {
+                recorder.notify();
+            }
+        })
+    }
+
+    pub fn phase(&self, at: Time, phase: Phase) {
+        self.state().push(at, "lab", TraceKind::Phase(phase));
+    }
+
+    /// A process number nobody had yet, for client `machine`.
+    pub fn new_process(&self, at: Time, machine: Name) -> ProcessId {
+        let mut state = self.state();
+        let process = state.processes;
+        state.processes += 1;
+        state.push(at, machine, TraceKind::Process { process });
+        ProcessId(process)
+    }
+}
+
+/// A value that a program of somebody else's has sent.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Written {
+    /// Where it was acknowledged first.
+    pub offset: Option<Offset>,
+    /// The program has sent it again, and not only its client.
+    pub is_repeated: bool,
+}
+
+/// A record as a workload sent it.
+#[derive(Clone, Debug)]
+pub struct Sent {
+    /// When the application sent it.
+    pub at: Time,
+    /// Unique within its partition.
+    pub value: u64,
+    pub record_key: Option<String>,
+    pub tombstone: bool,
+}
+
+/// A record of a transaction.
+#[derive(Clone, Debug)]
+pub struct Write {
+    pub sent: Sent,
+    pub partition: TopicPartition,
+    /// Once it is acknowledged.
+    pub offset: Option<Offset>,
+}
+
+impl Write {
+    pub fn new(sent: Sent, partition: TopicPartition) -> Write {
+        Write { sent, partition, offset: None }
+    }
+}
+
+impl Sent {
+    fn micro_op(&self, key: Name, offset: Option<i64>) -> MicroOp {
+        let Sent { at: _, value, record_key, tombstone } = self;
+        MicroOp::Send { key, value: Json::from(*value), offset, record_key: record_key.clone(), tombstone: *tombstone }
+    }
+}
+
+impl RunState {
+    /// `min_insync_replicas`: by topic, what its leader must hold to. `records`: how many will be sent, at most; room for what
+    /// is recorded of them is reserved, because what grows by doubling copies everything into fresh memory time and again.
+    pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> RunState {
+        let records = records.min(RECORDS_RESERVED_MAX);
+        let mut state = RunState {
+            history: Vec::with_capacity(records * HISTORY_PER_RECORD + OTHER_EVENTS),
+            trace: Vec::with_capacity(records * TRACE_PER_RECORD + OTHER_EVENTS),
+            ..RunState::default()
+        };
+        state.ghost.min_insync_replicas = min_insync_replicas;
+        state
+    }
+
+    pub fn push(&mut self, at: Time, machine: impl Into<Name>, what: TraceKind) {
+        let machine = machine.into();
+        let may_concern_controller =
+            |targets: &[String]| targets.is_empty() || targets.iter().any(|target| is_controller(target));
+        match &what {
+            TraceKind::FaultStarted { targets, .. } if may_concern_controller(targets) => {
+                self.ghost.waiting.controller_fault(at, true);
+            }
+            TraceKind::FaultEnded { targets, .. } if may_concern_controller(targets) => {
+                self.ghost.waiting.controller_fault(at, false);
+            }
+            _ => {}
+        }
+        self.trace.push(TraceEvent { at, machine, what });
+    }
+
+    /// Takes note of what groups must know. True if somebody may wait for such an observation.
+    #[inline(never)]
+    fn note_change(&mut self, at: Time, observation: &Observation) -> bool {
+        match observation {
+            Observation::Controller(event) => {
+                match event {
+                    ControllerEvent::PartitionChanged { partition, .. } if !self.ghost.knows(partition) => {
+                        self.groups.created(at, &partition.plain());
+                    }
+                    ControllerEvent::PartitionDeleted { partition, .. } => {
+                        self.groups.partition_deleted(at, &partition.plain());
+                    }
+                    _ => {}
+                }
+                true
+            }
+            Observation::Group(group, event) => {
+                match event {
+                    GroupEvent::Deleted => self.groups.deleted(at, group),
+                    GroupEvent::OffsetExpired { partition, offset, .. } => {
+                        self.groups.expired(group, partition, *offset);
+                    }
+                    GroupEvent::UnawaitedSync
+                    | GroupEvent::RefusedJoin
+                    | GroupEvent::ExpiredEarly
+                    | GroupEvent::AssignmentAwaitsClock
+                    | GroupEvent::Downgraded { .. }
+                    | GroupEvent::Unclaimed { .. } => {}
+                }
+                false
+            }
+            Observation::Replica(_, event) => matches!(event, ReplicaEvent::BecameLeader { .. }),
+            Observation::Broker(event) => !matches!(event, BrokerEvent::Registered { .. }),
+            Observation::Quorum(event) => !matches!(event, QuorumEvent::Committed { .. }),
+            Observation::Log(..) | Observation::Response(..) | Observation::Transaction(..) => false,
+        }
+    }
+
+    /// Puts the violations that are not in the trace yet into it.
+    #[inline]
+    pub fn trace_violations(&mut self) {
+        if self.traced_violations < self.ghost.violations.len() {
+            self.trace_new_violations();
+        }
+    }
+
+    #[cold]
+    fn trace_new_violations(&mut self) {
+        while let Some(violation) = self.ghost.violations.get(self.traced_violations) {
+            let (name, partition) = (violation.name.to_owned(), violation.partition.clone());
+            self.push(
+                violation.at,
+                "lab",
+                TraceKind::Violated { name, partition, detail: violation.breach.to_string() },
+            );
+            self.traced_violations += 1;
+        }
+    }
+
+    fn event(
+        &mut self,
+        at: Time,
+        process: ProcessId,
+        kind: EventType,
+        f: Function,
+        value: Option<Value>,
+    ) -> &mut HistoryEvent {
+        let index = self.history.len() as u64;
+        let event = HistoryEvent::new(process.0, kind, f, value);
+        self.history.push(HistoryEvent { index, time: at.as_nanos(), ..event });
+        self.history.last_mut().expect("just pushed")
+    }
+
+    /// A producer has chosen the partition of a record.
+    pub fn check_key(&mut self, at: Time, machine: Name, partition: &TopicPartition, sent: &Sent) {
+        if let Some(record_key) = sent.record_key.as_ref().filter(|_| self.keys_stay) {
+            let place = (partition.topic.0.to_string(), record_key.clone());
+            let known = *self.key_places.entry(place).or_insert(partition.partition);
+            if known != partition.partition {
+                let breach = Breach::KeyMoved { producer: machine, key: record_key.clone(), before: known };
+                self.ghost.violate(at, partition, breach);
+            }
+        }
+    }
+
+    pub fn send_invoked(
+        &mut self,
+        at: Time,
+        machine: Name,
+        process: ProcessId,
+        partition: &TopicPartition,
+        sent: &Sent,
+    ) {
+        let key = partition.name;
+        self.tallies.entry(*partition).or_default().sent += 1;
+        self.push(at, machine, TraceKind::Sent { partition: key, value: sent.value });
+        let op = sent.micro_op(key, None);
+        self.event(at, process, EventType::Invoke, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+    }
+
+    /// Acknowledged, at `offset` where it is known; with acks=0 nothing was promised.
+    #[allow(clippy::too_many_arguments)] // one completion
+    pub fn send_acked(
+        &mut self,
+        at: Time,
+        machine: Name,
+        process: ProcessId,
+        partition: &TopicPartition,
+        sent: &Sent,
+        offset: Option<Offset>,
+        is_promise: bool,
+    ) {
+        let key = partition.name;
+        let offset = offset.map(|o| o.0);
+        let kind = if is_promise { EventType::Ok } else { EventType::Info };
+        // With acks=0 the producer counts a record as done once it is handed to the network; so do triggers.
+        self.tallies.entry(*partition).or_default().acked += 1;
+        if is_promise {
+            self.push(at, machine, TraceKind::Acked { partition: key, value: sent.value, offset });
+        } else {
+            let error = "acks=0".to_owned();
+            self.push(at, machine, TraceKind::Unknown { partition: key, value: sent.value, error });
+        }
+        let op = sent.micro_op(key, offset);
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
+    }
+
+    /// Not acknowledged: definitely not appended, or unknown.
+    #[allow(clippy::too_many_arguments)] // one completion
+    pub fn send_lost_contact(
+        &mut self,
+        at: Time,
+        machine: Name,
+        process: ProcessId,
+        partition: &TopicPartition,
+        sent: &Sent,
+        error: &str,
+        definite: bool,
+    ) {
+        let key = partition.name;
+        let (kind, trace) = if definite {
+            (EventType::Fail, TraceKind::Failed { partition: key, value: sent.value, error: error.to_owned() })
+        } else {
+            (EventType::Info, TraceKind::Unknown { partition: key, value: sent.value, error: error.to_owned() })
+        };
+        self.push(at, machine, trace);
+        let op = sent.micro_op(key, None);
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error =
+            Some(error.to_owned());
+    }
+
+    /// A record goes to another partition than the one that it was invoked for, because the topic was deleted and created again.
+    /// `may_be_there`: it may have reached the first one.
+    pub fn sent_again(
+        &mut self,
+        ProcessId(process): ProcessId,
+        sent: &Sent,
+        (from, to): (&TopicPartition, &TopicPartition),
+        may_be_there: bool,
+    ) {
+        let value = Json::from(sent.value);
+        let is_of =
+            |op: &MicroOp, of: Name| matches!(op, MicroOp::Send { key, value: v, .. } if *key == of && *v == value);
+        let invoked = self.history.iter_mut().rev().find(|event| {
+            event.process == process
+                && event.kind == EventType::Invoke
+                && event.ops().iter().any(|op| is_of(op, from.name))
+        });
+        let Some(Value::Ops(ops)) = invoked.and_then(|event| event.value.as_mut()) else { return };
+        if !may_be_there {
+            ops.retain(|op| !is_of(op, from.name));
+        }
+        if !ops.iter().any(|op| is_of(op, to.name)) {
+            ops.push(sent.micro_op(to.name, None));
+        }
+    }
+
+    /// A transaction begins, in which these records will be sent.
+    pub fn transaction_invoked(&mut self, at: Time, process: ProcessId, writes: &[Write]) {
+        let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, None)).collect();
+        self.event(at, process, EventType::Invoke, Function::Txn, Some(Value::Ops(ops)));
+    }
+
+    /// A record of a transaction is handed to the producer.
+    pub fn sent_in_transaction(&mut self, at: Time, machine: Name, write: &Write) {
+        self.tallies.entry(write.partition).or_default().sent += 1;
+        self.push(at, machine, TraceKind::Sent { partition: write.partition.name, value: write.sent.value });
+    }
+
+    /// A transaction has ended: committed, aborted (`Fail`), or nobody knows (`Info`). Its records are promised once it is
+    /// committed. `sent`: how many of them were handed to the producer.
+    pub fn transaction_ended(
+        &mut self,
+        at: Time,
+        machine: Name,
+        process: ProcessId,
+        (kind, error): (EventType, Option<String>),
+        (writes, sent): (&[Write], usize),
+    ) {
+        for Write { sent: Sent { value, .. }, partition, offset } in &writes[..sent] {
+            let (partition, value) = (*partition, *value);
+            let reason = || error.clone().unwrap_or_default();
+            let what = match kind {
+                EventType::Ok => {
+                    self.tallies.entry(partition).or_default().acked += 1;
+                    TraceKind::Acked { partition: partition.name, value, offset: offset.map(|offset| offset.0) }
+                }
+                EventType::Info => TraceKind::Unknown { partition: partition.name, value, error: reason() },
+                EventType::Fail | EventType::Invoke => {
+                    TraceKind::Failed { partition: partition.name, value, error: reason() }
+                }
+            };
+            self.push(at, machine, what);
+        }
+        let offset_of = |write: &Write| write.offset.map(|offset| offset.0);
+        let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, offset_of(write))).collect();
+        self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops))).error = error;
+    }
+
+    pub fn assigned(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], seek_to_beginning: bool) {
+        let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
+        for kind in [EventType::Invoke, EventType::Ok] {
+            let event = self.event(at, process, kind, Function::Assign, Some(Value::Keys(keys.clone())));
+            event.seek_to_beginning = seek_to_beginning.then_some(true);
+        }
+    }
+
+    pub fn polled(&mut self, at: Time, process: ProcessId, records: &[(TopicPartition, Offset, Json)]) {
+        let mut by_key: Records = Records::new();
+        for (partition, offset, value) in records {
+            if self.contents.is_none() {
+                by_key.entry(partition.name).or_default().push((Some(offset.0), value.clone()));
+                continue;
+            }
+            // Programs write what they like, and what they like to write twice is there twice.
+            let number = number_of(value);
+            let written = self.of_programs.get(&(partition.name, number));
+            if written.is_some_and(|written| written.is_repeated && written.offset.is_some_and(|at| at != *offset)) {
+                continue;
+            }
+            let value = Json::from(number);
+            by_key.entry(partition.name).or_default().push((Some(offset.0), value));
+        }
+        self.event(at, process, EventType::Invoke, Function::Poll, None);
+        let op = MicroOp::Poll { records: by_key };
+        self.event(at, process, EventType::Ok, Function::Poll, Some(Value::Ops(Ops::from_buf([op]))));
+    }
+
+    /// What the final read finds, if somebody wants to see it.
+    pub fn note_contents(&mut self, records: &[ConsumerRecord]) {
+        let Some(contents) = &mut self.contents else { return };
+        for ConsumerRecord { partition, offset, key, value, .. } in records {
+            let record =
+                Content { partition: partition.partition, offset: offset.0, key: key.clone(), value: value.clone() };
+            contents.entry(partition.topic.0.to_string()).or_default().push(record);
+        }
+    }
+
+    /// A member of a group begins to read these partitions together with the others.
+    pub fn subscribed(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], group: &str) {
+        let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
+        for kind in [EventType::Invoke, EventType::Ok] {
+            let event = self.event(at, process, kind, Function::Subscribe, Some(Value::Keys(keys.clone())));
+            event.group = Some(group.to_owned());
+        }
+    }
+
+    pub fn polled_as_member(&mut self, at: Time, process: ProcessId, poll: GroupPoll<'_>) {
+        let GroupPoll { records, rebalanced, committed } = poll;
+        self.polled(at, process, records);
+        let rebalanced: Vec<Rebalance> = rebalanced
+            .iter()
+            .map(|partitions| Rebalance { keys: partitions.iter().map(|p| p.name).collect() })
+            .collect();
+        let committed: BTreeMap<Name, i64> =
+            committed.iter().map(|(partition, offset)| (partition.name, offset.0)).collect();
+        let event = self.history.last_mut().expect("the poll just recorded");
+        event.rebalance_log = (!rebalanced.is_empty()).then_some(rebalanced);
+        event.committed = (!committed.is_empty()).then_some(committed);
+    }
+
+    /// Sum over a topic's partitions, or one partition's tally (`orders` or `orders-0`).
+    pub fn tally(&self, of: &str) -> Tally {
+        let mut sum = Tally::default();
+        for (partition, tally) in &self.tallies {
+            if partition.is_of(of) {
+                sum.sent += tally.sent;
+                sum.acked += tally.acked;
+            }
+        }
+        sum
+    }
+}

@@ -1,0 +1,848 @@
+//! One run, from boot to verdict's input: boot, create topics, workload under faults, heal, full read.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::{Future as _, poll_fn};
+use std::panic::{self, AssertUnwindSafe};
+use std::rc::Rc;
+#[cfg(feature = "programs")]
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use faultline_config::{ConsumerConfig, OffsetReset, Partitioner, ProducerConfig};
+use faultline_log::batch::{self, HEADER_BYTES, Header};
+use faultline_protocol::observe::{Observation, ResponseEvent};
+use faultline_protocol::{BrokerId, Offset, TopicPartition, defect};
+use faultline_scenario::{
+    Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Topic, Variant, Workload,
+};
+use faultline_trace::breach::Breach;
+#[cfg(feature = "programs")]
+use faultline_trace::outcome::Contents;
+use faultline_trace::outcome::{End, FINAL_READER, RunOutcome};
+use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use faultline_world::sim::{SimDisk, Simulation};
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::protocol::StrBytes;
+
+use super::cluster::{AdminRequest, Cluster, new_topic, program, program_from};
+use super::environment::sim_config;
+use super::ghost::Ghost;
+use super::ghost::waiting::{Disturbers, calm_within};
+use super::member::{MemberProcess, MemberSpec};
+use super::nemesis::Nemesis;
+#[cfg(feature = "programs")]
+pub(super) use super::programs::Programs;
+#[cfg(feature = "programs")]
+use super::programs::{Program, Scribe};
+use super::recorder::{Recorder, RunState};
+use super::testbed::Testbed;
+use super::transactions::TransactionalProcess;
+use super::workload::{ConsumeProcess, ProduceProcess, ProduceSpec};
+
+/// Simulated time that booting, creating topics, healing and the final read may take, each.
+const PHASE_MAX: Duration = Duration::from_secs(300);
+/// Simulated time that the workload phase may take beyond the last fault: a producer gives up after its
+/// `delivery.timeout.ms`, so this is reached only when something hangs.
+const WORKLOAD_MAX: Duration = Duration::from_secs(3600);
+
+/// Nobody can take a workload's place.
+#[cfg(not(feature = "programs"))]
+#[derive(Clone, Default)]
+pub struct Programs {}
+
+/// Runs variant number `variant` of a scenario with `seed` on a thread of its own. Never panics: a panic
+/// inside is the run's end.
+pub fn run_one(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
+    run_with(&Programs::default(), scenario, variant, seed)
+}
+
+/// As [`run_one`], with programs in place of the workloads of the same names.
+pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
+    // Made here and not by the run's thread, whose memory goes back to the system when it ends.
+    let state = blank_state(&scenario.variants[variant]);
+    #[cfg(feature = "programs")]
+    let state = with_contents(state, !programs.is_empty());
+    let programs = programs.clone();
+    run_in_thread(state, (scenario, variant), seed, move |variant, duration, recorder| {
+        simulate(variant, duration, programs, seed, recorder)
+    })
+}
+
+/// Runs a variant on a thread of its own, and gathers what it leaves behind.
+pub(super) fn run_in_thread(
+    state: RunState,
+    (scenario, variant): (&Scenario, usize),
+    seed: u64,
+    run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, Facts) + Send + 'static,
+) -> RunOutcome {
+    let (variant, duration) = (scenario.variants[variant].clone(), scenario.duration);
+    let ((result, state, cpu, asked), wall_ms) = apart(seed, move || {
+        let recorder = Recorder::new(state);
+        let inside = recorder.clone();
+        let result = panic::catch_unwind(AssertUnwindSafe(|| run(&variant, duration, inside)));
+        let state = std::mem::take(&mut *recorder.state());
+        (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked())
+    });
+    let (end, facts) = match result {
+        Ok((end, facts)) => (end, facts),
+        Err(text) => (End::Panicked(text), Facts::default()),
+    };
+    RunOutcome { cpu, asked, ..outcome(seed, end, facts, state, wall_ms) }
+}
+
+/// Programs write what they like, so tests look at all of it.
+#[cfg(feature = "programs")]
+fn with_contents(mut state: RunState, has_programs: bool) -> RunState {
+    state.contents = has_programs.then(Contents::new);
+    state
+}
+
+/// Works on a thread of its own, and says how many milliseconds that took.
+#[cfg(not(target_family = "wasm"))]
+fn apart<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static) -> (T, u64) {
+    #[allow(clippy::disallowed_types, reason = "wall time is reported, never used")]
+    let clock = std::time::Instant::now();
+    install_panic_hook();
+    let thread = std::thread::Builder::new().name(format!("run-{seed}")).stack_size(8 << 20).spawn(work);
+    let done = thread.expect("a thread can be spawned").join().expect("panics are caught inside");
+    (done, u64::try_from(clock.elapsed().as_millis()).unwrap_or(u64::MAX))
+}
+
+/// A web page has neither threads nor a clock. It calls a fresh instance of the module for each scenario.
+#[cfg(target_family = "wasm")]
+fn apart<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
+    (work(), 0)
+}
+
+/// What is known of a run before it begins.
+pub(super) fn blank_state(variant: &Variant) -> RunState {
+    let mut state = RunState::new(min_insync_replicas(variant), records_of(variant));
+    let minutes = variant.cluster.config.groups.offsets_retention_minutes;
+    state.groups.offsets_retention = Duration::from_secs(60 * u64::from(minutes));
+    let moves_clocks = variant.faults.iter().any(|fault| fault.action.is_of_clocks());
+    state.ghost.moves_clocks = moves_clocks || !variant.cluster.clocks.is_empty();
+    state.ghost.transactions.expiration = variant.cluster.config.producer_id_expiration;
+    for workload in &variant.workloads {
+        if let Workload::Produce { config, .. } = workload {
+            let shortest = state.ghost.transactions.timeouts.entry(config.transactional_id.clone());
+            let shortest = shortest.or_insert(config.transaction_timeout);
+            *shortest = config.transaction_timeout.min(*shortest);
+        }
+    }
+    state.ghost.waiting.session_timeout = variant.cluster.config.broker_session_timeout;
+    state.ghost.waiting.lag_time_max = variant.cluster.config.replica_lag_time_max;
+    let goes_by_key = |workload: &Workload| match workload {
+        Workload::Produce { config, .. } => config.partitioner == Partitioner::Default,
+        Workload::Consume { .. } => true,
+    };
+    let adds_partitions = |fault: &Fault| match &fault.action {
+        Action::Admin(action) => {
+            matches!(action, AdminAction::CreatePartitions { .. } | AdminAction::DeleteTopic { .. })
+        }
+        _ => false,
+    };
+    state.keys_stay = variant.workloads.iter().all(goes_by_key) && !variant.faults.iter().any(adds_partitions);
+    for topic in &variant.topics {
+        let flush_messages = topic.loosest_config(variant).log.flush_messages;
+        if flush_messages < i64::MAX.unsigned_abs() {
+            state.ghost.flush_messages.insert(topic.name.clone(), flush_messages);
+        }
+    }
+    state
+}
+
+/// What this thread has used so far, where the system tells (Linux: the first number of `schedstat`, in nanoseconds).
+pub fn thread_cpu_time() -> Option<Duration> {
+    let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
+}
+
+/// Whether a member's heartbeats may fail to come: it crashes, or a fault does more than hold up requests that never use the
+/// connection to the coordinator.
+fn members_fall_silent(variant: &Variant) -> bool {
+    let crashes = |workload: &Workload| match workload {
+        Workload::Consume { membership: Some(membership), .. } => {
+            membership.ending.is_some_and(|ending| ending.kind == EndingKind::Crash)
+        }
+        Workload::Consume { .. } | Workload::Produce { .. } => false,
+    };
+    let silences = |fault: &Fault| match &fault.action {
+        Action::Network(NetworkAction::DelayMessage { messages, .. })
+        | Action::Network(NetworkAction::DropMessage { messages }) => {
+            !["Metadata", "Produce", "Fetch", "ListOffsets"].contains(&messages.request.0.as_str())
+        }
+        _ => true,
+    };
+    variant.workloads.iter().any(crashes) || variant.faults.iter().any(silences)
+}
+
+/// How many records the producers send, unless the run is over before.
+fn records_of(variant: &Variant) -> usize {
+    let of_workload = |workload: &Workload| match workload {
+        Workload::Produce { load, .. } => usize::try_from(load.records).unwrap_or(usize::MAX),
+        Workload::Consume { .. } => 0,
+    };
+    variant.workloads.iter().map(of_workload).fold(0, usize::saturating_add)
+}
+
+/// By topic, the smallest that it is ever configured with.
+fn min_insync_replicas(variant: &Variant) -> BTreeMap<String, usize> {
+    const KEY: &str = "min.insync.replicas";
+    let restarted = variant.faults.iter().filter_map(|fault| {
+        if let Action::Process(ProcessAction::Restart { config }) = &fault.action { config.get(KEY) } else { None }
+    });
+    let restarted: Vec<usize> = restarted.filter_map(|value| value.parse().ok()).collect();
+    let of_topic = |topic: &Topic| {
+        let loosest = usize::try_from(topic.loosest_config(variant).min_insync_replicas).unwrap_or(1);
+        if topic.config.contains_key(KEY) { loosest } else { restarted.iter().copied().fold(loosest, usize::min) }
+    };
+    variant.topics.iter().map(|topic| (topic.name.clone(), of_topic(topic))).collect()
+}
+
+/// What only the supervisor knows.
+#[derive(Default)]
+pub(super) struct Facts {
+    digest: u64,
+    started_at: Time,
+    ended_at: Time,
+    messages: u64,
+}
+
+fn outcome(seed: u64, end: End, facts: Facts, state: RunState, wall_ms: u64) -> RunOutcome {
+    RunOutcome {
+        seed,
+        end,
+        events: state.trace.len() as u64,
+        groups: state.groups.figures(&state.history),
+        history: state.history,
+        contents: state.contents.unwrap_or_default(),
+        trace: state.trace,
+        faults: state.faults,
+        violations: state.ghost.violations,
+        digest: facts.digest,
+        started_at: facts.started_at,
+        ended_at: facts.ended_at,
+        wall_ms,
+        cpu: None,
+        asked: defect::Asked::default(),
+        messages: facts.messages,
+    }
+}
+
+fn simulate(
+    variant: &Variant,
+    duration: Option<Duration>,
+    programs: Programs,
+    seed: u64,
+    recorder: Recorder,
+) -> (End, Facts) {
+    let config = sim_config(variant);
+    #[cfg(feature = "programs")]
+    if !programs.is_empty() {
+        let main =
+            |sim: Simulation| supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs);
+        return Simulation::block_on_with_programs(seed, config, main);
+    }
+    Simulation::block_on(seed, config, |sim| {
+        supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs)
+    })
+}
+
+/// One run's supervisor: goes through the phases and says what it waited for if one does not end.
+struct Supervisor {
+    testbed: Rc<dyn Testbed>,
+    cluster: Cluster,
+    recorder: Recorder,
+    variant: Variant,
+    #[cfg(feature = "programs")]
+    programs: Programs,
+}
+
+/// Takes a cluster whose servers have been started through a run.
+pub(super) async fn supervise(
+    cluster: Cluster,
+    mut variant: Variant,
+    duration: Option<Duration>,
+    programs: Programs,
+) -> (End, Facts) {
+    for workload in &mut variant.workloads {
+        let mut rng = cluster.testbed.rng(&format!("times-{}", workload.name()));
+        workload.draw_times(&mut rng);
+    }
+    #[cfg(not(feature = "programs"))]
+    let Programs {} = programs;
+    let testbed = cluster.testbed.clone();
+    let supervisor = Supervisor {
+        testbed: testbed.clone(),
+        recorder: cluster.recorder.clone(),
+        cluster,
+        variant,
+        #[cfg(feature = "programs")]
+        programs,
+    };
+    let mut facts = Facts::default();
+    let end = match supervisor.phases(duration, &mut facts).await {
+        Ok(()) => End::Complete,
+        Err(waiting_for) => End::Unfinished(waiting_for),
+    };
+    facts.ended_at = testbed.now();
+    if let Some(sim) = testbed.simulation() {
+        facts.messages = sim.frames();
+        facts.digest = sim.digest();
+    }
+    (end, facts)
+}
+
+impl Supervisor {
+    async fn phases(&self, duration: Option<Duration>, facts: &mut Facts) -> Result<(), String> {
+        self.boot().await?;
+        let started_at = self.testbed.now();
+        facts.started_at = started_at;
+        self.enter(Phase::Workload);
+        if let Some(program) = self.missing_program() {
+            return Err(format!("the program `{program}`: a test has to run it (docs/test-your-client.md)"));
+        }
+        let clients = self.start_workloads();
+        let mut nemesis = Nemesis::new(self.cluster.clone(), &self.variant, clients, started_at);
+        let until = duration.map(|d| started_at + d);
+        self.workload(&mut nemesis, until).await?;
+        self.enter(Phase::Healed);
+        self.heal(&mut nemesis).await?;
+        self.enter(Phase::FinalRead);
+        self.final_read().await;
+        self.check_copies();
+        self.note_unfinished();
+        self.enter(Phase::Done);
+        Ok(())
+    }
+
+    fn enter(&self, phase: Phase) {
+        self.recorder.phase(self.testbed.now(), phase);
+        self.testbed.enter(phase);
+    }
+
+    /// Waits until `done` holds; looks again whenever the recorder says that something changed.
+    async fn wait(&self, what: &str, deadline: Time, done: impl Fn(&RunState) -> bool) -> Result<(), String> {
+        loop {
+            if done(&self.recorder.state()) {
+                return Ok(());
+            }
+            if self.testbed.now() >= deadline {
+                return Err(what.to_owned());
+            }
+            if let Some(failure) = self.testbed.failure() {
+                return Err(failure);
+            }
+            self.changed_or(deadline).await;
+        }
+    }
+
+    async fn changed_or(&self, deadline: Time) {
+        let mut changed = std::pin::pin!(self.recorder.changed());
+        poll_fn(|context| {
+            let now = self.testbed.now();
+            if now >= deadline || changed.as_mut().poll(context).is_ready() {
+                return Poll::Ready(());
+            }
+            self.testbed.wake_by(deadline);
+            Poll::Pending
+        })
+        .await;
+    }
+
+    async fn boot(&self) -> Result<(), String> {
+        let deadline = self.testbed.now() + PHASE_MAX;
+        let brokers = self.cluster.brokers as usize;
+        let active = |state: &RunState| state.ghost.active.values().filter(|active| **active).count();
+        self.wait("every broker to be unfenced at the start", deadline, |s| active(s) == brokers).await?;
+        let topics = self.variant.topics.iter().map(|topic| new_topic(topic, &*self.testbed));
+        let admin =
+            self.cluster.administer(AdminRequest::CreateTopics(topics.chain(self.testbed.internal_topics()).collect()));
+        self.wait("the topics to be created", deadline, |s| s.admin_done.contains_key(&admin)).await?;
+        if let Some(Err(error)) = self.recorder.state().admin_done.get(&admin) {
+            return Err(format!("the topics to be created: {error}"));
+        }
+        let partitions = self.partitions();
+        self.wait("a leader for every partition at the start", deadline, |s| {
+            partitions.iter().all(|p| s.ghost.is_led(p)) && self.testbed.has_loaded_topics()
+        })
+        .await
+    }
+
+    /// One that the scenario needs, and nobody has given.
+    fn missing_program(&self) -> Option<&str> {
+        let mut programs = self.variant.workloads.iter().filter_map(Workload::program);
+        #[cfg(feature = "programs")]
+        return programs.find(|name| !self.programs.contains_key(*name));
+        #[cfg(not(feature = "programs"))]
+        programs.next()
+    }
+
+    fn start_workloads(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        let mut producers = 0;
+        for workload in &self.variant.workloads {
+            let (bootstrap, recorder) = (self.cluster.bootstrap(), self.recorder.clone());
+            #[cfg(feature = "programs")]
+            if let Some(life) = self.programs.get(workload.name()) {
+                names.push(workload.name().clone());
+                self.start_program(workload, life.clone());
+                continue;
+            }
+            match workload {
+                Workload::Produce { name, topic, load, start, config } => {
+                    producers += 1;
+                    let spec = ProduceSpec {
+                        name: Name::of(name),
+                        number: producers,
+                        topic: TopicName(StrBytes::from_string(topic.clone())),
+                        load: load.clone(),
+                        config: ProducerConfig { defects: self.variant.cluster.defects, ..config.clone() },
+                    };
+                    self.recorder.state().busy.push(Name::of(name));
+                    let shares_id = self.variant.shares_transactional_id(&config.transactional_id);
+                    names.push(name.clone());
+                    let from = (self.testbed.clone(), self.testbed.now() + *start);
+                    let boot = move |world, net| {
+                        let (spec, bootstrap, recorder) = (spec.clone(), bootstrap.clone(), recorder.clone());
+                        let from = from.clone();
+                        if !spec.config.transactional_id.is_empty() {
+                            return program_from(from, net, move || {
+                                TransactionalProcess::new(world, (spec, shares_id), bootstrap, recorder)
+                            });
+                        }
+                        program_from(from, net, move || ProduceProcess::new(world, spec, bootstrap, recorder))
+                    };
+                    self.testbed.add_machine(name, false, Box::new(boot));
+                }
+                Workload::Consume { name, topic, start, config, membership } => {
+                    names.push(name.clone());
+                    let partitions: Vec<TopicPartition> =
+                        self.partitions().into_iter().filter(|p| p.topic.0.as_str() == topic).collect();
+                    let (from, config) = ((self.testbed.clone(), self.testbed.now() + *start), config.clone());
+                    let (name, defects) = (Name::of(name), self.variant.cluster.defects);
+                    let (topic, membership, started_at) = (topic.clone(), membership.clone(), self.testbed.now());
+                    let may_miss_others = members_fall_silent(&self.variant);
+                    let cluster = &self.variant.cluster;
+                    let forgets = cluster
+                        .links
+                        .iter()
+                        .filter_map(|link| link.forgets_idle)
+                        .chain(cluster.link.forgets_idle)
+                        .min();
+                    let loses_idle_connections = forgets.is_some_and(|idle| idle < config.max_poll_interval);
+                    let boot = move |world, net| {
+                        let partitions = partitions.clone();
+                        let (topic, membership) = (topic.clone(), membership.clone());
+                        let config = ConsumerConfig { defects, ..config.clone() };
+                        let (bootstrap, recorder, from) = (bootstrap.clone(), recorder.clone(), from.clone());
+                        let Some(membership) = membership else {
+                            return program_from(from, net, move || {
+                                ConsumeProcess::new(world, name, partitions, config, bootstrap, recorder)
+                            });
+                        };
+                        let spec = MemberSpec {
+                            name,
+                            topic,
+                            membership,
+                            config,
+                            started_at,
+                            may_miss_others,
+                            loses_idle_connections,
+                        };
+                        program_from(from, net, move || MemberProcess::new(world, spec, bootstrap, recorder))
+                    };
+                    self.testbed.add_machine(&name, false, Box::new(boot));
+                }
+            }
+        }
+        names
+    }
+
+    #[cfg(feature = "programs")]
+    fn start_program(&self, workload: &Workload, life: Arc<Program>) {
+        let name = Name::of(workload.name());
+        let config = match workload {
+            Workload::Produce { config, .. } => {
+                self.recorder.state().busy.push(name);
+                Some(config.clone())
+            }
+            // It reads for as long as the run lasts.
+            Workload::Consume { .. } => None,
+        };
+        let recorder = self.recorder.clone();
+        self.cluster.simulation().add_program(workload.name(), &self.cluster.bootstrap(), life, move |world| {
+            Box::new(Scribe::new(world.now(), name, recorder.clone(), config.clone()))
+        });
+    }
+
+    /// Programs that read have time for what is left, and end before everything is read.
+    #[cfg(feature = "programs")]
+    async fn end_programs(&self) {
+        const SETTLING: Duration = Duration::from_secs(60);
+        if self.programs.is_empty() {
+            return;
+        }
+        self.testbed.sleep_until(self.testbed.now() + SETTLING).await;
+        let names = self.variant.workloads.iter().map(Workload::name);
+        names.filter(|name| self.programs.contains_key(*name)).for_each(|name| self.testbed.kill(name));
+    }
+
+    /// The workloads under the schedule of faults, until both are over (or `until`, where the scenario says). Consumers must
+    /// have begun with all that they do at a set time; what they have not read by then they read after healing.
+    async fn workload(&self, nemesis: &mut Nemesis, until: Option<Time>) -> Result<(), String> {
+        let bound = self.testbed.now() + WORKLOAD_MAX;
+        let last_deed = self.variant.workloads.iter().map(Workload::last_deed).max().unwrap_or_default();
+        // Whatever happens at that very moment has happened a moment later.
+        let begun_at = self.testbed.now() + last_deed + Duration::from_millis(1);
+        loop {
+            nemesis.step();
+            let now = self.testbed.now();
+            let over = match until {
+                Some(until) => now >= until,
+                None => self.recorder.state().busy.is_empty() && nemesis.is_idle() && now >= begun_at,
+            };
+            self.recorder.state().ignores_progress = !over && nemesis.is_over();
+            if over {
+                return Ok(());
+            }
+            if now >= bound {
+                return Err("the workloads to end".to_owned());
+            }
+            let next = Time::earliest([nemesis.deadline(), until.or(Some(begun_at).filter(|at| *at > now))]);
+            self.changed_or(next.unwrap_or(bound)).await;
+        }
+    }
+
+    /// Ends every fault and waits until the cluster is whole again. A failure to recover is a violation of
+    /// liveness, and the run advances to read what can be read.
+    async fn heal(&self, nemesis: &mut Nemesis) -> Result<(), String> {
+        let deadline = self.testbed.now() + PHASE_MAX;
+        let ended_at = self.testbed.now();
+        {
+            let mut state = self.recorder.state();
+            state.stop_sending = true;
+            state.groups.end(ended_at);
+        }
+        nemesis.heal_everything();
+        while !nemesis.has_restarted_all() && self.testbed.now() < deadline {
+            self.changed_or(self.testbed.now() + Duration::from_secs(1)).await;
+        }
+        self.wait("administrators to be answered", deadline, |s| nemesis.is_answered(s)).await?;
+        nemesis.note_refusals();
+        let ended =
+            self.wait("the workloads to end after everything was healed", deadline, |s| s.busy.is_empty()).await;
+        // The ghost may not have seen the last records yet, and would treat their partitions as whole.
+        self.testbed.look();
+        let partitions = self.partitions();
+        if !self.replicas_catch_up(&partitions).await {
+            let now = self.testbed.now();
+            let mut state = self.recorder.state();
+            for partition in partitions.iter().filter(|p| !state.ghost.is_whole(p)).cloned().collect::<Vec<_>>() {
+                let breach = state.ghost.why_not_whole(&partition);
+                state.ghost.violate(now, partition, breach);
+            }
+            state.trace_violations();
+        } else if ended.is_err() && self.variant.has_transactions() {
+            let mut state = self.recorder.state();
+            let log = TopicPartition::new(faultline_protocol::coordinators::TRANSACTION_TOPIC, 0);
+            for producer in state.busy.clone() {
+                state.ghost.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
+            }
+        } else {
+            // Only a transaction with a partition that has no leader may stay open, and that partition is a finding already.
+            ended?;
+        }
+        let has_followers = |state: &RunState| state.ghost.quorum.is_whole();
+        if self.wait("every controller to follow", self.testbed.now() + PHASE_MAX, has_followers).await.is_err() {
+            let mut state = self.recorder.state();
+            state.ghost.note_stuck_controllers(self.testbed.now());
+            state.trace_violations();
+        }
+        self.settle_groups().await;
+        self.catch_up().await;
+        #[cfg(feature = "programs")]
+        self.end_programs().await;
+        Ok(())
+    }
+
+    /// Waits until every replica is in sync, and beyond the usual time while followers still come nearer to their leaders. With
+    /// small fetches or a throttle, they may need longer than any time that could be set here.
+    async fn replicas_catch_up(&self, partitions: &[TopicPartition]) -> bool {
+        const STANDSTILL: Duration = Duration::from_secs(60);
+        let whole = |state: &RunState| partitions.iter().all(|p| state.ghost.is_whole(p));
+        let (mut patience, mut lag_before) = (PHASE_MAX - STANDSTILL, i64::MAX);
+        while self.wait("every replica to be in sync", self.testbed.now() + patience, whole).await.is_err() {
+            let lag = partitions.iter().map(|partition| self.recorder.state().ghost.lag(partition)).sum();
+            if lag >= lag_before {
+                return false;
+            }
+            (patience, lag_before) = (STANDSTILL, lag);
+        }
+        true
+    }
+
+    /// Consumers without a group must read to the end too.
+    async fn catch_up(&self) {
+        let is_plain = |workload: &&Workload| match workload {
+            Workload::Consume { config, membership: None, .. } => config.auto_offset_reset != OffsetReset::None,
+            Workload::Consume { .. } | Workload::Produce { .. } => false,
+        };
+        let readers: Vec<Name> = self.variant.workloads.iter().filter(is_plain).map(|w| Name::of(w.name())).collect();
+        let behind = |state: &RunState| -> Vec<(TopicPartition, Breach)> {
+            let is_meant = |reader: &Name| readers.contains(reader);
+            let positions = state
+                .positions
+                .iter()
+                .filter(|((reader, of), _)| is_meant(reader) && state.topics.latest(of.plain()) == *of);
+            let is_behind = |partition: &TopicPartition, position: Offset| {
+                position < state.ghost.readable_end(partition) && !state.ghost.has_nothing_from(partition, position)
+            };
+            let behind = positions.filter(|((_, partition), position)| is_behind(partition, **position));
+            behind
+                .map(|((reader, partition), position)| {
+                    (*partition, Breach::ConsumerBehind { consumer: *reader, position: *position })
+                })
+                .collect()
+        };
+        // A consumer with small fetches may be slow, so it has time while it advances.
+        let reached = || self.recorder.state().positions.values().map(|position| position.0).sum::<i64>();
+        loop {
+            let (before, deadline) = (reached(), self.testbed.now() + PHASE_MAX);
+            if readers.is_empty()
+                || self.wait("consumers to read to the end", deadline, |s| behind(s).is_empty()).await.is_ok()
+            {
+                return;
+            }
+            if reached() <= before {
+                break;
+            }
+        }
+        let now = self.testbed.now();
+        let mut state = self.recorder.state();
+        for (partition, breach) in behind(&state) {
+            state.ghost.violate(now, partition, breach);
+        }
+        state.trace_violations();
+    }
+
+    /// Markers and consumers that waited too long are violations. Records that members still work on are not skipped.
+    fn note_unfinished(&self) {
+        let now = self.testbed.now();
+        let state = &mut *self.recorder.state();
+        state.ghost.check_markers(now, &state.trace);
+        for stood in &state.standstills {
+            let breach = own_waits(&self.variant, stood.consumer).and_then(|waits| stood.check(&state.trace, waits));
+            breach.into_iter().for_each(|breach| state.ghost.violate(now, stood.partition, breach));
+        }
+        state.trace_violations();
+        for (member, (partition, offsets)) in state.groups.unfinished() {
+            let (from, to) = (*offsets.start(), *offsets.end());
+            state.push(now, member, TraceKind::Unfinished { partition: partition.name, from, to });
+        }
+    }
+
+    /// No log holds a batch whose CRC is wrong, unless the disk has spoiled it: recovery cuts what a power loss has torn,
+    /// and followers check what they copy.
+    fn check_copies(&self) {
+        let may_tear = |fault: &Fault| {
+            matches!(fault.action, Action::Process(ProcessAction::PowerLoss { .. }) | Action::Disk { .. })
+        };
+        let Some(sim) = self.testbed.simulation().filter(|_| self.variant.faults.iter().any(may_tear)) else { return };
+        let now = self.testbed.now();
+        for broker in 1..=self.cluster.brokers {
+            let machine = format!("broker-{broker}");
+            if self.recorder.state().ghost.with_failed_dirs.contains(&machine) {
+                continue;
+            }
+            for (partition, offset) in corrupt_batches(&sim.disk(&machine)) {
+                let breach = Breach::CorruptCopy { broker: BrokerId(broker as i32), offset };
+                self.recorder.state().ghost.violate(now, partition, breach);
+            }
+        }
+        self.recorder.state().trace_violations();
+    }
+
+    /// Every group must settle, and then read to the end. What a group does not reach is a violation.
+    async fn settle_groups(&self) {
+        let settled = |state: &RunState| state.groups.unsettled().is_empty();
+        // A JoinGroup that went to a machine without power is waited for as long as a rebalance may take.
+        let longest = self.variant.workloads.iter().filter_map(|workload| match workload {
+            Workload::Consume { config, membership: Some(_), .. } => Some(config.max_poll_interval),
+            Workload::Consume { .. } | Workload::Produce { .. } => None,
+        });
+        let patience = PHASE_MAX + longest.max().unwrap_or_default();
+        let is_settled = self.wait("groups to come to rest", self.testbed.now() + patience, settled).await.is_ok();
+        let is_caught_up = !is_settled || self.groups_read_to_the_end().await;
+        // A member that comes back is handed again what it had not committed. Output that is still missing then shows in the
+        // final read, and what they have not processed is not skipped.
+        let has_read = |state: &RunState| settled(state) && state.groups.behind(&state.ghost).is_empty();
+        let is_done = |state: &RunState| state.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state));
+        let _ = self.wait("members to finish their work", self.testbed.now() + patience, is_done).await;
+        let now = self.testbed.now();
+        let mut state = self.recorder.state();
+        if !is_settled {
+            for (partition, breach) in state.groups.unsettled() {
+                state.ghost.violate_in_group(now, &partition, breach);
+            }
+        }
+        if !is_caught_up {
+            for (partition, _, breach) in state.groups.behind(&state.ghost) {
+                if breach.group().is_some_and(|case| state.groups.reaches_end(&case.group)) {
+                    state.ghost.violate_in_group(now, &partition, breach);
+                }
+            }
+        }
+        let RunState { groups, history, trace, ghost, timed_out, .. } = &mut *state;
+        groups.judge(now, history, ghost);
+        groups.judge_waiting(now, trace, ghost);
+        judge_sends(now, timed_out, trace, ghost);
+        ghost.check_resignations(&self.variant, trace);
+        state.trace_violations();
+    }
+
+    /// Waits for the groups as long as they come nearer to their ends: one that commits each record over a slow way may
+    /// need longer than any time that could be set here.
+    async fn groups_read_to_the_end(&self) -> bool {
+        let left = |state: &RunState| state.groups.behind(&state.ghost).iter().map(|(_, left, ..)| left).sum::<u64>();
+        let mut committed = self.recorder.state().groups.committed_sum();
+        loop {
+            let before = left(&self.recorder.state());
+            let all_read = |state: &RunState| left(state) == 0;
+            if self.wait("groups to read to the end", self.testbed.now() + PHASE_MAX, all_read).await.is_ok() {
+                return true;
+            }
+            let state = self.recorder.state();
+            if left(&state) >= before && state.groups.committed_sum() <= committed {
+                return false;
+            }
+            committed = committed.max(state.groups.committed_sum());
+        }
+    }
+
+    /// Reads every partition from its beginning. What cannot be read to its end is a violation of its own.
+    async fn final_read(&self) {
+        // The reader may get the ends of the partitions from the ghost.
+        self.testbed.look();
+        let (bootstrap, recorder) = (self.cluster.bootstrap(), self.recorder.clone());
+        let partitions: Vec<TopicPartition> = self.partitions().into_iter().map(TopicPartition::plain).collect();
+        let has_transactions = self.variant.has_transactions();
+        recorder.state().unread = Some(partitions.iter().cloned().collect());
+        let boot = move |world, net| {
+            let (bootstrap, recorder, partitions) = (bootstrap.clone(), recorder.clone(), partitions.clone());
+            program(net, move || {
+                let what = (partitions, has_transactions);
+                Some(ConsumeProcess::final_reader(world, FINAL_READER, what, bootstrap, recorder))
+            })
+        };
+        self.testbed.add_machine(FINAL_READER, false, Box::new(boot));
+        let is_read = |state: &RunState| state.unread.as_ref().is_some_and(BTreeSet::is_empty);
+        let what = "the final read to reach the end of every partition";
+        if self.wait(what, self.testbed.now() + PHASE_MAX, is_read).await.is_err() {
+            let now = self.testbed.now();
+            let mut state = self.recorder.state();
+            for partition in state.unread.clone().unwrap_or_default() {
+                let partition = state.topics.latest(partition);
+                state.ghost.violate(now, partition, Breach::Unreadable { seconds: PHASE_MAX.as_secs() });
+            }
+            state.trace_violations();
+        }
+    }
+
+    /// Those of the scenario's topics, as many as they have got.
+    fn partitions(&self) -> Vec<TopicPartition> {
+        let state = self.recorder.state();
+        self.variant.topics.iter().flat_map(|topic| state.ghost.partitions_of(&topic.name)).collect()
+    }
+}
+
+/// How long a consumer's own settings may keep it from a committed record. `None` if it also waits for something else: for a
+/// transaction, for a follower, for the new addresses of the brokers, or for a link that loses packets or is narrow.
+fn own_waits(variant: &Variant, consumer: Name) -> Option<Duration> {
+    let workload = variant.workloads.iter().find(|workload| **workload.name() == *consumer)?;
+    let Workload::Consume { config, .. } = workload else { return None };
+    let has_moved = variant.faults.iter().any(|fault| fault.action == Action::Process(ProcessAction::ChangeAddress));
+    let awaits_transactions = workload.reads_committed().is_some() && variant.has_transactions();
+    let waits = config.fetch_max_wait + config.request_timeout + config.retry_backoff + config.reconnect_backoff_max;
+    let (link, links) = (&variant.cluster.link, &variant.cluster.links);
+    let is_poor = link.loss.0 > 0
+        || link.bandwidth.is_some()
+        || links.iter().any(|of| of.loss.is_some() || of.bandwidth.is_some());
+    (!is_poor && !has_moved && !awaits_transactions && config.client_rack.is_empty()).then_some(waits)
+}
+
+/// A producer's time runs out while faults keep its partition from taking anything, and not long after they have ended.
+fn judge_sends(at: Time, timed_out: &[(TopicPartition, Time, Time)], trace: &[TraceEvent], ghost: &mut Ghost) {
+    const CALM_MAX: Duration = Duration::from_secs(30);
+    for (partition, from, to) in timed_out {
+        let calm = calm_within(trace, (*from, *to), Disturbers::All);
+        // With more records than it can take there are always some that come too late.
+        let took_others = |event: &TraceEvent| match &event.what {
+            TraceKind::Observed(Observation::Response(of, ResponseEvent::Acknowledged { .. })) => {
+                of == partition && (*from..*to).contains(&event.at)
+            }
+            _ => false,
+        };
+        if calm > CALM_MAX && !trace.iter().any(took_others) {
+            ghost.violate(at, partition, Breach::SendStuck { seconds: calm.as_secs() });
+        }
+    }
+}
+
+/// The first batch of each log whose CRC is wrong.
+fn corrupt_batches(disk: &SimDisk) -> Vec<(TopicPartition, Offset)> {
+    let names = |dir: &str| disk.read_dir(dir).unwrap_or_default();
+    let mut corrupt = Vec::new();
+    for log_dir in names("") {
+        for name in names(&log_dir) {
+            let Some(partition) = TopicPartition::parse(&name) else { continue };
+            let dir = format!("{log_dir}/{name}");
+            let segments = names(&dir).into_iter().filter(|file| file.ends_with(".log"));
+            corrupt.extend(
+                segments.filter_map(|file| first_corrupt(disk, &format!("{dir}/{file}"))).map(|at| (partition, at)),
+            );
+        }
+    }
+    corrupt
+}
+
+fn first_corrupt(disk: &SimDisk, path: &str) -> Option<Offset> {
+    let file = disk.open(path).ok()?;
+    let mut at = 0;
+    while let Ok(header) = Header::parse(&file.read_at(at, HEADER_BYTES).ok()?) {
+        if batch::checked(&file.read_at(at, header.size_bytes).ok()?, true).is_err() {
+            return Some(header.base_offset);
+        }
+        at += header.size_bytes as u64;
+    }
+    None
+}
+
+thread_local! {
+    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// A panic inside a run becomes the run's result instead of noise on stderr.
+#[cfg(not(target_family = "wasm"))]
+fn install_panic_hook() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        let default = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            let of_a_run = std::thread::current().name().is_some_and(|name| name.starts_with("run-"));
+            if of_a_run {
+                PANIC.with(|p| *p.borrow_mut() = Some(info.to_string()));
+            } else {
+                default(info);
+            }
+        }));
+    });
+}
+
+fn panic_text() -> String {
+    PANIC.with(|p| p.borrow_mut().take()).unwrap_or_else(|| "a panic without a message".to_owned())
+}

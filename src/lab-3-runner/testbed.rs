@@ -1,0 +1,203 @@
+//! What a run happens on: a simulated world, or real processes on this machine (`real`). The supervisor, the nemesis and the
+//! clients are the same on both.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use faultline_client::NewTopic;
+use faultline_protocol::BrokerId;
+use faultline_scenario::Topic;
+use faultline_trace::Phase;
+use faultline_world::sim::{
+    DiskFault, DiskScope, FaultId, Hit, LinkConditions, MessageRule, ProcessFuture, RuleId, Simulation, Survivors,
+};
+use faultline_world::{Endpoint, Rng, Time, World};
+
+/// Makes the process of a machine, at each start.
+pub type Boot = Box<dyn Fn(World, Endpoint) -> ProcessFuture>;
+
+/// The machines of a run, by their names, and the network between them.
+pub trait Testbed {
+    fn now(&self) -> Time;
+    /// A random stream of the supervisor's own.
+    fn rng(&self, stream: &str) -> Rng;
+    fn sleep_until(&self, at: Time) -> ProcessFuture;
+    /// Has the supervisor polled again at `deadline`, or before.
+    fn wake_by(&self, deadline: Time);
+
+    /// Adds a machine and boots its process. One that `listens` accepts connections.
+    fn add_machine(&self, name: &str, listens: bool, boot: Boot);
+    /// Paused counts as running.
+    fn is_running(&self, name: &str) -> bool;
+    fn start(&self, name: &str);
+    /// Ends the process at once. What it wrote stays in the page cache.
+    fn kill(&self, name: &str);
+    /// What was not synced is gone, except the survivors.
+    fn power_off_leaving(&self, name: &str, survivors: Survivors);
+    fn terminate(&self, name: &str);
+    fn pause(&self, name: &str);
+    fn resume(&self, name: &str);
+
+    /// Cuts the directed link.
+    fn block(&self, from: &str, to: &str);
+    fn unblock(&self, from: &str, to: &str);
+    /// What faults add to the directed link. It replaces what was set before.
+    fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions);
+    /// Removes every block, condition and rule.
+    fn heal(&self);
+    fn add_rule(&self, rule: MessageRule) -> RuleId;
+    fn remove_rule(&self, id: RuleId);
+    /// What rules did since the last call.
+    fn take_hits(&self) -> Vec<Hit>;
+    /// Has `notify` called at every hit.
+    fn on_hit(&self, notify: Rc<dyn Fn()>);
+
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId;
+    fn end_disk_fault(&self, machine: &str, fault: FaultId);
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool;
+    fn heal_disks(&self);
+
+    /// The simulated world, for what only that has: bit rot, clocks that break, and a digest.
+    fn simulation(&self) -> Option<&Simulation> {
+        None
+    }
+
+    /// The replicas that each partition of a new topic must get. Empty: the controller decides.
+    fn assignments(&self, _topic: &Topic) -> Vec<Vec<BrokerId>> {
+        Vec::new()
+    }
+
+    /// The topics of coordinators that are created before clients start. Otherwise brokers create them on demand.
+    fn internal_topics(&self) -> Vec<NewTopic> {
+        Vec::new()
+    }
+
+    /// Brings the ghost up to date. It sees real processes only at intervals, and a simulation at every event.
+    fn look(&self) {}
+
+    /// Whether the brokers have had the time to load the first topics.
+    fn has_loaded_topics(&self) -> bool {
+        true
+    }
+
+    /// How long faults have waited so far for servers that were starting. In a simulated world that takes no time.
+    fn time_to_start(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Whether the machine's process has been started and has yet to begin its work.
+    fn is_starting(&self, _name: &str) -> bool {
+        false
+    }
+
+    /// Why the run cannot continue, if it cannot.
+    fn failure(&self) -> Option<String> {
+        None
+    }
+
+    /// The run enters a phase: for somebody who waits.
+    fn enter(&self, _phase: Phase) {}
+}
+
+impl Testbed for Simulation {
+    fn now(&self) -> Time {
+        Simulation::now(self)
+    }
+
+    fn rng(&self, stream: &str) -> Rng {
+        Simulation::rng(self, stream)
+    }
+
+    fn sleep_until(&self, at: Time) -> ProcessFuture {
+        let sim = self.clone();
+        Box::pin(async move { Simulation::sleep_until(&sim, at).await })
+    }
+
+    fn wake_by(&self, deadline: Time) {
+        Simulation::wake_by(self, deadline);
+    }
+
+    fn add_machine(&self, name: &str, listens: bool, boot: Boot) {
+        Simulation::add_machine(self, name, listens, boot);
+    }
+
+    fn is_running(&self, name: &str) -> bool {
+        Simulation::is_running(self, name)
+    }
+
+    fn start(&self, name: &str) {
+        Simulation::start(self, name);
+    }
+
+    fn kill(&self, name: &str) {
+        Simulation::kill(self, name);
+    }
+
+    fn power_off_leaving(&self, name: &str, survivors: Survivors) {
+        Simulation::power_off_leaving(self, name, survivors);
+    }
+
+    fn terminate(&self, name: &str) {
+        Simulation::terminate(self, name);
+    }
+
+    fn pause(&self, name: &str) {
+        Simulation::pause(self, name);
+    }
+
+    fn resume(&self, name: &str) {
+        Simulation::resume(self, name);
+    }
+
+    fn block(&self, from: &str, to: &str) {
+        Simulation::block(self, from, to);
+    }
+
+    fn unblock(&self, from: &str, to: &str) {
+        Simulation::unblock(self, from, to);
+    }
+
+    fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
+        Simulation::set_conditions(self, from, to, conditions);
+    }
+
+    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
+        Simulation::begin_disk_fault(self, machine, fault, scope)
+    }
+
+    fn end_disk_fault(&self, machine: &str, fault: FaultId) {
+        Simulation::end_disk_fault(self, machine, fault);
+    }
+
+    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool {
+        Simulation::disk_fault_has_struck(self, machine, fault)
+    }
+
+    fn heal_disks(&self) {
+        Simulation::heal_disks(self);
+    }
+
+    fn heal(&self) {
+        Simulation::heal(self);
+    }
+
+    fn add_rule(&self, rule: MessageRule) -> RuleId {
+        Simulation::add_rule(self, rule)
+    }
+
+    fn remove_rule(&self, id: RuleId) {
+        Simulation::remove_rule(self, id);
+    }
+
+    fn take_hits(&self) -> Vec<Hit> {
+        Simulation::take_hits(self)
+    }
+
+    fn on_hit(&self, notify: Rc<dyn Fn()>) {
+        Simulation::on_hit(self, move || notify());
+    }
+
+    fn simulation(&self) -> Option<&Simulation> {
+        Some(self)
+    }
+}

@@ -1,0 +1,476 @@
+//! Clients that write in transactions, and what they write into the history.
+
+use std::time::Duration;
+
+use faultline_client::{
+    ClientError, Consumer, ConsumerGroupMetadata, Outcome, Producer, ProducerRecord, RecordId, TransactionState,
+};
+use faultline_config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use faultline_trace::history::{EventType, MicroOp, Records, Value};
+use faultline_trace::outcome::{ABANDONED, ABORTED};
+use faultline_trace::{TraceKind, TransactionCall};
+use faultline_world::name::Name;
+use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
+
+use super::recorder::{ProcessId, Recorder, Write};
+use super::workload::{Arrivals, ProduceSpec, into_value, trace_mishaps, trace_of};
+
+/// Until a program that has ended with an exception is started again.
+const RESTART: Duration = Duration::from_secs(1);
+
+/// The offsets that a transaction commits, and the group member that they belong to.
+pub(super) type Offsets = (ConsumerGroupMetadata, Vec<(TopicPartition, Offset, LeaderEpoch)>);
+
+/// How a transaction ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum End {
+    Committed,
+    Aborted,
+}
+
+/// A producer with a `transactional.id`, and its open transaction. Writes each transaction into the history.
+pub(super) struct Writer {
+    name: Name,
+    /// `transactional.id`
+    id: Name,
+    recorder: Recorder,
+    producer: Producer,
+    process: ProcessId,
+    is_started: bool,
+    writes: Vec<Write>,
+    /// How many of them were handed to the producer, and the id of the first.
+    sent: usize,
+    first: RecordId,
+    is_open: bool,
+    is_commit_sent: bool,
+    /// To be committed with the records, and whether the producer was asked to.
+    offsets: Option<(Offsets, bool)>,
+    /// How the application wants it to end, once it does.
+    wanted: Option<End>,
+    /// Why it is aborted, if not at the application's wish.
+    error: Option<ClientError>,
+    reader: Option<Reader>,
+}
+
+/// The consumer of an application that polls within its transactions.
+struct Reader {
+    consumer: Consumer,
+    /// Of the open transaction, each with the number of sends before it.
+    polls: Vec<(usize, Polled)>,
+}
+
+type Polled = Vec<(TopicPartition, Offset, serde_json::Value)>;
+
+impl Writer {
+    pub fn new(
+        world: &World,
+        name: Name,
+        config: ProducerConfig,
+        bootstrap: Vec<HostPort>,
+        recorder: Recorder,
+    ) -> Writer {
+        Writer {
+            name,
+            id: Name::of(&config.transactional_id),
+            producer: Producer::new(world, config, bootstrap),
+            process: recorder.new_process(world.now(), name),
+            recorder,
+            is_started: false,
+            writes: Vec::new(),
+            sent: 0,
+            first: RecordId(0),
+            is_open: false,
+            is_commit_sent: false,
+            offsets: None,
+            wanted: None,
+            error: None,
+            reader: None,
+        }
+    }
+
+    /// Begins `initTransactions`; later calls do nothing.
+    pub fn start(&mut self, now: Time, net: &mut Endpoint) {
+        if !std::mem::replace(&mut self.is_started, true) {
+            self.producer.init_transactions(now, net);
+        }
+    }
+
+    pub fn is_ready(&self) -> bool {
+        !self.is_open && self.producer.transaction() == Some(TransactionState::Ready)
+    }
+
+    /// Why the producer can only be closed.
+    pub fn fatal_error(&self) -> Option<ClientError> {
+        match self.producer.transaction() {
+            Some(TransactionState::FatalError(error)) => Some(error),
+            _ => None,
+        }
+    }
+
+    /// Whether the last transaction may have been committed although nobody heard of it.
+    pub fn may_have_committed(&self) -> bool {
+        self.producer.may_have_committed()
+    }
+
+    /// Begins a transaction of these records.
+    pub fn begin(&mut self, now: Time, writes: Vec<Write>) {
+        assert!(self.is_ready(), "one transaction at a time");
+        self.producer.begin_transaction();
+        self.is_commit_sent = false;
+        self.trace(now, TransactionCall::Begin);
+        self.recorder.state().transaction_invoked(now, self.process, &writes);
+        (self.writes, self.sent, self.is_open) = (writes, 0, true);
+        (self.wanted, self.error, self.offsets) = (None, None, None);
+    }
+
+    /// Hands the next record of the transaction to the producer, as `record` makes it. False: there is none, or the transaction
+    /// has failed.
+    pub fn send(&mut self, now: Time, record: impl FnOnce(&Write) -> ProducerRecord, net: &mut Endpoint) -> bool {
+        let Some(write) = self.writes.get(self.sent) else { return false };
+        if self.producer.transaction() != Some(TransactionState::Open) {
+            return false;
+        }
+        self.recorder.state().sent_in_transaction(now, self.name, write);
+        let id = self.producer.send(now, record(write), net);
+        if self.sent == 0 {
+            self.first = id;
+        }
+        self.sent += 1;
+        true
+    }
+
+    /// All is sent: commits, with these offsets, or aborts.
+    pub fn end(&mut self, now: Time, end: End, offsets: Option<Offsets>, net: &mut Endpoint) {
+        self.wanted = Some(end);
+        self.offsets = offsets.map(|offsets| (offsets, false));
+        self.advance(now, net);
+    }
+
+    pub fn is_ending(&self) -> bool {
+        self.wanted.is_some()
+    }
+
+    /// Continues with the end of the transaction; tells when and how it has ended.
+    pub fn advance(&mut self, now: Time, net: &mut Endpoint) -> Option<End> {
+        for report in self.producer.take_reports() {
+            if let Outcome::Ok { offset } = report.outcome {
+                self.writes[(report.id.0 - self.first.0) as usize].offset = offset;
+            }
+        }
+        self.producer.take_assigned();
+        self.trace_requests(now);
+        if !self.is_open {
+            return None;
+        }
+        loop {
+            match self.producer.transaction()? {
+                TransactionState::AbortableError(error) => {
+                    self.error.get_or_insert(error);
+                    self.wanted = Some(End::Aborted);
+                    self.end_transaction(now, End::Aborted, net);
+                }
+                TransactionState::Open => match (self.wanted?, &mut self.offsets) {
+                    (End::Committed, Some(((group, offsets), is_sent @ false))) => {
+                        *is_sent = true;
+                        let (group, offsets) = (group.clone(), offsets.clone());
+                        self.producer.send_offsets_to_transaction(now, group, offsets, net);
+                    }
+                    (end, _) => self.end_transaction(now, end, net),
+                },
+                TransactionState::Ready => {
+                    let end = self.wanted?;
+                    self.conclude(now);
+                    return Some(end);
+                }
+                // The end of the last transaction brings a new epoch.
+                TransactionState::Initializing | TransactionState::SendingOffsets | TransactionState::Ending => {
+                    return None;
+                }
+                TransactionState::FatalError(_) => {
+                    self.conclude(now);
+                    return None;
+                }
+            }
+        }
+    }
+
+    fn end_transaction(&mut self, now: Time, end: End, net: &mut Endpoint) {
+        let (is_commit, call) = match end {
+            End::Committed => (true, TransactionCall::Commit),
+            End::Aborted => (false, TransactionCall::Abort),
+        };
+        self.trace(now, call);
+        self.producer.end_transaction(now, is_commit, net);
+        self.trace_requests(now);
+    }
+
+    /// Writes what the producer has sent into the trace, so that the judge knows the batch of each record.
+    fn trace_requests(&mut self, now: Time) {
+        let value_of = |id: RecordId| Some(self.writes.get(id.0.checked_sub(self.first.0)? as usize)?.sent.value);
+        for attempt in self.producer.take_attempts() {
+            let mut state = self.recorder.state();
+            // A member writes values in any order, so their sequences say nothing.
+            let what = trace_of(attempt, false, value_of, &mut state);
+            state.push(now, self.name, what);
+        }
+        let was_sent = std::mem::replace(&mut self.is_commit_sent, self.producer.may_have_committed());
+        if self.is_commit_sent && !was_sent {
+            self.trace(now, TransactionCall::CommitSent);
+        }
+    }
+
+    fn trace(&self, now: Time, call: TransactionCall) {
+        self.recorder.state().push(now, self.name, TraceKind::Transaction { id: self.id, call });
+    }
+
+    /// Writes the end of the open transaction into the history.
+    fn conclude(&mut self, now: Time) {
+        self.is_open = false;
+        let fatal = self.fatal_error();
+        let told = match (self.wanted.take(), fatal.or(self.error)) {
+            (Some(End::Committed), None) => (EventType::Ok, None),
+            // The request to commit was sent, and its response never came.
+            (_, Some(error)) if self.may_have_committed() => (EventType::Info, Some(error.to_string())),
+            (_, Some(error)) => (EventType::Fail, Some(error.to_string())),
+            (_, None) => (EventType::Fail, Some(ABORTED.to_owned())),
+        };
+        self.record_end(now, told);
+    }
+
+    /// Writes the transaction into the history, with its polls between its sends.
+    fn record_end(&mut self, now: Time, told: (EventType, Option<String>)) {
+        let is_committed = told.0 == EventType::Ok;
+        let mut state = self.recorder.state();
+        state.transaction_ended(now, self.name, self.process, told, (&self.writes, self.sent));
+        let Some(Value::Ops(ops)) = state.history.last_mut().and_then(|event| event.value.as_mut()) else { return };
+        let Some(Reader { consumer, polls }) = &mut self.reader else { return };
+        for (sends_before, polled) in polls.drain(..).rev() {
+            // The next transaction reads again what an aborted one has read.
+            for (partition, offset, _) in polled.iter().rev().filter(|_| !is_committed) {
+                consumer.seek(&partition.plain(), *offset);
+            }
+            let mut records = Records::new();
+            for (partition, offset, value) in polled {
+                records.entry(partition.name).or_default().push((Some(offset.0), value));
+            }
+            ops.insert(sends_before, MicroOp::Poll { records });
+        }
+    }
+
+    /// Polls a topic as a part of the open transaction. `new` makes the consumer for the first poll.
+    fn poll(&mut self, now: Time, topic: &str, new: impl FnOnce() -> Consumer, net: &mut Endpoint) {
+        let Reader { consumer, polls } = self.reader.get_or_insert_with(|| {
+            let (mut consumer, partitions) = (new(), self.recorder.state().ghost.partitions_of(topic));
+            consumer.assign(partitions, net);
+            Reader { consumer, polls: Vec::new() }
+        });
+        let records = consumer.poll(now, net).into_iter();
+        polls.push((self.sent, records.map(|record| into_value(record, &self.recorder.state().topics)).collect()));
+        trace_mishaps(now, self.name, consumer, &self.recorder);
+    }
+
+    /// The program is gone, and leaves its transaction as it is.
+    pub fn crash(&mut self, now: Time) {
+        if !std::mem::take(&mut self.is_open) {
+            return;
+        }
+        let kind = if self.may_have_committed() { EventType::Info } else { EventType::Fail };
+        let told = (kind, Some(ABANDONED.to_owned()));
+        self.record_end(now, told);
+    }
+
+    pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
+        self.reader.as_mut().is_some_and(|reader| reader.consumer.on_event(event, net))
+            || self.producer.on_event(event, net)
+    }
+
+    pub fn on_timer(&mut self, net: &mut Endpoint) {
+        self.producer.on_timer(net);
+        self.reader.iter_mut().for_each(|reader| reader.consumer.on_timer(net));
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.producer.deadline(), self.reader.as_ref().and_then(|reader| reader.consumer.deadline())])
+    }
+}
+
+/// A produce workload whose producer has a `transactional.id`.
+pub struct TransactionalProcess {
+    spec: ProduceSpec,
+    /// Others have the same `transactional.id`: a producer that is fenced stays away.
+    shares_id: bool,
+    world: World,
+    recorder: Recorder,
+    bootstrap: Vec<HostPort>,
+    writer: Writer,
+    started_at: Time,
+    arrivals: Arrivals,
+    /// Records handed to the producer, in transactions that have ended or not.
+    sent: u64,
+    transactions: u64,
+    back_at: Option<Time>,
+    finished: bool,
+}
+
+impl TransactionalProcess {
+    pub fn new(
+        world: World,
+        (spec, shares_id): (ProduceSpec, bool),
+        bootstrap: Vec<HostPort>,
+        recorder: Recorder,
+    ) -> TransactionalProcess {
+        let writer = Writer::new(&world, spec.name, spec.config.clone(), bootstrap.clone(), recorder.clone());
+        TransactionalProcess {
+            arrivals: Arrivals::new(&spec.load, &world),
+            spec,
+            shares_id,
+            started_at: world.now(),
+            world,
+            recorder,
+            bootstrap,
+            writer,
+            sent: 0,
+            transactions: 0,
+            back_at: None,
+            finished: false,
+        }
+    }
+
+    fn due(&self) -> Time {
+        self.arrivals.due(self.sent)
+    }
+
+    fn exits_at(&self) -> Option<Time> {
+        self.spec.load.exits_after.map(|after| self.started_at + after).filter(|_| !self.finished)
+    }
+
+    /// The records of the next transaction, over all partitions in turn.
+    fn next_writes(&self, now: Time) -> Vec<Write> {
+        let partitions = self.recorder.state().ghost.partitions_of(self.spec.topic.as_str());
+        let left = self.spec.load.records - self.sent;
+        let write = |number: u64| {
+            // Those of one key go to one partition.
+            let turn = self.spec.load.keys.map_or(number, |keys| number % keys);
+            Write::new(self.spec.record(number, now), partitions[(turn % partitions.len() as u64) as usize])
+        };
+        (self.sent..self.sent + left.min(self.spec.load.transaction)).map(write).collect()
+    }
+
+    fn poll_if_due(&mut self, now: Time, net: &mut Endpoint) {
+        if !self.spec.load.polls.is_some_and(|every| self.writer.sent.is_multiple_of(every)) {
+            return;
+        }
+        let config = || ConsumerConfig {
+            client_id: self.spec.name.to_string(),
+            auto_offset_reset: OffsetReset::Earliest,
+            isolation_level: Isolation::ReadCommitted,
+            defects: self.spec.config.defects,
+            ..ConsumerConfig::default()
+        };
+        let new = || Consumer::new(&self.world, config(), self.bootstrap.clone());
+        self.writer.poll(now, self.spec.topic.as_str(), new, net);
+    }
+
+    fn finish(&mut self) {
+        self.finished = true;
+        self.recorder.state().busy.retain(|name| *name != self.spec.name);
+        self.recorder.notify();
+    }
+
+    fn step(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        if self.finished {
+            return;
+        }
+        if self.exits_at().is_some_and(|at| at <= now) {
+            self.writer.crash(now);
+            return self.finish();
+        }
+        if self.back_at.is_some_and(|at| at <= now) {
+            self.back_at = None;
+            let (config, bootstrap) = (self.spec.config.clone(), self.bootstrap.clone());
+            self.writer = Writer::new(&self.world, self.spec.name, config, bootstrap, self.recorder.clone());
+            self.writer.start(now, net);
+        }
+        if self.back_at.is_some() {
+            return;
+        }
+        loop {
+            let stops = self.recorder.state().stop_sending;
+            if self.writer.advance(now, net).is_some() {
+                self.recorder.notify();
+            }
+            if let Some(error) = self.writer.fatal_error() {
+                let is_fenced = error == ClientError::Broker(ErrorCode::ProducerFenced);
+                if stops || (is_fenced && self.shares_id) {
+                    return self.finish();
+                }
+                self.back_at = Some(now + RESTART);
+                return;
+            }
+            if self.writer.is_open {
+                if self.writer.is_ending() {
+                    return;
+                }
+                if self.writer.sent == self.writer.writes.len() {
+                    let is_aborted =
+                        self.spec.load.aborts.is_some_and(|every| self.transactions.is_multiple_of(every.max(1)));
+                    let end = if is_aborted { End::Aborted } else { End::Committed };
+                    self.writer.end(now, end, None, net);
+                    continue;
+                }
+                if self.due() > now && !stops {
+                    return;
+                }
+                let (spec, world) = (&self.spec, &self.world);
+                let record = |write: &Write| spec.produced(&write.sent, Some(write.partition.partition), world);
+                if self.writer.send(now, record, net) {
+                    self.sent += 1;
+                    self.arrivals.draw_next();
+                    self.poll_if_due(now, net);
+                }
+            } else if self.writer.producer.transaction() == Some(TransactionState::Initializing) {
+                // `initTransactions` blocks the application, so it cannot end meanwhile.
+                return;
+            } else if stops || self.sent >= self.spec.load.records {
+                return self.finish();
+            } else if self.writer.is_ready() && self.due() <= now {
+                self.transactions += 1;
+                self.writer.begin(now, self.next_writes(now));
+            } else {
+                return;
+            }
+        }
+    }
+}
+
+impl Process for TransactionalProcess {
+    fn start(&mut self, net: &mut Endpoint) {
+        self.writer.start(self.world.now(), net);
+        self.step(net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        self.writer.on_event(&mut event, net);
+        self.step(net);
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        self.writer.on_timer(net);
+        self.step(net);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        if self.back_at.is_some() {
+            return Time::earliest([self.back_at, self.exits_at()]);
+        }
+        let is_sending = !self.writer.is_ending() && self.sent < self.spec.load.records;
+        let next = (is_sending && (self.writer.is_open || self.writer.is_ready())).then(|| self.due());
+        Time::earliest([self.writer.deadline(), next, self.exits_at()])
+    }
+
+    fn is_finished(&self) -> bool {
+        self.finished
+    }
+}

@@ -1,0 +1,711 @@
+//! The clients of a run as processes: a producer that sends unique values, a consumer with assigned
+//! partitions, the final reader. They drive the product's clients and write the history.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_client::{
+    Attempt, ClientError, Consumer, ConsumerRecord, LookupId, Outcome, PositionReset, Producer, ProducerRecord,
+    RecordHeader, RecordId,
+};
+use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
+use faultline_protocol::{ErrorCode, Offset, TopicPartition};
+use faultline_scenario::{ProduceLoad, Rate, ValueFormat};
+use faultline_trace::TraceKind;
+use faultline_trace::breach::Breach;
+use faultline_trace::outcome::EXITED;
+use faultline_world::name::Name;
+use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
+use kafka_protocol::messages::TopicName;
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::ghost::waiting::Standstill;
+use super::recorder::{ProcessId, Recorder, RunState, Sent};
+use super::topics::Topics;
+
+/// Values of producer n start at (n - 1) * this, so that they are unique per partition and readable.
+const VALUES_PER_PRODUCER: u64 = 1_000_000;
+
+/// What a produce workload sends.
+#[derive(Clone, Debug)]
+pub struct ProduceSpec {
+    pub name: Name,
+    /// 1-based: which producer of the scenario this is.
+    pub number: u64,
+    pub topic: TopicName,
+    pub load: ProduceLoad,
+    pub config: ProducerConfig,
+}
+
+/// Records waiting for an outcome, at most, when a workload sends as fast as it can.
+const OUTSTANDING_MAX: usize = 1_000;
+
+/// Records without an outcome. Their ids count up, and they end nearly in order.
+#[derive(Default)]
+struct Outstanding {
+    /// The id of the first of `records`.
+    first: u64,
+    /// `None`: ended.
+    records: VecDeque<Option<SentRecord>>,
+    count: usize,
+}
+
+/// What was sent, the process that sent it, its partition once that is chosen.
+type SentRecord = (Sent, ProcessId, Option<TopicPartition>);
+
+impl Outstanding {
+    fn place(&self, id: RecordId) -> Option<usize> {
+        usize::try_from(id.0.checked_sub(self.first)?).ok()
+    }
+
+    fn push(&mut self, id: RecordId, record: SentRecord) {
+        if self.records.is_empty() {
+            self.first = id.0;
+        }
+        debug_assert_eq!(self.place(id), Some(self.records.len()), "ids count up");
+        self.records.push_back(Some(record));
+        self.count += 1;
+    }
+
+    fn get(&self, id: RecordId) -> Option<&SentRecord> {
+        self.records.get(self.place(id)?)?.as_ref()
+    }
+
+    fn get_mut(&mut self, id: RecordId) -> Option<&mut SentRecord> {
+        let place = self.place(id)?;
+        self.records.get_mut(place)?.as_mut()
+    }
+
+    fn remove(&mut self, id: RecordId) -> Option<SentRecord> {
+        let place = self.place(id)?;
+        let record = self.records.get_mut(place)?.take()?;
+        self.count -= 1;
+        while let Some(None) = self.records.front() {
+            self.records.pop_front();
+            self.first += 1;
+        }
+        Some(record)
+    }
+}
+
+impl ProduceSpec {
+    /// Its record of this number, from 0 on. Keys take turns.
+    pub(super) fn record(&self, number: u64, at: Time) -> Sent {
+        let ProduceLoad { keys, key_prefix, tombstones, .. } = &self.load;
+        let keys = keys.map(|keys| keys.max(1));
+        // The key's records so far, this one included.
+        let turn = keys.map_or(0, |keys| number / keys + 1);
+        Sent {
+            at,
+            value: (self.number - 1) * VALUES_PER_PRODUCER + number,
+            record_key: keys.map(|keys| format!("{key_prefix}{}", number % keys)),
+            tombstone: tombstones.is_some_and(|every| turn % every.max(1) == 0),
+        }
+    }
+
+    /// A record as its producer gets it.
+    pub(super) fn produced(&self, sent: &Sent, partition: Option<i32>, world: &World) -> ProducerRecord {
+        let value = match self.load.format {
+            ValueFormat::Number => payload(sent.value, self.load.value_bytes),
+            ValueFormat::Json => sample(sent.value, world.wall_clock_ms()),
+        };
+        let (value, headers) =
+            if sent.tombstone { (None, vec![number_header(value)]) } else { (Some(value), Vec::new()) };
+        let offset = self.load.timestamp_offset_ms;
+        ProducerRecord {
+            topic: self.topic.clone(),
+            partition,
+            key: sent.record_key.clone().map(Bytes::from),
+            value,
+            headers,
+            // Without one it is the producer's own clock.
+            timestamp_ms: (offset != 0).then(|| world.wall_clock_ms().saturating_add(offset)),
+        }
+    }
+
+    /// What the producer's rules say of records that it gave up at one moment. It retries until `delivery.timeout.ms` is over
+    /// (KIP-91), or waits for metadata and memory until `max.block.ms` is. A batch is as old as its first record. And an
+    /// idempotent producer never sends a sequence that its leader has to refuse.
+    fn note_early_ends(&self, state: &mut RunState, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
+        const RETRIES_MAX: u32 = i32::MAX.unsigned_abs();
+        let ProducerConfig { acks, retries, delivery_timeout, max_block, .. } = self.config;
+        if acks == Acks::Zero {
+            return;
+        }
+        let is_refused = |error: &ClientError| {
+            matches!(error, ClientError::Broker(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId))
+        };
+        let may_go_on = |error: &ClientError| match error {
+            ClientError::Broker(code) => code.is_retriable(),
+            ClientError::Timeout | ClientError::BufferExhausted => retries > 0,
+            ClientError::RecordTooLarge | ClientError::TransactionAborted | ClientError::Closed => false,
+        };
+        // Records of one batch may have been sent before and after their topic was recreated.
+        for of_partition in ended.chunk_by(|a, b| a.0.plain() == b.0.plain()) {
+            let (partition, first_sent, error) =
+                of_partition.iter().min_by_key(|(_, sent, _)| *sent).expect("not empty");
+            let waited = now.since(*first_sent);
+            let is_early = retries == RETRIES_MAX && waited < delivery_timeout.min(max_block);
+            let (producer, records, ms) = (self.name, of_partition.len(), waited.as_millis() as u64);
+            let breach = match error {
+                error if is_refused(error) && retries == RETRIES_MAX => {
+                    Breach::SequenceRefused { producer, records, ms, error: error.to_string() }
+                }
+                error if may_go_on(error) && is_early => {
+                    Breach::GaveUpEarly { producer, records, ms, error: error.to_string() }
+                }
+                ClientError::Timeout => {
+                    state.timed_out.push((*partition, *first_sent, now));
+                    continue;
+                }
+                _ => continue,
+            };
+            state.ghost.violate(now, partition, breach);
+        }
+    }
+}
+
+/// When the records of a producer are due.
+pub(super) struct Arrivals {
+    /// `None`: all at once.
+    rate: Option<Rate>,
+    /// They come independently of each other.
+    is_random: bool,
+    started_at: Time,
+    /// When the next record is due, if they come at random.
+    next_at: Time,
+    rng: Rng,
+}
+
+impl Arrivals {
+    pub fn new(load: &ProduceLoad, world: &World) -> Arrivals {
+        let (now, rng) = (world.now(), world.rng("arrivals"));
+        Arrivals { rate: load.rate, is_random: load.random_arrivals, started_at: now, next_at: now, rng }
+    }
+
+    /// When record number `n`, the next one, is due.
+    pub fn due(&self, n: u64) -> Time {
+        match self.rate {
+            Some(_) if self.is_random => self.next_at,
+            Some(rate) => self.started_at + rate.due(n),
+            None => self.started_at,
+        }
+    }
+
+    /// Records that come independently of each other are exponentially distributed times apart.
+    pub fn draw_next(&mut self) {
+        if let Some(rate) = self.rate.filter(|_| self.is_random) {
+            let mean = rate.due(1).as_secs_f64();
+            let share: f64 = self.rng.random();
+            self.next_at += Duration::from_secs_f64(-(1.0 - share).ln() * mean);
+        }
+    }
+}
+
+pub struct ProduceProcess {
+    spec: ProduceSpec,
+    world: World,
+    recorder: Recorder,
+    producer: Producer,
+    process: ProcessId,
+    started_at: Time,
+    arrivals: Arrivals,
+    sent: u64,
+    finished: bool,
+    outstanding: Outstanding,
+}
+
+impl ProduceProcess {
+    pub fn new(world: World, spec: ProduceSpec, bootstrap: Vec<HostPort>, recorder: Recorder) -> ProduceProcess {
+        let producer = Producer::new(&world, spec.config.clone(), bootstrap);
+        let started_at = world.now();
+        let process = recorder.new_process(started_at, spec.name);
+        ProduceProcess {
+            arrivals: Arrivals::new(&spec.load, &world),
+            spec,
+            world,
+            recorder,
+            producer,
+            process,
+            started_at,
+            sent: 0,
+            finished: false,
+            outstanding: Outstanding::default(),
+        }
+    }
+
+    /// The program ends without `flush()` or `close()`: nobody hears of what has no response yet.
+    fn exit(&mut self, now: Time) {
+        let mut state = self.recorder.state();
+        for (sent, process, partition) in std::mem::take(&mut self.outstanding).records.into_iter().flatten() {
+            let is_new = partition.is_none();
+            let partition = partition.unwrap_or_else(|| TopicPartition::new(&self.spec.topic, 0));
+            if is_new {
+                state.send_invoked(now, self.spec.name, process, &partition, &sent);
+            }
+            state.send_lost_contact(now, self.spec.name, process, &partition, &sent, EXITED, false);
+        }
+        drop(state);
+        self.spec.load.records = self.sent;
+    }
+
+    fn exits_at(&self) -> Option<Time> {
+        self.spec.load.exits_after.map(|after| self.started_at + after).filter(|_| !self.finished)
+    }
+
+    fn wants_to_send(&self) -> bool {
+        let ProduceLoad { records, rate, .. } = &self.spec.load;
+        self.sent < *records && (rate.is_some() || self.outstanding.count < OUTSTANDING_MAX)
+    }
+
+    fn step(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        if self.recorder.state().stop_sending {
+            self.spec.load.records = self.sent;
+        }
+        while self.wants_to_send() && self.arrivals.due(self.sent) <= now {
+            let sent = self.spec.record(self.sent, now);
+            let record = self.spec.produced(&sent, None, &self.world);
+            let id = self.producer.send(now, record, net);
+            self.outstanding.push(id, (sent, self.process, None));
+            self.sent += 1;
+            self.arrivals.draw_next();
+        }
+        self.record_outcomes(now);
+        if self.exits_at().is_some_and(|at| at <= now) {
+            self.exit(now);
+        }
+        if self.sent >= self.spec.load.records && self.outstanding.count == 0 && !self.finished {
+            self.finished = true;
+            self.recorder.state().busy.retain(|name| *name != self.spec.name);
+            self.recorder.notify();
+        }
+    }
+
+    fn record_outcomes(&mut self, now: Time) {
+        let machine = self.spec.name;
+        let mut state = self.recorder.state();
+        for (id, partition) in self.producer.take_assigned() {
+            let partition = state.topics.latest(partition);
+            if let Some((sent, process, chosen)) = self.outstanding.get_mut(id) {
+                state.check_key(now, machine, &partition, sent);
+                state.send_invoked(now, machine, *process, &partition, sent);
+                *chosen = Some(partition);
+            }
+        }
+        for mut attempt in self.producer.take_attempts() {
+            if state.topics.has_successors() {
+                follow_topic(now, machine, &mut attempt, &mut self.outstanding, &mut state);
+            }
+            let value_of = |id| self.outstanding.get(id).map(|(sent, ..)| sent.value);
+            let what = trace_of(attempt, self.spec.config.enable_idempotence, value_of, &mut state);
+            state.push(now, machine, what);
+        }
+        let mut is_awaited = false;
+        let mut unknown = false;
+        let mut ended = Vec::new();
+        for report in self.producer.take_reports() {
+            let Some((sent, process, chosen)) = self.outstanding.remove(report.id) else { continue };
+            let partition = match chosen {
+                Some(partition) => partition,
+                None => {
+                    // It failed before a partition was chosen: the topic's metadata never came.
+                    let partition = state.topics.latest(TopicPartition::new(&self.spec.topic, 0));
+                    state.send_invoked(now, machine, process, &partition, &sent);
+                    partition
+                }
+            };
+            match report.outcome {
+                Outcome::Ok { offset } => {
+                    is_awaited = !state.ignores_progress;
+                    let is_promise = self.spec.config.acks != Acks::Zero;
+                    state.send_acked(now, machine, process, &partition, &sent, offset, is_promise);
+                }
+                Outcome::Failed { error } => {
+                    ended.push((partition, sent.at, error));
+                    state.send_lost_contact(now, machine, process, &partition, &sent, &error.to_string(), true);
+                }
+                Outcome::Unknown { error } => {
+                    ended.push((partition, sent.at, error));
+                    unknown |= process == self.process;
+                    state.send_lost_contact(now, machine, process, &partition, &sent, &error.to_string(), false);
+                }
+            }
+        }
+        self.spec.note_early_ends(&mut state, now, &ended);
+        drop(state);
+        if unknown {
+            self.process = self.recorder.new_process(now, self.spec.name);
+        }
+        if is_awaited {
+            self.recorder.notify();
+        }
+    }
+}
+
+impl Process for ProduceProcess {
+    fn start(&mut self, net: &mut Endpoint) {
+        self.step(net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        self.producer.on_event(&mut event, net);
+        self.step(net);
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        self.producer.on_timer(net);
+        self.step(net);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        let next_record = self.wants_to_send().then(|| self.arrivals.due(self.sent));
+        Time::earliest([Time::earliest([self.producer.deadline(), next_record]), self.exits_at()])
+    }
+
+    fn is_finished(&self) -> bool {
+        self.finished
+    }
+}
+
+/// Notes for which topic of its name a batch is sent, and that its records go there now.
+#[cold]
+fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &mut Outstanding, state: &mut RunState) {
+    match attempt {
+        Attempt::Sent { partition, topic_id, ids, maybe_appended, .. } => {
+            *partition = state.topics.with_id(*partition, *topic_id);
+            for id in ids {
+                let Some((sent, process, Some(chosen))) = outstanding.get_mut(*id) else { continue };
+                let before = std::mem::replace(chosen, *partition);
+                if before != *partition {
+                    state.push(now, machine, TraceKind::Sent { partition: partition.name, value: sent.value });
+                    state.sent_again(*process, sent, (&before, partition), *maybe_appended);
+                }
+            }
+        }
+        Attempt::Failed { partition, .. } => *partition = state.topics.latest(*partition),
+    }
+}
+
+/// An attempt with the values in it instead of the client's record numbers. A record that was given up while its
+/// batch waited for a response is in no list any more.
+pub(super) fn trace_of(
+    attempt: Attempt,
+    is_idempotent: bool,
+    value_of: impl Fn(RecordId) -> Option<u64>,
+    state: &mut RunState,
+) -> TraceKind {
+    match attempt {
+        Attempt::Sent { partition, crc, ids, number, broker, restated, topic_id: _, maybe_appended: _ } => {
+            let values: SmallVec<[u64; 2]> = ids.iter().copied().filter_map(value_of).collect();
+            if let Some(first) = values.first().filter(|_| is_idempotent) {
+                state.ghost.batch_sent(&partition, crc, *first);
+            }
+            TraceKind::BatchSent { partition: partition.name, crc, values, attempt: number, broker, restated }
+        }
+        Attempt::Failed { partition, crc, number, error } => {
+            let (partition, error) = (partition.name, error.to_string());
+            TraceKind::BatchRetried { partition, crc, attempt: number, error }
+        }
+    }
+}
+
+/// The value as decimal text, padded with spaces to `bytes`.
+pub(super) fn payload(value: u64, bytes: usize) -> Bytes {
+    let digits = value.to_string();
+    let bytes = bytes.max(digits.len());
+    let mut text = Vec::with_capacity(bytes);
+    text.extend_from_slice(digits.as_bytes());
+    text.resize(bytes, b' ');
+    Bytes::from(text)
+}
+
+/// The record of the sample application that everybody starts with.
+#[derive(Serialize, Deserialize)]
+struct Sample {
+    id: u64,
+    /// 1 to 100.
+    value: u64,
+    timestamp: i64,
+}
+
+fn sample(id: u64, timestamp: i64) -> Bytes {
+    let sample = Sample { id, value: sample_value(id), timestamp };
+    Bytes::from(serde_json::to_vec(&sample).expect("numbers are JSON"))
+}
+
+/// The value of JSON record `id`: 1 to 100, all over the place, and known to the checker.
+pub(super) fn sample_value(id: u64) -> u64 {
+    1 + xxh3_64(&id.to_le_bytes()) % 100
+}
+
+/// The value in a JSON record.
+pub(super) fn sample_of(record: &ConsumerRecord) -> Option<u64> {
+    Some(serde_json::from_slice::<Sample>(record.value.as_ref()?).ok()?.value)
+}
+
+/// A tombstone has no value, so its identity in the history travels in a header.
+const NUMBER_HEADER: &str = "value";
+
+fn number_header(value: Bytes) -> RecordHeader {
+    RecordHeader { key: StrBytes::from_static_str(NUMBER_HEADER), value: Some(value) }
+}
+
+/// The value in a payload; foreign bytes are kept as text, so that a checker can call them phantoms.
+fn parse_payload(payload: Option<&Bytes>) -> Json {
+    let Some(payload) = payload else { return Json::Null };
+    let number = std::str::from_utf8(without_padding(payload)).ok().and_then(|text| text.parse::<u64>().ok());
+    let id = || serde_json::from_slice::<Sample>(payload).ok().map(|sample| sample.id);
+    number.or_else(id).map_or_else(|| Json::from(String::from_utf8_lossy(payload)), Json::from)
+}
+
+/// What tells a record from others in the history, whatever its payload is: its number, or one made from its text.
+#[cfg(feature = "programs")]
+pub(super) fn value_of(payload: Option<&Bytes>) -> u64 {
+    number_of(&parse_payload(payload))
+}
+
+/// The same, of a payload that was parsed. JSON keeps whole numbers up to 53 bits.
+pub(super) fn number_of(value: &Json) -> u64 {
+    value.as_u64().unwrap_or_else(|| xxh3_64(value.as_str().unwrap_or_default().as_bytes()) >> 11)
+}
+
+/// `value` padded, or all that trimming leaves of other payloads: padding is long, and compared faster than trimmed.
+fn without_padding(payload: &[u8]) -> &[u8] {
+    const PADDING: [u8; 1024] = [b' '; 1024];
+    let digits = payload.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let (value, padding) = payload.split_at(digits);
+    if padding.chunks(PADDING.len()).all(|chunk| *chunk == PADDING[..chunk.len()]) {
+        value
+    } else {
+        payload.trim_ascii_end()
+    }
+}
+
+/// A consumer with assigned partitions that polls for as long as the run lasts.
+pub struct ConsumeProcess {
+    world: World,
+    recorder: Recorder,
+    name: Name,
+    consumer: Consumer,
+    process: ProcessId,
+    partitions: Vec<TopicPartition>,
+    /// For each partition, its position and since when the consumer has had it.
+    stands: Vec<Option<(Offset, Time)>>,
+    /// The final reader: where each partition must be read up to, once known, that is not.
+    until: Option<BTreeMap<TopicPartition, Option<Offset>>>,
+    /// Whose ends it has asked for.
+    asked: BTreeMap<LookupId, Vec<TopicPartition>>,
+    finished: bool,
+}
+
+impl ConsumeProcess {
+    pub fn new(
+        world: World,
+        name: Name,
+        partitions: Vec<TopicPartition>,
+        config: ConsumerConfig,
+        bootstrap: Vec<HostPort>,
+        recorder: Recorder,
+    ) -> ConsumeProcess {
+        let consumer = Consumer::new(&world, config, bootstrap);
+        let process = recorder.new_process(world.now(), name);
+        let (asked, stands) = (BTreeMap::new(), vec![None; partitions.len()]);
+        ConsumeProcess {
+            world,
+            recorder,
+            name,
+            consumer,
+            process,
+            partitions,
+            stands,
+            until: None,
+            asked,
+            finished: false,
+        }
+    }
+
+    /// A consumer that reads every partition from its beginning to its end, and then exits.
+    pub fn final_reader(
+        world: World,
+        name: &str,
+        (partitions, has_transactions): (Vec<TopicPartition>, bool),
+        bootstrap: Vec<HostPort>,
+        recorder: Recorder,
+    ) -> ConsumeProcess {
+        // Retention may overtake it: it continues where the log begins now.
+        let auto_offset_reset = OffsetReset::Earliest;
+        let isolation_level = if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let client_id = name.to_owned();
+        let config = ConsumerConfig { client_id, auto_offset_reset, isolation_level, ..ConsumerConfig::default() };
+        // A broker would tell of the last stable offset, and hide what an endless transaction holds back.
+        let end = |partition: &TopicPartition| {
+            let state = recorder.state();
+            // Seen from outside, all replicas have a record a moment before their leader knows it.
+            (has_transactions || state.ghost.is_outside)
+                .then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
+        };
+        let until = partitions.iter().map(|p| (*p, end(p))).collect();
+        let reader = ConsumeProcess::new(world, Name::of(name), partitions, config, bootstrap, recorder);
+        ConsumeProcess { until: Some(until), ..reader }
+    }
+
+    fn step(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        loop {
+            let records = self.consumer.poll(now, net);
+            if !records.is_empty() {
+                if self.until.is_some() {
+                    self.recorder.state().note_contents(&records);
+                }
+                let mut state = self.recorder.state();
+                let records: Vec<(TopicPartition, Offset, Json)> =
+                    records.into_iter().map(|record| into_value(record, &state.topics)).collect();
+                state.polled(now, self.process, &records);
+            }
+            if !self.consumer.has_fetched() {
+                break;
+            }
+        }
+        trace_mishaps(now, self.name, &mut self.consumer, &self.recorder);
+        if self.until.is_none() {
+            self.note_positions(now);
+        }
+        if let Some(until) = &mut self.until {
+            let mut unanswered = Vec::new();
+            for lookup in self.consumer.take_lookups() {
+                let asked = self.asked.remove(&lookup.id).unwrap_or_default();
+                match lookup.result {
+                    Ok(ends) => {
+                        for (partition, end) in ends {
+                            until.entry(partition).and_modify(|known| *known = Some(end));
+                        }
+                    }
+                    Err(_) => unanswered.extend(asked),
+                }
+            }
+            // One that does not know its end holds up all that are asked for with it.
+            for partition in unanswered {
+                let id = self.consumer.end_offsets(now, std::slice::from_ref(&partition), net);
+                self.asked.insert(id, vec![partition]);
+            }
+            let (consumer, state) = (&self.consumer, self.recorder.state());
+            let read: Vec<TopicPartition> = until
+                .extract_if(.., |partition, end| {
+                    let position = consumer.position(partition);
+                    let latest = state.topics.latest(*partition);
+                    let is_read = |end, at| at >= end || state.ghost.has_nothing_from(&latest, at);
+                    end.zip(position).is_some_and(|(end, at)| is_read(end, at))
+                })
+                .map(|(partition, _)| partition)
+                .collect();
+            drop(state);
+            // Nobody waits for more in a partition that is read, while there is some in others.
+            self.consumer.pause(&read);
+            if !read.is_empty() {
+                self.recorder.state().unread = Some(until.keys().cloned().collect());
+                self.recorder.notify();
+            }
+            self.finished = until.is_empty();
+        }
+    }
+}
+
+impl ConsumeProcess {
+    /// Also before the workloads end, because the consumer may then wait for a dead broker and take no step.
+    fn note_positions(&mut self, now: Time) {
+        let mut state = self.recorder.state();
+        for (partition, stands) in self.partitions.iter().zip(&mut self.stands) {
+            let key = (self.name, state.topics.latest(*partition));
+            let position = self.consumer.position(partition);
+            if let Some(next) = position.filter(|next| stands.is_none_or(|(before, _)| before != *next))
+                && let Some((position, from)) = stands.replace((next, now))
+                && now.since(from) > Standstill::SHORTEST
+            {
+                state.standstills.push(Standstill { consumer: self.name, partition: key.1, position, from, to: now });
+            }
+            match position {
+                Some(position) => state.positions.insert(key, position),
+                None if state.groups.has_ended() => None,
+                None => state.positions.remove(&key),
+            };
+        }
+        if state.groups.has_ended() {
+            drop(state);
+            self.recorder.notify();
+        }
+    }
+}
+
+/// Positions that the consumer moved on its own, and what it cannot get past.
+pub(super) fn trace_mishaps(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
+    for PositionReset { partition, from, to, reason } in consumer.take_resets() {
+        let mut state = recorder.state();
+        let partition = state.topics.latest(partition).name;
+        let what = TraceKind::PositionReset { partition, from: from.0, to: to.0, reason };
+        state.push(now, name, what);
+    }
+    for error in consumer.take_errors() {
+        let mut state = recorder.state();
+        let partition = Some(state.topics.latest(error.partition()).name);
+        state.push(now, name, TraceKind::ReadFailed { partition, error: error.to_string() });
+    }
+}
+
+pub(super) fn into_value(record: ConsumerRecord, topics: &Topics) -> (TopicPartition, Offset, Json) {
+    let in_header = || record.headers.iter().find(|header| header.key == *NUMBER_HEADER)?.value.as_ref();
+    let value = parse_payload(record.value.as_ref().or_else(in_header));
+    (topics.of_record(record.partition, record.topic_id, record.offset), record.offset, value)
+}
+
+impl Process for ConsumeProcess {
+    fn start(&mut self, net: &mut Endpoint) {
+        let now = self.world.now();
+        let from_beginning = self.until.is_some();
+        self.consumer.assign(self.partitions.clone(), net);
+        if from_beginning {
+            if self.recorder.state().ghost.is_outside {
+                // The reset that follows is the only sign of deleted records.
+                for partition in &self.partitions {
+                    self.consumer.seek(partition, Offset::ZERO);
+                }
+            } else {
+                self.consumer.seek_to_beginning(&self.partitions);
+            }
+            let is_unknown = |partition: &&TopicPartition| {
+                self.until.as_ref().is_some_and(|until| until.get(*partition).is_some_and(Option::is_none))
+            };
+            let unknown: Vec<TopicPartition> = self.partitions.iter().filter(is_unknown).copied().collect();
+            if !unknown.is_empty() {
+                let id = self.consumer.end_offsets(now, &unknown, net);
+                self.asked.insert(id, unknown);
+            }
+        }
+        self.recorder.state().assigned(now, self.process, &self.partitions, from_beginning);
+        self.step(net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        self.consumer.on_event(&mut event, net);
+        self.step(net);
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        self.consumer.on_timer(net);
+        self.step(net);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.consumer.deadline()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.finished
+    }
+}

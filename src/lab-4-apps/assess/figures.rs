@@ -1,0 +1,165 @@
+//! What came of the runs of one incident under one set of settings.
+
+use std::path::Path;
+
+use faultline_report::{Pauses, RunReport, Share, median};
+use faultline_scenario::Scenario;
+use faultline_trace::outcome::{End, RunOutcome};
+use serde::{Deserialize, Serialize};
+
+/// Fewer runs say too little about pauses and latencies.
+pub const RUNS_MIN: usize = 12;
+
+/// What counts of a run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Run {
+    pub seed: u64,
+    /// Acknowledged records that are gone although nobody deleted them.
+    pub lost: u64,
+    /// Records that the producers reported as failed.
+    pub failed: u64,
+    /// Whether Kafka should not have lost them with these settings.
+    pub is_bug: bool,
+    /// The longest time in which no record could be written.
+    pub pause_ms: u64,
+    /// From the application's send to the acknowledgement.
+    pub p50_us: u64,
+    pub p99_us: u64,
+}
+
+impl Run {
+    /// `None` if it did not reach its end.
+    pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Run> {
+        if outcome.end != End::Complete {
+            return None;
+        }
+        let mut counts = faultline_report::counts(outcome);
+        let mut is_bug = false;
+        // The judge is needed only where records are gone, and takes as long as the run.
+        if counts.lost > 0 {
+            let report = RunReport::of(scenario, variant, outcome);
+            counts.lost = report.destroyed();
+            is_bug = report.has_lost_by_bug();
+        }
+        let latency = faultline_report::produce_latency(&outcome.history);
+        let micros = |ms: Option<f64>| ms.map_or(0, |ms| (ms * 1_000.0).round() as u64);
+        Some(Run {
+            seed: outcome.seed,
+            lost: counts.lost,
+            failed: counts.failed,
+            is_bug,
+            pause_ms: Pauses::of(&outcome.history).longest_ms,
+            p50_us: micros(latency.as_ref().map(|latency| latency.p50)),
+            p99_us: micros(latency.as_ref().map(|latency| latency.p99)),
+        })
+    }
+}
+
+/// How many of the first runs are enough to print the share of those that lose records. `None`: not yet.
+///
+/// It depends on the runs alone, not on the order in which they end, so that a page can be made again.
+pub fn enough(runs: impl Iterator<Item = Run>) -> Option<usize> {
+    let (mut hits, mut count) = (0, 0);
+    for run in runs {
+        count += 1;
+        hits += u64::from(run.lost > 0);
+        if count as usize >= RUNS_MIN && is_narrow(Share::of(hits, count)) {
+            return Some(count as usize);
+        }
+    }
+    None
+}
+
+/// Up to ten points wide where losses are rare, and up to six tenths of the share where they are not.
+fn is_narrow(share: Share) -> bool {
+    let (low, high) = share.interval;
+    high - low <= f64::max(0.1, 0.6 * share.hits as f64 / share.runs as f64)
+}
+
+/// What other settings change in the same incidents: the median over the runs with the same seeds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Difference {
+    pub pause_ms: i64,
+    pub p50_us: i64,
+    pub p99_us: i64,
+}
+
+impl Difference {
+    pub fn between(runs: &[Run], own: &[Run]) -> Difference {
+        let pairs = || own.iter().filter_map(|own| Some((own, runs.iter().find(|run| run.seed == own.seed)?)));
+        let change = |figure: fn(&Run) -> u64| {
+            median(pairs().map(|(own, run)| figure(run).cast_signed() - figure(own).cast_signed())).unwrap_or(0)
+        };
+        Difference {
+            pause_ms: change(|run| run.pause_ms),
+            p50_us: change(|run| run.p50_us),
+            p99_us: change(|run| run.p99_us),
+        }
+    }
+}
+
+/// The sum of many runs.
+#[derive(Clone, Debug, Serialize)]
+pub struct Figures {
+    /// Of the incident and the settings: its scenario file without the ending, and the folder of its worst run.
+    pub name: String,
+    /// Shows the worst run: the one that lost most, or had the longest pause.
+    pub command: String,
+    #[serde(flatten)]
+    pub share: Share,
+    pub most_lost: u64,
+    pub mean_lost: f64,
+    /// Whether Kafka should not have lost any of them with these settings.
+    pub has_bug: bool,
+    /// Of the longest pause of each run.
+    pub pause_median_ms: u64,
+    pub pause_longest_ms: u64,
+    pub mean_pause_ms: f64,
+    /// Medians over the runs.
+    pub p50_us: u64,
+    pub p99_us: u64,
+    /// Records that producers reported as failed, in all runs.
+    pub failed: u64,
+    pub worst_seed: u64,
+    /// Against the user's own settings.
+    pub change: Difference,
+}
+
+impl Figures {
+    /// `directory`: where its scenario file is. `own`: the runs under the user's own settings.
+    pub fn of(name: &str, directory: &Path, runs: &[Run], own: &[Run]) -> Figures {
+        let hits = runs.iter().filter(|run| run.lost > 0).count() as u64;
+        let count = runs.len().max(1) as f64;
+        let of_run = |figure: fn(&Run) -> u64| median(runs.iter().map(figure)).unwrap_or(0);
+        let worst = runs.iter().rev().max_by_key(|run| (run.lost, run.pause_ms, run.failed));
+        let worst_seed = worst.map_or(1, |run| run.seed);
+        let file = directory.join(format!("{name}.toml"));
+        Figures {
+            name: name.to_owned(),
+            command: format!("faultline run {} --seed {worst_seed}", file.display()),
+            share: Share::of(hits, runs.len() as u64),
+            most_lost: runs.iter().map(|run| run.lost).max().unwrap_or(0),
+            mean_lost: runs.iter().map(|run| run.lost).sum::<u64>() as f64 / count,
+            has_bug: runs.iter().any(|run| run.is_bug),
+            pause_median_ms: of_run(|run| run.pause_ms),
+            pause_longest_ms: runs.iter().map(|run| run.pause_ms).max().unwrap_or(0),
+            mean_pause_ms: runs.iter().map(|run| run.pause_ms).sum::<u64>() as f64 / count,
+            p50_us: of_run(|run| run.p50_us),
+            p99_us: of_run(|run| run.p99_us),
+            failed: runs.iter().map(|run| run.failed).sum(),
+            worst_seed,
+            change: Difference::between(runs, own),
+        }
+    }
+
+    /// The share of runs that lose records.
+    pub fn loss(&self) -> f64 {
+        self.share.hits as f64 / self.share.runs.max(1) as f64
+    }
+
+    /// The share of runs that lose records, and its 95 % interval, in percent.
+    pub fn loss_percent(&self) -> [f64; 3] {
+        let (low, high) = self.share.interval;
+        [self.loss(), low, high].map(|share| (share * 100.0).round())
+    }
+}

@@ -1,0 +1,120 @@
+//! The assessment as one self-contained page.
+
+use minijinja::value::Serde;
+use minijinja::{Environment, Value, context};
+use serde::Serialize;
+
+use super::incidents::ROLLING_RESTART;
+use super::text::{added, time};
+use super::{Assessment, Difference, Row};
+
+#[derive(Serialize)]
+struct PageRow<'a> {
+    row: &'a Row,
+    cells: Vec<PageCell<'a>>,
+}
+
+#[derive(Serialize)]
+struct PageCell<'a> {
+    class: &'static str,
+    /// In how many runs records were lost, and how certain that is.
+    loss: [String; 2],
+    pause: String,
+    /// How long no record could be written.
+    waits: String,
+    p50: String,
+    p99: String,
+    /// Against the user's settings: pause, median and 99th percentile.
+    changes: [String; 3],
+    is_changed: bool,
+    command: &'a str,
+    /// The page of its worst run, if records were lost.
+    page: Option<String>,
+}
+
+impl Assessment {
+    /// What the safer settings cost, in two sentences: on an ordinary day, and in the incident where it is most.
+    fn price(&self) -> String {
+        let change = |row: &Row| row.cells[1].change;
+        let day = self.incidents.iter().find(|row| row.is_quiet()).map_or(0, |row| change(row).p99_us);
+        let day = match day {
+            1.. => format!("On an ordinary day, p99 is {} longer.", time(day.unsigned_abs())),
+            _ => "On an ordinary day, safety costs nothing.".to_owned(),
+        };
+        let worst = self.incidents.iter().max_by_key(|row| change(row).pause_ms);
+        if self.settings[1].changes.iter().any(|(key, _)| *key == "min.insync.replicas") {
+            return format!("{day} But nothing can be written for as long as only one replica is in sync.");
+        }
+        match worst.filter(|row| change(row).pause_ms > 0) {
+            Some(row) => {
+                let longer = time(change(row).pause_ms.unsigned_abs() * 1_000);
+                format!("{day} When {}, writes stop {longer} longer.", row.title)
+            }
+            None => format!("{day} No incident stops writes for longer."),
+        }
+    }
+
+    /// `command`: makes the page again.
+    ///
+    /// # Errors
+    /// None, as long as the template fits.
+    pub fn page(&self, command: &str) -> Result<String, minijinja::Error> {
+        let rows: Vec<PageRow<'_>> = self.incidents.iter().map(page_row).collect();
+        let (quiet, mut rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|page| page.row.is_quiet());
+        // What loses records with the user's settings comes first.
+        rows.sort_by_key(|page| page.row.cells[0].most_lost == 0);
+        let labels: Vec<String> = self.settings.iter().map(|settings| settings.text()).collect();
+        let years: Vec<[String; 4]> = self.year.iter().map(|year| year.texts()).collect();
+        // For the script that adds up another year.
+        let data = serde_json::to_string(&self.incidents).expect("figures are finite").replace('<', "\\u003c");
+        let mut environment = Environment::new();
+        environment.add_template("assess.html", include_str!("assess.html"))?;
+        environment.get_template("assess.html")?.render(context! {
+            palette => include_str!("../../lab-3-report/templates/palette.css").trim_end(),
+            assessment => Value::from(Serde(self)),
+            rows => Value::from(Serde(rows)),
+            quiet => Value::from(Serde(quiet)),
+            restart => self.incidents.iter().find(|row| row.name == ROLLING_RESTART).map(|row| row.cells[0].name.as_str()),
+            price => self.price(),
+            is_loss => self.year[0].losses > 0.0,
+            labels, years, data, command,
+        })
+    }
+}
+
+fn loss(cell: &super::Figures) -> [String; 2] {
+    let [share, low, high] = cell.loss_percent();
+    let range = format!("(range {low}–{high} %)");
+    match cell.most_lost {
+        _ if cell.share.runs == 0 => ["not tried".to_owned(), String::new()],
+        0 => ["nothing lost".to_owned(), format!("in {} runs {range}", cell.share.runs)],
+        most => [format!("lost in {share} % of runs"), format!("up to {most} records {range}")],
+    }
+}
+
+fn page_row(row: &Row) -> PageRow<'_> {
+    let cell = |cell: &'_ super::Figures| PageCell {
+        class: match cell.most_lost {
+            _ if cell.share.runs == 0 => "",
+            0 => "good",
+            _ => "bad",
+        },
+        loss: loss(cell),
+        pause: time(cell.pause_median_ms * 1_000),
+        waits: match cell.pause_longest_ms {
+            _ if cell.share.runs == 0 => "–".to_owned(),
+            0 => "writes never stop".to_owned(),
+            longest => {
+                format!("no writes for {}, at worst {}", time(cell.pause_median_ms * 1_000), time(longest * 1_000))
+            }
+        },
+        p50: time(cell.p50_us),
+        p99: time(cell.p99_us),
+        changes: [cell.change.pause_ms * 1_000, cell.change.p50_us, cell.change.p99_us].map(added),
+        is_changed: cell.change != Difference::default(),
+        command: "",
+        page: (cell.most_lost > 0).then(|| format!("{}/report.html", cell.name)),
+    };
+    let cells = row.cells.iter().map(|of| PageCell { command: &of.command, ..cell(of) }).collect();
+    PageRow { row, cells }
+}

@@ -1,0 +1,256 @@
+//! Lessons: scenarios with moments to stop at, what to say there, and a question, in English and Chinese.
+//!
+//! `[lesson]` and `[[stop]]` of a scenario file are read here, because a run does not need them. [`Lesson::play`] runs
+//! every variant and fills the numbers of the run into the sentences, so a lesson cannot say what did not happen.
+
+mod progress;
+
+use std::time::Duration;
+
+use faultline_protocol::TopicPartition;
+use faultline_report::RunReport;
+use faultline_report::player::{Focus, LANGUAGES, Question, Scene, Stop, Tab, Texts, lesson_html};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Shipped, ShippedScenario, When};
+use minijinja::value::Serde;
+use minijinja::{Environment, context};
+use progress::Progress;
+use serde::Serialize;
+use toml_edit::{Document, Item, TableLike};
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct LessonError(String);
+
+/// A scenario with its stops.
+#[derive(Clone, Debug)]
+pub struct Lesson {
+    pub scenario: Scenario,
+    pub title: Texts,
+    /// What to remember, shown after the last step.
+    summary: Texts,
+    /// What to try afterwards.
+    pub exercise: Texts,
+    /// Of the exercise. The page hides it until the student opens it.
+    solution: Option<Texts>,
+    /// A name for each variant; without any, its settings are its name.
+    tabs: Vec<Texts>,
+    /// What each fault of the schedule is called.
+    faults: Vec<Texts>,
+    /// The partition to show.
+    partition: String,
+    stops: Vec<Moment>,
+}
+
+#[derive(Clone, Debug)]
+struct Moment {
+    /// `None`: the end of the run.
+    when: Option<(When, Duration)>,
+    /// `acks=1`: only in this variant.
+    variant: Option<String>,
+    say: Texts,
+    ask: Option<Question>,
+}
+
+/// Where a lesson leads to on a site.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Place {
+    /// Links to the other pages, as HTML.
+    pub navigation: String,
+    /// Address and title of the next lesson.
+    pub next: Option<(String, Texts)>,
+    /// Address of the playground with this scenario.
+    pub playground: Option<String>,
+}
+
+/// The shipped lessons, in their order.
+pub fn shipped(shipped: Shipped) -> impl Iterator<Item = &'static ShippedScenario> {
+    shipped.scenarios.iter().filter(|of| of.folder == "lessons")
+}
+
+impl Lesson {
+    /// Reads the scenario and what is taught with it.
+    ///
+    /// # Errors
+    /// Names the table, and what is missing, unknown or wrong in it.
+    pub fn parse(name: &str, text: &str) -> Result<Lesson, LessonError> {
+        let error = |what: String| LessonError(format!("{name}: {what}"));
+        let scenario = faultline_scenario::parse(name, name, text)
+            .map_err(|mistakes| error(mistakes.render(false, 100).to_string()))?;
+        let document = Document::parse(text).expect("the scenario could be read");
+        let lesson = document.get("lesson").and_then(Item::as_table_like);
+        let lesson = lesson.ok_or_else(|| error("it has no [lesson]".to_owned()))?;
+        let place = |what: String| error(format!("[lesson]: {what}"));
+        known(lesson, &["title", "summary", "exercise", "solution", "tabs", "faults", "partition"]).map_err(place)?;
+        let list = |key: &str| lesson.get(key).map_or(Ok(Vec::new()), lists).map_err(place);
+        let tables = document.get("stop").and_then(Item::as_array_of_tables);
+        let tables = tables.into_iter().flatten().enumerate();
+        let stop = |(at, table)| moment(table).map_err(|what| error(format!("[[stop]] {}: {what}", at + 1)));
+        let lesson = Lesson {
+            title: texts(lesson, "title").map_err(place)?,
+            summary: texts(lesson, "summary").map_err(place)?,
+            exercise: texts(lesson, "exercise").map_err(place)?,
+            solution: lesson.contains_key("solution").then(|| texts(lesson, "solution")).transpose().map_err(place)?,
+            tabs: list("tabs")?,
+            faults: list("faults")?,
+            partition: lesson.get("partition").and_then(Item::as_str).unwrap_or("orders-0").to_owned(),
+            stops: tables.map(stop).collect::<Result<_, _>>()?,
+            scenario,
+        };
+        let faults = lesson.scenario.variants[0].faults.len();
+        if lesson.faults.len() != faults {
+            return Err(error(format!("[lesson]: `faults` names {} of {faults} faults", lesson.faults.len())));
+        }
+        let variants = lesson.scenario.variants.len();
+        if !lesson.tabs.is_empty() && lesson.tabs.len() != variants {
+            return Err(error(format!("[lesson]: `tabs` names {} of {variants} variants", lesson.tabs.len())));
+        }
+        Ok(lesson)
+    }
+
+    /// Runs every variant, and stops where the lesson says.
+    ///
+    /// # Errors
+    /// If a stop is not reached, or a sentence asks for a number that the run does not have.
+    pub fn play(&self) -> Result<Vec<Tab>, LessonError> {
+        let tabs: Vec<Tab> =
+            (0..self.scenario.variants.len()).map(|variant| self.tab(variant)).collect::<Result<_, _>>()?;
+        if let Some(other) = tabs.iter().find(|tab| tab.stops.len() != tabs[0].stops.len()) {
+            let message = format!("{}: {} has another number of stops", self.scenario.name, other.label);
+            return Err(LessonError(message));
+        }
+        Ok(tabs)
+    }
+
+    fn tab(&self, variant: usize) -> Result<Tab, LessonError> {
+        let point = &self.scenario.variants[variant];
+        let label = point.label();
+        let outcome = run_one(&self.scenario, variant, self.scenario.seed);
+        let report = RunReport::of(&self.scenario, variant, &outcome);
+        let is_meant = |stop: &&Moment| {
+            let is_set = |pin: &str| label.split(',').any(|setting| setting == pin);
+            stop.variant.as_ref().is_none_or(|variant| variant.split(',').all(is_set))
+        };
+        let mut progress = Progress::of(&outcome);
+        let mut stops = Vec::new();
+        for (number, stop) in self.stops.iter().filter(is_meant).enumerate() {
+            let error =
+                |what: String| LessonError(format!("{} {label}, step {}: {what}", self.scenario.name, number + 1));
+            let at = progress.reach(stop.when.as_ref()).ok_or_else(|| error("the run does not reach it".to_owned()))?;
+            let fill = |texts: &Texts| {
+                filled(texts, &|name| progress.number(&self.partition, name).or_else(|| report.number(name)))
+            };
+            let ask = stop.ask.as_ref().map(|question| {
+                let answers = question.answers.iter().map(fill).collect::<Result<_, _>>()?;
+                Ok(Question { ask: fill(&question.ask)?, answers, right: question.right })
+            });
+            stops.push(Stop { at, say: fill(&stop.say).map_err(error)?, ask: ask.transpose().map_err(error)? });
+        }
+        let partition = TopicPartition::parse(&self.partition)
+            .ok_or_else(|| LessonError(format!("{}: no partition `{}`", self.scenario.name, self.partition)))?;
+        let focus = Focus { partition, offset: None, at: outcome.ended_at };
+        let scene = Scene::of(&report.settings, &outcome, &focus);
+        let name = self.tabs.get(variant).cloned();
+        Ok(Tab { label, name, scene, about: None, faults: self.faults.clone(), stops, opens: 0, rates: None })
+    }
+
+    /// The lesson as a page. `number`: of a shipped one, and how many there are. `site`: if the page is part of one.
+    ///
+    /// # Errors
+    /// As [`Lesson::play`].
+    pub fn page(&self, number: Option<(usize, usize)>, site: Option<&Place>) -> Result<String, LessonError> {
+        let tabs = self.play()?;
+        let page = Environment::new().render_str(
+            include_str!("lesson.html"),
+            context! {
+                palette => include_str!("../../lab-3-report/templates/palette.css"),
+                title => &self.title,
+                exercise => &self.exercise,
+                solution => self.solution.clone(),
+                number,
+                name => &self.scenario.name,
+                site => site.map(Serde),
+                player => lesson_html(&tabs, &self.summary),
+            },
+        );
+        Ok(page.expect("the template has what it needs"))
+    }
+}
+
+fn moment(table: &toml_edit::Table) -> Result<Moment, String> {
+    known(table, &["at", "when", "after", "variant", "say", "ask", "answers", "right"])?;
+    let text = |key: &str| table.get(key).and_then(Item::as_str);
+    let after = text("after").map_or(Ok(Duration::ZERO), faultline_scenario::parse_duration)?;
+    let when = match (text("at"), text("when")) {
+        (Some(at), _) => Some((When::At(faultline_scenario::parse_duration(at)?), after)),
+        (None, Some(when)) => Some((When::Condition(faultline_scenario::parse_condition(when)?), after)),
+        (None, None) => None,
+    };
+    let ask = match table.get("ask") {
+        None => None,
+        Some(_) => {
+            let answers = lists(table.get("answers").ok_or("`answers` is missing")?)?;
+            let right = table.get("right").and_then(Item::as_integer).ok_or("`right` is missing")?;
+            let right = usize::try_from(right - 1).ok().filter(|right| *right < answers.len());
+            let right = right.ok_or("`right` is not the number of an answer")?;
+            Some(Question { ask: texts(table, "ask")?, answers, right })
+        }
+    };
+    Ok(Moment { when, variant: text("variant").map(str::to_owned), say: texts(table, "say")?, ask })
+}
+
+fn known(table: &dyn TableLike, keys: &[&str]) -> Result<(), String> {
+    match table.iter().find(|(key, _)| !keys.contains(key)) {
+        Some((key, _)) => Err(format!("unknown key `{key}`")),
+        None => Ok(()),
+    }
+}
+
+/// `say.en`, `say.zh`: the same in every language.
+fn texts(table: &dyn TableLike, key: &str) -> Result<Texts, String> {
+    let of = table.get(key).and_then(Item::as_table_like).ok_or_else(|| format!("`{key}` is missing"))?;
+    known(of, &LANGUAGES)?;
+    let text = |language: &'static str| {
+        let text = of.get(language).and_then(Item::as_str).filter(|text| !text.trim().is_empty());
+        Ok((language, text.ok_or_else(|| format!("`{key}.{language}` is missing"))?.to_owned()))
+    };
+    LANGUAGES.into_iter().map(text).collect()
+}
+
+/// `answers.en`, `answers.zh`: lists of equal length.
+fn lists(item: &Item) -> Result<Vec<Texts>, String> {
+    let mut all: Vec<Texts> = Vec::new();
+    let of = item.as_table_like().ok_or("a list is needed for each language")?;
+    known(of, &LANGUAGES)?;
+    for language in LANGUAGES {
+        let list =
+            of.get(language).and_then(Item::as_array).ok_or_else(|| format!("the list in `{language}` is missing"))?;
+        all.resize(all.len().max(list.len()), Texts::new());
+        for (texts, text) in all.iter_mut().zip(list) {
+            texts.insert(language, text.as_str().ok_or("a list has texts")?.to_owned());
+        }
+    }
+    match all.iter().all(|texts| texts.len() == LANGUAGES.len()) {
+        true => Ok(all),
+        false => Err("a list is longer in one language than in the other".to_owned()),
+    }
+}
+
+/// Replaces `{name}` by what `number` says.
+fn filled(texts: &Texts, number: &dyn Fn(&str) -> Option<String>) -> Result<Texts, String> {
+    let fill = |text: &str| -> Result<String, String> {
+        let mut filled = String::new();
+        let mut rest = text;
+        while let Some((before, after)) = rest.split_once('{') {
+            let (name, behind) = after.split_once('}').ok_or("a `{` is not closed")?;
+            filled += before;
+            filled += &number(name).ok_or_else(|| format!("the run has no number `{name}`"))?;
+            rest = behind;
+        }
+        Ok(filled + rest)
+    };
+    texts.iter().map(|(language, text)| Ok((*language, fill(text)?))).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,149 @@
+//! How far a run has come: the conditions of stops, and the numbers in their sentences.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_protocol::observe::{ControllerEvent, Observation, QuorumEvent, ReplicaEvent};
+use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_scenario::{CONTROLLERS, Condition, Counter, When};
+use faultline_trace::outcome::RunOutcome;
+use faultline_trace::{TraceEvent, TraceKind};
+use faultline_world::Time;
+
+/// One partition so far.
+#[derive(Clone, Default, Debug)]
+struct Partition {
+    sent: u64,
+    acked: u64,
+    /// The highest high watermark that a leader had.
+    committed: u64,
+    leader: i32,
+    epoch: i32,
+    isr: Vec<u32>,
+}
+
+/// Plays a run's trace, forwards only.
+pub struct Progress<'a> {
+    outcome: &'a RunOutcome,
+    next: usize,
+    now: Time,
+    partitions: BTreeMap<TopicPartition, Partition>,
+    /// Whether each fault, by its index, has ended.
+    faults: BTreeMap<usize, bool>,
+    /// The active one; 0: none. A single controller is always active.
+    controller: u32,
+}
+
+impl<'a> Progress<'a> {
+    pub fn of(outcome: &'a RunOutcome) -> Progress<'a> {
+        let (now, partitions, faults) = (outcome.started_at, BTreeMap::new(), BTreeMap::new());
+        Progress { outcome, next: 0, now, partitions, faults, controller: 1 }
+    }
+
+    /// Continues until the stop, and returns its time in microseconds since the workloads began. `None`: the end of the
+    /// run. Nothing if the run ends before.
+    pub fn reach(&mut self, when: Option<&(When, Duration)>) -> Option<u64> {
+        let due = match when {
+            None => self.outcome.ended_at,
+            Some((When::At(at), _)) => self.outcome.started_at + *at,
+            Some((When::Condition(condition), after)) => {
+                while !self.holds(condition) {
+                    let event = self.outcome.trace.get(self.next)?;
+                    self.step(event);
+                }
+                self.now + *after
+            }
+        };
+        while let Some(event) = self.outcome.trace.get(self.next).filter(|event| event.at <= due) {
+            self.step(event);
+        }
+        let at = due.since(self.outcome.started_at).as_micros() as u64;
+        (due <= self.outcome.ended_at && due >= self.now).then_some(at)
+    }
+
+    fn step(&mut self, event: &TraceEvent) {
+        self.next += 1;
+        self.now = self.now.max(event.at);
+        match &event.what {
+            TraceKind::Sent { partition, .. } => self.count(partition, |of| of.sent += 1),
+            TraceKind::Acked { partition, .. } => self.count(partition, |of| of.acked += 1),
+            TraceKind::FaultStarted { index, .. } => drop(self.faults.insert(*index, false)),
+            TraceKind::FaultEnded { index, .. } => drop(self.faults.insert(*index, true)),
+            TraceKind::Observed(Observation::Replica(
+                partition,
+                ReplicaEvent::HighWatermark { offset: Offset(offset), as_leader: true, .. },
+            )) => {
+                let of = self.partitions.entry(*partition).or_default();
+                of.committed = of.committed.max(offset.unsigned_abs());
+            }
+            TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged {
+                partition,
+                leader,
+                leader_epoch,
+                isr,
+                ..
+            })) => {
+                let of = self.partitions.entry(*partition).or_default();
+                (of.leader, of.epoch) = (leader.0, leader_epoch.0);
+                of.isr = isr.iter().map(|BrokerId(id)| id.unsigned_abs()).collect();
+                of.isr.sort_unstable();
+            }
+            TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { .. })) => {
+                let id = event.machine.rsplit_once('-').and_then(|(_, id)| id.parse().ok());
+                self.controller = id.unwrap_or(0);
+            }
+            TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) => self.controller = 0,
+            _ => {}
+        }
+    }
+
+    fn count(&mut self, partition: &str, count: impl Fn(&mut Partition)) {
+        if let Some(partition) = TopicPartition::parse(partition) {
+            count(self.partitions.entry(partition).or_default());
+        }
+    }
+
+    /// As the faults' own conditions, which `lab::nemesis` follows while a run continues.
+    fn holds(&self, condition: &Condition) -> bool {
+        let one = |name: &str| self.partitions.iter().find(|(partition, _)| partition.is_of(name)).map(|(_, of)| of);
+        match condition {
+            Condition::Count { what, of, compare, value } => {
+                let count = |partition: &Partition| match what {
+                    Counter::Sent => partition.sent,
+                    Counter::Acked => partition.acked,
+                    Counter::Committed => partition.committed,
+                };
+                let meant = self.partitions.iter().filter(|(partition, _)| partition.is_of(of));
+                compare.holds(meant.map(|(_, partition)| count(partition)).sum(), *value)
+            }
+            Condition::Isr { partition, equals } => one(partition).is_some_and(|of| of.isr == *equals),
+            Condition::IsrSize { partition, compare, value } => {
+                one(partition).is_some_and(|of| compare.holds(of.isr.len() as u64, *value))
+            }
+            Condition::Leader { partition, negated, broker } if partition == CONTROLLERS => {
+                (self.controller == *broker) != *negated
+            }
+            Condition::Leader { partition, negated, broker } => {
+                let leader = one(partition).map_or(0, |of| u32::try_from(of.leader).unwrap_or(0));
+                (leader == *broker) != *negated
+            }
+            Condition::Fault { index, ended } => {
+                self.faults.get(&(index - 1)).is_some_and(|has_ended| !ended || *has_ended)
+            }
+        }
+    }
+
+    /// `leader`, `epoch`, `isr`, `sent`, `acked`, `committed` of a partition at this moment.
+    pub fn number(&self, partition: &str, name: &str) -> Option<String> {
+        let (_, of) = self.partitions.iter().find(|(known, _)| known.is_of(partition))?;
+        match name {
+            "leader" => Some(of.leader.to_string()),
+            "epoch" => Some(of.epoch.to_string()),
+            "isr" => Some(of.isr.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")),
+            "sent" => Some(of.sent.to_string()),
+            "acked" => Some(of.acked.to_string()),
+            "committed" => Some(of.committed.to_string()),
+            _ => None,
+        }
+    }
+}

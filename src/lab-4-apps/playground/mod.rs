@@ -1,0 +1,260 @@
+//! The playground: a cluster to break with the mouse.
+//!
+//! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the run follows from the text,
+//! from its beginning. [`respond`] does both. It does not know HTTP: the server of `faultline play` does.
+//! On a site, the page calls the same function in a WebAssembly module (`web`).
+
+mod edit;
+
+use std::io::Write as _;
+
+pub use edit::Edit;
+use faultline_report::explain::Settings;
+use faultline_report::player::{self, Tab};
+use faultline_report::{RunReport, tab};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Subject, Target, Workload};
+use faultline_world::Time;
+use flate2::Compression;
+use flate2::write::DeflateEncoder;
+use minijinja::value::Serde;
+use minijinja::{Environment, context};
+use serde::{Deserialize, Serialize};
+
+/// The scenario that `faultline play` begins with.
+pub const PLAYGROUND: &str = include_str!("playground.toml");
+
+/// More records, over all variants, would keep the page waiting for seconds.
+const RECORDS_MAX: u64 = 50_000;
+
+/// What the page asks for.
+#[derive(Clone, PartialEq, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlayRequest {
+    /// The scenario.
+    pub text: String,
+    /// A change to make first.
+    #[serde(default)]
+    pub edit: Option<Edit>,
+    /// Shows the records of this moment, in microseconds since the workloads began.
+    #[serde(default)]
+    pub at: Option<u64>,
+}
+
+/// What the page shows.
+#[derive(Clone, Debug, Serialize)]
+pub struct PlayResponse {
+    /// The scenario, changed.
+    pub text: String,
+    #[serde(flatten)]
+    pub result: Outcome,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    Played(Played),
+    /// Why there is no run, as the command line says it, and the line of the first mistake.
+    Mistakes {
+        text: String,
+        line: usize,
+    },
+}
+
+/// The runs of a scenario, one for each variant.
+#[derive(Clone, Debug, Serialize)]
+pub struct Played {
+    pub tabs: Vec<Tab>,
+    pub runs: Vec<Run>,
+    pub seed: u64,
+    /// Records and rate of the first producer, as the text has them.
+    pub load: edit::Load,
+    /// Names of producers and consumers, with whether it produces.
+    pub clients: Vec<(String, bool)>,
+    pub faults: Vec<Fault>,
+}
+
+/// What the page says about a run beside the player.
+#[derive(Clone, Debug, Serialize)]
+pub struct Run {
+    pub headline: String,
+    pub is_harmless: bool,
+    /// The headline names a bug that the scenario does not claim.
+    pub is_bug: bool,
+    /// The worst that happened, and what would have prevented it: a title and sentences.
+    pub account: Option<(&'static str, Vec<String>)>,
+    pub settings: Settings,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Fault {
+    /// `power-loss broker(1)`
+    pub text: String,
+    pub line: usize,
+    /// What is at both ends of the links that it hits, if the scenario does not name roles there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ends: Option<[String; 2]>,
+}
+
+/// Changes the scenario, and runs it. `name` and `file`: as in [`faultline_scenario::parse`].
+pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
+    let text = match &request.edit {
+        None => request.text.clone(),
+        Some(edit) => match edit.apply(&request.text) {
+            Ok(text) => text,
+            Err(error) => {
+                let result = Outcome::Mistakes { text: error, line: 0 };
+                return PlayResponse { text: request.text.clone(), result };
+            }
+        },
+    };
+    let result = match faultline_scenario::parse(name, file, &text) {
+        Err(error) => {
+            let line = error.mistakes.first().map_or(0, |mistake| mistake.line);
+            Outcome::Mistakes { text: error.render(false, 80), line }
+        }
+        Ok(scenario) if records(&scenario) > RECORDS_MAX => {
+            let text = format!(
+                "{} records are too many for this page, which shows at most {RECORDS_MAX}. \
+                 Save the scenario, and run it with `faultline run`.",
+                records(&scenario)
+            );
+            Outcome::Mistakes { text, line: 0 }
+        }
+        Ok(mut scenario) => {
+            // The page says what became of the records. Whether that was claimed is for `faultline run`.
+            scenario.variants.iter_mut().for_each(|variant| variant.expect.clear());
+            Outcome::Played(play(&scenario, &text, request.at))
+        }
+    };
+    PlayResponse { text, result }
+}
+
+/// Of all variants together.
+fn records(scenario: &Scenario) -> u64 {
+    let of = |workload: &Workload| match workload {
+        Workload::Produce { load, .. } => load.records,
+        Workload::Consume { .. } => 0,
+    };
+    let workloads = scenario.variants.iter().flat_map(|variant| &variant.workloads);
+    workloads.map(of).fold(0, u64::saturating_add)
+}
+
+fn play(scenario: &Scenario, text: &str, at: Option<u64>) -> Played {
+    let (mut tabs, mut runs) = (Vec::new(), Vec::new());
+    for variant in 0..scenario.variants.len() {
+        let outcome = run_one(scenario, variant, scenario.seed);
+        let report = RunReport::of(scenario, variant, &outcome);
+        let at = at.map(|at| Time::from_nanos(outcome.started_at.as_nanos() + at * 1000));
+        tabs.extend(tab(&report, &outcome, at).map(|tab| match tab.about {
+            Some(_) => tab,
+            // Sentences on a pause or a group are hard to follow without the account that they are from. The page has its own
+            // for every moment.
+            None => Tab { stops: Vec::new(), opens: 0, ..tab },
+        }));
+        let account = report.accounts.first().map(|account| (account.title, account.lines.clone()));
+        runs.push(Run {
+            headline: report.headline(),
+            is_harmless: report.is_harmless(),
+            is_bug: report.unexpected_bug().is_some(),
+            account,
+            settings: report.settings,
+        });
+    }
+    let first = &scenario.variants[0];
+    let clients = first.workloads.iter().map(|workload| match workload {
+        Workload::Produce { name, .. } => (name.clone(), true),
+        Workload::Consume { name, .. } => (name.clone(), false),
+    });
+    let faults = first.faults.iter().map(|fault| Fault {
+        text: [fault.text.0.as_str(), fault.text.1.as_str()].join(" ").trim_end().to_owned(),
+        line: fault.line,
+        ends: ends(fault.action.subject()),
+    });
+    Played {
+        tabs,
+        runs,
+        seed: scenario.seed,
+        load: edit::Load::of(text),
+        clients: clients.collect(),
+        faults: faults.collect(),
+    }
+}
+
+fn ends(subject: Subject<'_>) -> Option<[String; 2]> {
+    let machine = |target: &Target| match target {
+        Target::Broker(_)
+        | Target::Brokers
+        | Target::Controller
+        | Target::ControllerNode(_)
+        | Target::Controllers
+        | Target::Client(_)
+        | Target::Machines => Some(target.to_string()),
+        Target::Leader(_)
+        | Target::Follower(..)
+        | Target::Isr(_)
+        | Target::Coordinator(_)
+        | Target::Rack(_)
+        | Target::SameAs(_) => None,
+    };
+    match subject {
+        Subject::Links(links) => Some([machine(&links.from)?, machine(&links.to)?]),
+        Subject::Groups { groups: [one, other], .. } => match (one.as_slice(), other.as_slice()) {
+            ([one], [other]) => Some([machine(one)?, machine(other)?]),
+            _ => None,
+        },
+        Subject::Groups { .. } | Subject::Messages(_) | Subject::Surroundings | Subject::Target => None,
+    }
+}
+
+/// What the page needs on a site, where no binary responds to its requests.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Site {
+    /// Address of the simulator: the WebAssembly module, compressed with gzip.
+    pub module: &'static str,
+    /// Links to the other pages, as HTML.
+    pub navigation: String,
+}
+
+/// The part of the page's address that opens it with this scenario. `play.js` reads and writes it.
+pub fn address(text: &str) -> String {
+    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    let mut encoder = DeflateEncoder::new(Vec::new(), Compression::best());
+    let packed = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish()).expect("memory can be written");
+    let letters = packed.chunks(3).flat_map(|bytes| {
+        let bits = (0..3).fold(0, |bits, at| bits << 8 | usize::from(*bytes.get(at).unwrap_or(&0)));
+        (0..=bytes.len()).map(move |at| char::from(LETTERS[bits >> (18 - 6 * at) & 63]))
+    });
+    format!("#//{}", letters.collect::<String>())
+}
+
+/// The whole page, with the run that it begins with. `name`: of the file that it saves. Without a `site`, the server that
+/// the page comes from computes its runs.
+///
+/// # Errors
+/// None, as long as the template fits.
+pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<String, minijinja::Error> {
+    // The player has them already.
+    let tabs = match &mut first.result {
+        Outcome::Played(played) => std::mem::take(&mut played.tabs),
+        Outcome::Mistakes { .. } => Vec::new(),
+    };
+    let first = serde_json::to_string(&first).expect("a response has string keys and finite numbers");
+    let mut environment = Environment::new();
+    environment.add_template("play.html", include_str!("play.html"))?;
+    environment.get_template("play.html")?.render(context! {
+        palette => include_str!("../../lab-3-report/templates/palette.css").trim_end(),
+        style => include_str!("play.css").trim_end(),
+        site => site.map(Serde),
+        worker => include_str!("worker.js").trim_end(),
+        source => if site.is_some() { include_str!("module.js") } else { include_str!("server.js") },
+        script => include_str!("play.js").trim_end(),
+        player => player::html(&tabs, 0),
+        // Nothing in the data may end the script that holds them.
+        first => first.replace("</", "<\\/"),
+        name,
+    })
+}
+
+#[cfg(test)]
+mod tests;

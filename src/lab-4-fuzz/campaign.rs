@@ -1,0 +1,487 @@
+//! A campaign: one scenario per seed, over all cores, until the seeds or the time are over.
+//!
+//! Its seeds come in blocks, and what a block is and finds depends on nothing outside it. So several machines can share a
+//! campaign, each with every so many blocks of it ([`Shard`]).
+//!
+//! With defects it is a hunt for them ([`hunt`]): variations are tried of seeds that come to them, and what fails without
+//! them too does not count.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use faultline_judge::{Failure, examine};
+use faultline_protocol::defect::Defects;
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, ScenarioError};
+use serde::{Deserialize, Serialize};
+
+use super::coverage::{Coverage, Points, Store};
+use super::hunt::{self, Trial};
+use super::shrink::{self, Budget, Oracle, Shrunk, unexcused, unexpected};
+use super::{Profile, generate, reparsed};
+use crate::shard::{self, Plan, Shard};
+
+/// Which runs to make, on however many machines.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Campaign {
+    pub profile: Profile,
+    /// Defects that are on in every scenario.
+    pub defects: Defects,
+    pub first_seed: u64,
+    /// How many seeds, at most; variations come on top.
+    pub seeds: u64,
+    /// Without it the cluster, its topics and its clients are drawn too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<Own>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steering: Option<Steering>,
+}
+
+/// The file of `--coverage` as it was when the campaign began. All shards must have read the same.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Steering {
+    pub file: String,
+    pub store: Store,
+}
+
+/// A scenario of the user's, of which a campaign draws the faults only. What it expects must hold.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Own {
+    pub file: String,
+    pub text: String,
+}
+
+impl Own {
+    pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
+        faultline_scenario::parse("own", &self.file, &self.text)
+    }
+}
+
+impl Plan for Campaign {
+    const NAME: &'static str = "fuzz";
+    type Result = Tally;
+
+    fn blocks(&self) -> u64 {
+        self.seeds.div_ceil(hunt::BLOCK)
+    }
+
+    fn command(&self) -> String {
+        let defects: String = self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
+        let Campaign { profile, first_seed, seeds, .. } = self;
+        let own = self.own.as_ref().map_or_else(String::new, |own| format!(" --cluster {}", own.file));
+        let steering = self.steering.as_ref().map_or_else(String::new, |by| format!(" --coverage {}", by.file));
+        format!(
+            "faultline fuzz{own}{steering} --profile {}{defects} --seed {first_seed} --seeds {seeds}",
+            profile.name()
+        )
+    }
+
+    fn changed_input(&self, other: &Campaign) -> String {
+        match (&self.own, &self.steering) {
+            (Some(own), _) if self.own != other.own => format!("the scenario {}", own.file),
+            (_, Some(steering)) => format!("the coverage file {} (every merge adds to it)", steering.file),
+            (_, None) => "the campaign".to_owned(),
+        }
+    }
+}
+
+impl Campaign {
+    /// So many seeds from 1 on, without defects.
+    pub const fn plain(profile: Profile, seeds: u64) -> Campaign {
+        Campaign { profile, defects: Defects::NONE, first_seed: 1, seeds, own: None, steering: None }
+    }
+
+    /// The scenario of one seed.
+    pub fn scenario(&self, seed: u64) -> Scenario {
+        self.scenario_with(self.defects, seed)
+    }
+
+    fn scenario_with(&self, defects: Defects, seed: u64) -> Scenario {
+        let Some(own) = &self.own else { return scenario(self.profile, defects, seed) };
+        let own = own.scenario().expect("checked before the campaign began");
+        with_defects(generate::schedule(&own, self.profile, seed), defects)
+    }
+
+    /// What makes a run fail.
+    pub fn oracle(&self) -> Oracle<'static> {
+        if self.own.is_some() { &unexpected } else { &unexcused }
+    }
+
+    /// The first run of a seed that fails, made small.
+    pub fn shrink(&self, found: &Found) -> Shrunk {
+        shrink::shrink(&self.scenario(found.seed()), found.failure.clone(), self.oracle(), Budget::default())
+    }
+}
+
+/// Which part of a campaign to run now, and when to stop.
+#[derive(Clone, Copy, Debug)]
+pub struct Part {
+    pub shard: Shard,
+    /// Blocks of the shard that are done already.
+    pub blocks_done: u64,
+    /// No new run starts after this much wall time.
+    pub time: Option<Duration>,
+    pub jobs: usize,
+    /// Stop once this many failures with distinct signatures are found.
+    pub failures_max: usize,
+}
+
+impl Part {
+    /// All of it, without a bound.
+    pub fn whole(jobs: usize) -> Part {
+        Part { shard: Shard::WHOLE, blocks_done: 0, time: None, jobs, failures_max: usize::MAX }
+    }
+}
+
+/// Failures with the same signature.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Found {
+    /// Of the lowest seed.
+    pub failure: Failure,
+    /// Every seed that fails like this.
+    pub seeds: BTreeSet<u64>,
+}
+
+impl Found {
+    /// The seed that stands for all of them.
+    pub fn seed(&self) -> u64 {
+        *self.seeds.first().expect("it was found with a seed")
+    }
+}
+
+/// What runs have come to.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Tally {
+    pub runs: u64,
+    pub found: Vec<Found>,
+    /// Only blocks and their sums have it.
+    #[serde(default)]
+    pub coverage: Coverage,
+    #[serde(skip)]
+    pub wall: Duration,
+}
+
+impl Tally {
+    pub fn runs_per_second(&self) -> f64 {
+        let seconds = self.wall.as_secs_f64();
+        if seconds > 0.0 { self.runs as f64 / seconds } else { 0.0 }
+    }
+
+    pub fn failing_runs(&self) -> usize {
+        self.found.iter().map(|found| found.seeds.len()).sum()
+    }
+
+    /// Of blocks in any order.
+    pub fn sum<'a>(blocks: impl IntoIterator<Item = &'a Block>) -> Tally {
+        let mut tally = Tally::default();
+        blocks.into_iter().for_each(|block| tally.add(block.result.clone()));
+        tally.sort();
+        tally
+    }
+
+    /// Adds the runs of another tally.
+    pub fn add(&mut self, other: Tally) {
+        self.runs += other.runs;
+        self.coverage.add(&other.coverage);
+        other.found.into_iter().for_each(|found| self.note(found));
+    }
+
+    fn add_run(&mut self, seed: u64, failure: Option<Failure>) {
+        let found = failure.map(|failure| Found { failure, seeds: BTreeSet::from([seed]) });
+        self.add(Tally { runs: 1, found: found.into_iter().collect(), ..Tally::default() });
+    }
+
+    fn note(&mut self, new: Found) {
+        match self.found.iter_mut().find(|found| found.failure.signature == new.failure.signature) {
+            Some(found) => {
+                if new.seed() < found.seed() {
+                    found.failure = new.failure;
+                }
+                found.seeds.extend(new.seeds);
+            }
+            None => self.found.push(new),
+        }
+    }
+
+    /// In the order of seeds, which does not depend on which run ended first.
+    pub fn sort(&mut self) {
+        self.found.sort_by_key(Found::seed);
+    }
+}
+
+/// Seeds and the variations that follow from them, all done.
+pub type Block = shard::Block<Tally>;
+
+/// The scenario of one seed of a campaign.
+pub fn scenario(profile: Profile, defects: Defects, seed: u64) -> Scenario {
+    with_defects(generate::scenario(profile, seed), defects)
+}
+
+fn with_defects(mut scenario: Scenario, defects: Defects) -> Scenario {
+    if defects.is_empty() {
+        return scenario;
+    }
+    for variant in &mut scenario.variants {
+        variant.cluster.defects = defects;
+    }
+    reparsed(&scenario).expect("a generated scenario is valid with any defect")
+}
+
+/// Runs one seed and judges it.
+pub fn try_seed(profile: Profile, defects: Defects, seed: u64) -> Option<Failure> {
+    let scenario = scenario(profile, defects, seed);
+    examine(&scenario.variants[0], &run_one(&scenario, 0, seed))
+}
+
+/// One run to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Task {
+    seed: u64,
+    block: u64,
+    is_variation: bool,
+}
+
+/// A block of which some runs are not done.
+#[derive(Default)]
+struct Started {
+    seeds_left: u64,
+    variations_left: usize,
+    /// Seeds that are worth variations.
+    came: Vec<u64>,
+    tally: Tally,
+}
+
+/// What is still to be tried, and what was found.
+#[derive(Default)]
+struct Work {
+    /// Seeds of the shard that were taken so far, those of an earlier process included.
+    taken: u64,
+    started: BTreeMap<u64, Started>,
+    variations: VecDeque<Task>,
+    tally: Tally,
+}
+
+impl Work {
+    fn take(&mut self, campaign: &Campaign, shard: Shard) -> Option<Task> {
+        if let Some(variation) = self.variations.pop_front() {
+            return Some(variation);
+        }
+        let block = shard.block(self.taken / hunt::BLOCK);
+        let start = block.saturating_mul(hunt::BLOCK);
+        let number = start.saturating_add(self.taken % hunt::BLOCK);
+        if number >= campaign.seeds {
+            return None;
+        }
+        self.taken += 1;
+        self.started.entry(block).or_insert_with(|| {
+            let seeds_left = hunt::BLOCK.min(campaign.seeds - start);
+            Started { seeds_left, ..Started::default() }
+        });
+        let seed = campaign.first_seed.wrapping_add(number);
+        let seed = campaign.steering.as_ref().map_or(seed, |steering| steering.store.steer(seed, campaign.defects));
+        Some(Task { seed, block, is_variation: false })
+    }
+
+    /// Once a block is through its variations are next, whatever the order in which its seeds were done. Returns the block
+    /// if this run was its last.
+    fn done(&mut self, task: Task, Attempt { is_promising, failure, points }: Attempt) -> Option<Block> {
+        let Task { seed, block, is_variation } = task;
+        self.tally.add_run(seed, failure.clone());
+        let started = self.started.get_mut(&block).expect("a block stays until all of it is done");
+        started.tally.add_run(seed, failure);
+        started.tally.coverage.add_run(seed, &points);
+        if is_variation {
+            started.variations_left -= 1;
+        } else {
+            started.came.extend((is_promising && generate::variation(seed, 0) == seed).then_some(seed));
+            started.seeds_left -= 1;
+            if started.seeds_left == 0 {
+                started.came.sort_unstable();
+                let variations = hunt::variations(&started.came, (block + 1) * hunt::BLOCK);
+                let before = self.variations.len();
+                self.variations.extend(variations.map(|seed| Task { seed, block, is_variation: true }));
+                started.variations_left = self.variations.len() - before;
+            }
+        }
+        if started.seeds_left > 0 || started.variations_left > 0 {
+            return None;
+        }
+        let mut result = self.started.remove(&block)?.tally;
+        result.sort();
+        Some(Block { block, result })
+    }
+}
+
+/// The result of one seed.
+struct Attempt {
+    /// It reached one of the campaign's defects, or something that no earlier campaign has seen.
+    is_promising: bool,
+    /// With defects, only a failure that they cause.
+    failure: Option<Failure>,
+    points: Points,
+}
+
+fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
+    let trial = |defects| Trial::run(|| campaign.scenario_with(defects, seed), campaign.oracle());
+    let Trial { asked, failure, points, .. } = trial(campaign.defects);
+    let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
+    let is_new = campaign.steering.as_ref().is_some_and(|steering| steering.store.is_new(&points));
+    let counts =
+        |failure: &Failure| campaign.defects.is_empty() || is_reached && !trial(Defects::NONE).fails_like(failure);
+    Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), points }
+}
+
+/// Runs a part of a campaign. `stop` ends it early; `progress` sees the tally after every run, `complete` each block as soon
+/// as all of it is done.
+///
+/// Failures come sorted by the seed that showed them first. Without `stop` or a bound in time or failures, they are the
+/// same however many jobs run.
+pub fn run(
+    campaign: &Campaign,
+    part: &Part,
+    stop: &AtomicBool,
+    progress: impl Fn(&Tally) + Sync,
+    complete: impl Fn(Block) + Sync,
+) -> Tally {
+    run_with(campaign, part, stop, |seed| attempt(campaign, seed), progress, complete)
+}
+
+#[allow(clippy::disallowed_types, reason = "a campaign is bounded in real time")]
+fn run_with(
+    campaign: &Campaign,
+    part: &Part,
+    stop: &AtomicBool,
+    attempt: impl Fn(u64) -> Attempt + Sync,
+    progress: impl Fn(&Tally) + Sync,
+    complete: impl Fn(Block) + Sync,
+) -> Tally {
+    let clock = std::time::Instant::now();
+    let work = Mutex::new(Work { taken: part.blocks_done * hunt::BLOCK, ..Work::default() });
+    let next = || {
+        let mut work = lock(&work);
+        let is_over = part.time.is_some_and(|time| clock.elapsed() >= time)
+            || stop.load(Ordering::Relaxed)
+            || work.tally.found.len() >= part.failures_max;
+        if is_over { None } else { work.take(campaign, part.shard) }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..part.jobs.max(1) {
+            scope.spawn(|| {
+                while let Some(task) = next() {
+                    let attempt = attempt(task.seed);
+                    let mut work = lock(&work);
+                    let block = work.done(task, attempt);
+                    work.tally.wall = clock.elapsed();
+                    progress(&work.tally);
+                    block.into_iter().for_each(&complete);
+                }
+            });
+        }
+    });
+    let mut tally = work.into_inner().unwrap_or_else(PoisonError::into_inner).tally;
+    tally.wall = clock.elapsed();
+    tally.sort();
+    tally
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs per second of each profile, measured: the figures of the ledger.
+pub fn speed(profile: Profile, runs: u64) -> Tally {
+    run(&Campaign::plain(profile, runs), &Part::whole(1), &AtomicBool::new(false), |_| (), |_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_judge::Signature;
+    use faultline_protocol::defect::Defect;
+
+    use super::*;
+
+    /// Seven blocks, the last one short.
+    const CAMPAIGN: Campaign = Campaign::plain(Profile::All, 7 * hunt::BLOCK - 40);
+
+    /// The variations that follow from three blocks of which every seventh seed comes to the defect, done in this order.
+    fn variations(order: impl Fn(&mut Vec<Task>)) -> Vec<u64> {
+        let defects = Defects::NONE.with(Defect::IgnoreMinIsr);
+        let campaign = Campaign { defects, seeds: 3 * hunt::BLOCK, ..CAMPAIGN };
+        let mut work = Work::default();
+        let mut next = || work.take(&campaign, Shard::WHOLE);
+        let mut taken: Vec<Task> = std::iter::from_fn(&mut next).collect();
+        assert!(taken.iter().map(|task| task.seed).eq(1..=campaign.seeds));
+        order(&mut taken);
+        for task in taken {
+            work.done(task, pretend(task.seed));
+        }
+        std::iter::from_fn(|| work.take(&campaign, Shard::WHOLE).map(|task| task.seed)).collect()
+    }
+
+    #[test]
+    fn what_is_hunted_for_is_looked_for_in_the_same_variations_in_whatever_order_seeds_are_done() {
+        let in_order = variations(|_| ());
+        assert!(in_order.len() > hunt::BLOCK as usize / 2, "{} variations", in_order.len());
+        assert_eq!(variations(|seeds| seeds.reverse()), in_order);
+        assert_eq!(variations(|seeds| seeds.rotate_left(100)), in_order);
+    }
+
+    /// Some seeds come to a defect, and some of those fail, in one of three ways.
+    fn pretend(seed: u64) -> Attempt {
+        let rule = ["lost-write", "duplicate", "unseen"][(seed % 3) as usize].to_owned();
+        let signature = Signature { rule: rule.clone(), site: String::new() };
+        let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
+        let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
+        let points = [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
+        Attempt { is_promising: seed.is_multiple_of(7), failure, points }
+    }
+
+    /// The blocks of a part, and all of its runs.
+    fn pretend_to_run(part: &Part, stop_after: u64) -> (Vec<Block>, Tally) {
+        let (stop, blocks) = (AtomicBool::new(false), Mutex::new(Vec::new()));
+        let progress = |tally: &Tally| stop.store(tally.runs >= stop_after, Ordering::Relaxed);
+        let tally = run_with(&CAMPAIGN, part, &stop, pretend, progress, |block| lock(&blocks).push(block));
+        let mut blocks = blocks.into_inner().expect("nobody panicked");
+        blocks.sort_by_key(|block| block.block);
+        (blocks, Tally { wall: Duration::ZERO, ..tally })
+    }
+
+    #[test]
+    fn shards_find_together_what_one_machine_finds() {
+        let (blocks, whole) = pretend_to_run(&Part::whole(1), u64::MAX);
+        assert!(whole.runs > CAMPAIGN.seeds && whole.found.len() == 3, "{whole:?}");
+        for of in [1, 2, 3, 7, 9] {
+            let (mut joined, mut all) = (Tally::default(), Vec::new());
+            for number in 1..=of {
+                let shard = Shard::new(number, of).expect("it is one of them");
+                let (blocks, tally) = pretend_to_run(&Part { shard, ..Part::whole(4) }, u64::MAX);
+                joined.add(tally);
+                all.extend(blocks);
+            }
+            joined.sort();
+            all.sort_by_key(|block| block.block);
+            assert_eq!((joined, all), (whole.clone(), blocks.clone()), "{of} shards");
+        }
+    }
+
+    #[test]
+    fn a_shard_that_was_stopped_continues_with_the_blocks_that_are_missing() {
+        let part = Part { shard: Shard::new(1, 2).expect("it is one of them"), ..Part::whole(3) };
+        let (whole, _) = pretend_to_run(&part, u64::MAX);
+        for stop_after in [1, 300, 700] {
+            let (mut blocks, _) = pretend_to_run(&part, stop_after);
+            assert!(blocks.len() < whole.len(), "stopped too late");
+            // What is behind a hole is not kept.
+            blocks = (0..)
+                .zip(blocks)
+                .take_while(|(at, block)| block.block == part.shard.block(*at))
+                .map(|(_, block)| block)
+                .collect();
+            let rest = Part { blocks_done: blocks.len() as u64, ..part };
+            blocks.extend(pretend_to_run(&rest, u64::MAX).0);
+            assert_eq!(blocks, whole, "stopped after {stop_after} runs");
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! What the runs of campaigns have reached, and how that steers the next campaign to what is rare.
+//!
+//! A *point* is a kind of fault that hit a machine in some role and phase ([`situations`]), or a decision of the product that
+//! a known defect marks. A [`Store`] counts the runs that reached each point, and keeps some of their seeds.
+//!
+//! A steered campaign replaces most of its seeds by variations of those that reached rare points. Such a variation is an
+//! ordinary seed, so a failure can be repeated without the store.
+
+mod situations;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_protocol::defect::{Defect, Defects};
+use faultline_scenario::Variant;
+use faultline_trace::outcome::RunOutcome;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{Profile, generate};
+
+/// Stands in place of a situation for the points that are decisions.
+const DECISION: &str = "decision";
+/// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
+const SEEDS_KEPT: usize = 128;
+
+/// The points of one run: a situation and a fault, or [`DECISION`] and a defect. The higher the score of a point, the more its
+/// run is worth varying.
+pub type Points = BTreeMap<(&'static str, &'static str), usize>;
+
+/// A decision scores how often the run reached it, because each time is a chance to go wrong. A fault scores how many different
+/// decisions the run reached.
+pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
+    let decisions = outcome.asked.iter().count();
+    let hits = situations::of(&outcome.trace).into_iter();
+    let hits = hits.map(|(fault, situation)| ((situation, variant.faults[fault].action.name()), decisions));
+    hits.chain(outcome.asked.iter().map(|(defect, times)| ((DECISION, defect.name()), times as usize))).collect()
+}
+
+/// The runs that reached one point.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+struct Reached {
+    runs: u64,
+    /// The score and the seed of those with the highest scores.
+    best: BTreeSet<(usize, u64)>,
+}
+
+impl Reached {
+    fn add(&mut self, runs: u64, best: impl IntoIterator<Item = (usize, u64)>, kept: usize) {
+        self.runs += runs;
+        self.best.extend(best);
+        while self.best.len() > kept {
+            self.best.pop_first();
+        }
+    }
+}
+
+/// The points that some runs reached. The order in which runs are added makes no difference.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Coverage(BTreeMap<String, BTreeMap<String, Reached>>);
+
+impl Coverage {
+    /// Keeps few seeds for each point, because every block of a shard is written to its file.
+    pub fn add_run(&mut self, seed: u64, points: &Points) {
+        // A variation cannot be varied again.
+        let can_vary = generate::variation(seed, 0) == seed;
+        for ((situation, name), score) in points {
+            let best = can_vary.then_some((*score, seed));
+            self.entry(situation, name).add(1, best, if *situation == DECISION { 8 } else { 1 });
+        }
+    }
+
+    pub fn add(&mut self, other: &Coverage) {
+        for (situation, name, Reached { runs, best }) in other.iter() {
+            self.entry(situation, name).add(*runs, best.iter().copied(), SEEDS_KEPT);
+        }
+    }
+
+    fn entry(&mut self, situation: &str, name: &str) -> &mut Reached {
+        self.0.entry(situation.to_owned()).or_default().entry(name.to_owned()).or_default()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&str, &str, &Reached)> + Clone {
+        self.0.iter().flat_map(|(of, all)| all.iter().map(move |(name, reached)| (&**of, &**name, reached)))
+    }
+
+    /// The situations that no fault has hit.
+    fn phases_never_reached(&self) -> Vec<&'static str> {
+        situations::ALL.into_iter().filter(|situation| !self.0.contains_key(*situation)).collect()
+    }
+
+    /// For each other situation, the faults that have hit its role only in other phases. Also the decisions that no run
+    /// reached.
+    fn never_reached(&self) -> BTreeMap<String, Vec<String>> {
+        let missing = |(situation, reached): (&String, &BTreeMap<String, Reached>)| {
+            let of_role = self.iter().filter(|(other, ..)| other.split(':').next() == situation.split(':').next());
+            let possible: BTreeSet<&str> = match situation.as_str() {
+                DECISION => Defect::ALL.iter().map(|defect| defect.name()).collect(),
+                _ => of_role.map(|(_, fault, _)| fault).collect(),
+            };
+            let missing = possible.into_iter().filter(|name| !reached.contains_key(*name));
+            (situation.clone(), missing.map(str::to_owned).collect::<Vec<_>>())
+        };
+        self.0.iter().map(missing).filter(|(_, missing)| !missing.is_empty()).collect()
+    }
+}
+
+/// What a report says about the coverage of one campaign.
+#[derive(Clone, Debug, Serialize)]
+pub struct Discovery {
+    /// With those of earlier campaigns, as all figures here.
+    pub points: usize,
+    pub new_points: usize,
+    /// New points that only one run reached.
+    pub reached_once: u64,
+    pub phases_never_reached: Vec<&'static str>,
+    pub never_reached: BTreeMap<String, Vec<String>>,
+    /// Runs and the points that they reached, after 1, 2, 4, … blocks and at the end.
+    pub curve: Vec<(u64, usize)>,
+}
+
+impl Discovery {
+    /// `blocks`: the runs of each block and what they reached, in the order of their seeds.
+    pub fn of<'a>(earlier: &Coverage, blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
+        let known = earlier.iter().count();
+        let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, earlier.clone(), Vec::new());
+        for (number, (more, coverage)) in (1_usize..).zip(blocks) {
+            runs += more;
+            all.add(coverage);
+            if number.is_power_of_two() || number == last {
+                curve.push((runs, all.iter().count()));
+            }
+        }
+        let is_new =
+            |situation: &str, name: &str| earlier.0.get(situation).is_none_or(|names| !names.contains_key(name));
+        let reached_once =
+            all.iter().filter(|(of, name, reached)| reached.runs == 1 && is_new(of, name)).count() as u64;
+        let points = all.iter().count();
+        let (phases_never_reached, never_reached) = (all.phases_never_reached(), all.never_reached());
+        Discovery { points, new_points: points - known, reached_once, phases_never_reached, never_reached, curve }
+    }
+}
+
+/// What all campaigns of one profile have reached: the file of `--coverage`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Store {
+    pub profile: Profile,
+    /// [`generate::fingerprint`]
+    generator: String,
+    pub coverage: Coverage,
+}
+
+impl Store {
+    pub fn new(profile: Profile) -> Store {
+        Store { profile, generator: generate::fingerprint(profile).to_owned(), coverage: Coverage::default() }
+    }
+
+    /// Reads a store. If the generator has changed, its seeds mean other scenarios, so only the counts stay.
+    pub fn parse(text: &str) -> serde_json::Result<Store> {
+        let Store { profile, generator, mut coverage } = serde_json::from_str(text)?;
+        if generator != generate::fingerprint(profile) {
+            coverage.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|reached| reached.best.clear());
+        }
+        Ok(Store { coverage, ..Store::new(profile) })
+    }
+
+    /// The seed to run in place of `seed`. One in four stays, so that the store continues to learn. The others become
+    /// variations: two for a decision and one for a fault, each drawn in inverse proportion to its runs. With
+    /// `defects`, all three are for the decisions at which these are switched on.
+    pub fn steer(&self, seed: u64, defects: Defects) -> u64 {
+        let draw = |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
+        let wants_decision = match seed % 4 {
+            0 => return seed,
+            turn => turn != 2,
+        };
+        let points = self.coverage.iter().filter(|(situation, name, _)| match defects.is_empty() {
+            true => (*situation == DECISION) == wants_decision,
+            false => *situation == DECISION && defects.iter().any(|defect| defect.name() == *name),
+        });
+        let mut points = points.map(|(.., reached)| reached).filter(|reached| !reached.best.is_empty());
+        let weight = |reached: &Reached| (1 << 48) / reached.runs.max(1);
+        let mut vary = || {
+            let (drawn, mut sum) = (draw(0, points.clone().map(weight).sum())?, 0);
+            let point = points.find(|reached| {
+                sum += weight(reached);
+                drawn < sum
+            })?;
+            let (_, base) = point.best.iter().nth(draw(1, point.best.len() as u64)? as usize)?;
+            // The seed must fit a scenario file, whose integers are signed.
+            Some(generate::variation(*base, 1 + draw(2, i16::MAX as u64)? as u16))
+        };
+        vary().unwrap_or(seed)
+    }
+
+    /// Whether a run reached a fault, a phase or a decision that no earlier campaign has seen, as after new code.
+    pub fn is_new(&self, points: &Points) -> bool {
+        let known = &self.coverage.0;
+        let is_known = |(situation, name): &(&str, &str)| {
+            known.contains_key(*situation) && known.values().any(|names| names.contains_key(*name))
+        };
+        !known.is_empty() && !points.keys().all(is_known)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMON: [(&str, &str); 2] = [("leader: just elected", "crash"), (DECISION, "truncate-to-hw")];
+
+    fn scored(points: impl IntoIterator<Item = (&'static str, &'static str)>) -> Points {
+        points.into_iter().map(|point| (point, 1)).collect()
+    }
+
+    /// A hundred runs, of which only seed 7 reaches a second situation, and only seed 9 a second decision.
+    fn store() -> Store {
+        let mut store = Store::new(Profile::Storage);
+        for seed in 1..=100 {
+            let rare = [(7, ("leader: alone in the ISR", "pause")), (9, (DECISION, "ofle-v0"))];
+            let rare = rare.into_iter().filter(|(of, _)| *of == seed).map(|(_, point)| point);
+            store.coverage.add_run(seed, &scored(rare.chain(COMMON)));
+        }
+        store
+    }
+
+    #[test]
+    fn most_seeds_become_variations_of_those_that_reached_rare_points() {
+        let store = store();
+        let steered: BTreeSet<u64> = (1_000..1_400).map(|seed| store.steer(seed, Defects::NONE)).collect();
+        let of = |base| steered.iter().filter(|seed| generate::variation(**seed, 0) == base).count();
+        assert_eq!(steered.range(1_000..1_400).count(), 100);
+        assert!(steered.iter().all(|seed| i64::try_from(*seed).is_ok()));
+        assert!(of(7) > 90 && of(9) > 190, "{} and {}", of(7), of(9));
+    }
+
+    #[test]
+    fn a_search_for_a_defect_varies_the_seeds_that_reached_it() {
+        let base = |seed| generate::variation(store().steer(seed, Defects::NONE.with(Defect::OfleV0)), 0);
+        assert_eq!([1_000, 1_001, 1_002, 1_003].map(base), [1_000, 9, 9, 9]);
+    }
+
+    #[test]
+    fn the_runs_that_reached_a_decision_most_often_are_varied() {
+        let mut store = Store::new(Profile::Storage);
+        for seed in 1..=100 {
+            store.coverage.add_run(seed, &[((DECISION, "ofle-v0"), 100 - seed as usize)].into());
+        }
+        let steered = (1..400).step_by(2).map(|seed| store.steer(seed, Defects::NONE.with(Defect::OfleV0)));
+        assert!(steered.map(|seed| generate::variation(seed, 0)).all(|base| base <= 8));
+    }
+
+    #[test]
+    fn seeds_of_another_generator_do_not_steer() {
+        let read = |store: &Store| Store::parse(&serde_json::to_string(store).unwrap()).unwrap();
+        assert_eq!(read(&store()), store());
+        let old = read(&Store { generator: "another".to_owned(), ..store() });
+        assert!((0..8).all(|seed| old.steer(seed, Defects::NONE) == seed));
+    }
+
+    #[test]
+    fn a_fault_that_no_campaign_has_seen_is_new_and_a_new_pair_is_not() {
+        assert!(store().is_new(&scored([("leader: just elected", "flap")])));
+        assert!(!store().is_new(&scored([("leader: just elected", "pause")])));
+        assert!(!Store::new(Profile::Storage).is_new(&scored(COMMON)), "the first campaign prefers nothing");
+    }
+
+    #[test]
+    fn a_report_names_what_was_never_reached() {
+        let discovery = Discovery::of(&Coverage::default(), [(100, &store().coverage)].into_iter());
+        assert_eq!((discovery.points, discovery.reached_once, discovery.curve), (4, 2, vec![(100, 4)]));
+        assert_eq!(discovery.never_reached["leader: alone in the ISR"], ["crash"]);
+        assert_eq!(discovery.never_reached[DECISION].len(), Defect::ALL.len() - 2);
+        assert!(discovery.phases_never_reached.contains(&"follower: truncating"));
+        assert_eq!(discovery.phases_never_reached.len(), situations::ALL.len() - 2);
+    }
+}

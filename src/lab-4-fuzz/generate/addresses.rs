@@ -1,0 +1,71 @@
+//! Brokers that return under other addresses, in some scenarios. They are drawn after everything else, so that a seed keeps
+//! the rest of its scenario.
+
+use std::time::Duration;
+
+use faultline_config::MetadataRecovery;
+use faultline_scenario::{Action, Cluster, Fault, ProcessAction, Target, When, Workload};
+use proptest::prelude::*;
+
+use super::Pace;
+use super::cluster::slowest_link;
+
+/// Of 100 scenarios.
+const WEIGHT: u32 = 8;
+
+#[derive(Clone, Debug)]
+pub(super) struct Addresses {
+    target: Target,
+    at: Duration,
+    /// Until the old ones lead to the brokers again.
+    lasts: Option<Duration>,
+    recovery: MetadataRecovery,
+    rebootstrap_trigger: Duration,
+    connection_setup_timeout: Duration,
+}
+
+pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addresses>> {
+    let target = prop_oneof![2 => Just(Target::Brokers), 1 => (1..=brokers).prop_map(Target::Broker)];
+    let lasts = prop_oneof![1 => Just(None), 1 => (500..15_000_u64).prop_map(Some)];
+    let recovery = prop_oneof![3 => Just(MetadataRecovery::Rebootstrap), 1 => Just(MetadataRecovery::None)];
+    // With Kafka's minutes nothing would happen before everything is healed.
+    let waits = (500..8_000_u64, 200..2_000_u64);
+    let drawn = (0..100_u32, target, 1_000..20_000_u64, lasts, recovery, waits);
+    drawn
+        .prop_map(move |(draw, target, at, lasts, recovery, (trigger, setup))| {
+            let addresses = Addresses {
+                target,
+                at: pace.time(at),
+                lasts: lasts.map(|lasts| pace.time(lasts)),
+                recovery,
+                rebootstrap_trigger: pace.time(trigger),
+                connection_setup_timeout: pace.time(setup),
+            };
+            (draw < WEIGHT).then_some(addresses)
+        })
+        .boxed()
+}
+
+impl Addresses {
+    pub fn change(self, cluster: &Cluster, workloads: &mut [Workload]) -> Fault {
+        // With less time than a few round trips, a client would never get a connection or metadata.
+        let slowest = slowest_link(cluster);
+        let (trigger, setup) = (self.rebootstrap_trigger + slowest * 16, self.connection_setup_timeout + slowest * 6);
+        for workload in workloads {
+            match workload {
+                Workload::Produce { config, .. } => {
+                    config.metadata_recovery_strategy = self.recovery;
+                    config.metadata_recovery_rebootstrap_trigger = trigger;
+                    config.socket_connection_setup_timeout = setup;
+                }
+                Workload::Consume { config, .. } => {
+                    config.metadata_recovery_strategy = self.recovery;
+                    config.metadata_recovery_rebootstrap_trigger = trigger;
+                    config.socket_connection_setup_timeout = setup;
+                }
+            }
+        }
+        let action = Action::Process(ProcessAction::ChangeAddress);
+        Fault::generated((When::At(self.at), Duration::ZERO), action, Some(self.target), self.lasts)
+    }
+}

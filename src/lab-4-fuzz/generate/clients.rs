@@ -1,0 +1,120 @@
+//! Clients in situations that independent faults rarely bring about. They are drawn with the operations, so a seed keeps
+//! the rest of its scenario.
+
+use std::time::Duration;
+
+use faultline_config::{GroupProtocol, ReplicaSelector};
+use faultline_scenario::{
+    Action, ClockAction, Ending, EndingKind, Fault, Leeway, Messages, NetworkAction, ProcessAction, Target, Variant,
+    When, Workload,
+};
+use faultline_world::sim::Direction;
+use kafka_protocol::messages::ApiKey;
+use proptest::prelude::*;
+
+use super::Pace;
+
+/// More than Kafka's default retention.
+const TEN_DAYS_NS: i64 = 10 * 86_400 * 1_000_000_000;
+
+#[derive(Clone, Debug)]
+pub(super) struct Clients {
+    /// Transactional producers poll after every so many records.
+    polls: Option<usize>,
+    restarts_in_rebalance: bool,
+    falls_behind_replica: bool,
+    /// In milliseconds of a brisk cluster.
+    after: u64,
+}
+
+pub(super) fn clients() -> BoxedStrategy<Clients> {
+    let drawn = (
+        prop::option::weighted(0.1, 1..=5_usize),
+        prop::bool::weighted(0.1),
+        prop::bool::weighted(0.02),
+        500..4_000_u64,
+    );
+    let clients = |(polls, restarts_in_rebalance, falls_behind_replica, after)| Clients {
+        polls,
+        restarts_in_rebalance,
+        falls_behind_replica,
+        after,
+    };
+    drawn.prop_map(clients).boxed()
+}
+
+impl Clients {
+    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+        for workload in &mut variant.workloads {
+            if let Workload::Produce { load, config, .. } = workload
+                && !config.transactional_id.is_empty()
+            {
+                load.polls = self.polls;
+            }
+        }
+        if self.restarts_in_rebalance {
+            self.restart_in_rebalance(variant, pace);
+        }
+        if self.falls_behind_replica {
+            self.fall_behind_replica(variant, pace);
+        }
+    }
+
+    /// A static member of the classic protocol joins late, and restarts while its group waits for the assignment.
+    fn restart_in_rebalance(&self, variant: &mut Variant, pace: Pace) {
+        let Some(Workload::Consume { name, start, config, membership: Some(membership), .. }) =
+            variant.workloads.last_mut()
+        else {
+            return;
+        };
+        if config.group_protocol != GroupProtocol::Classic {
+            return;
+        }
+        // No later rebalance should hide what this one gets wrong.
+        *start = pace.time(24_000);
+        config.group_instance_id = Some(name.clone());
+        let (start, timeout) = (*start, config.request_timeout.min(config.session_timeout));
+        let after = pace.time(self.after);
+        let back_after = Some(Duration::from_millis(10));
+        membership.ending =
+            Some(Ending { kind: EndingKind::Crash, at: start + after, back_after, leeway: Leeway::default() });
+        let request = ("SyncGroup".to_owned(), ApiKey::SyncGroup as i16);
+        let messages = Messages { request, direction: Direction::Request, from: None, to: None, count: None };
+        let delay = Action::Network(NetworkAction::DelayMessage { messages, by: timeout * 9 / 10 });
+        variant.faults.push(Fault::generated((When::At(start), Duration::ZERO), delay, None, Some(after)));
+    }
+
+    /// A consumer pauses, and a wrong clock makes the replica in its rack delete what it has not read (KIP-392).
+    fn fall_behind_replica(&self, variant: &mut Variant, pace: Pace) {
+        let is_reader = |workload: &&mut Workload| matches!(workload, Workload::Consume { membership: None, .. });
+        let Some(Workload::Consume { name, start, config, .. }) = variant.workloads.iter_mut().find(is_reader) else {
+            return;
+        };
+        let cluster = &mut variant.cluster;
+        if cluster.racks.is_empty() {
+            cluster.racks = ('a'..).take(cluster.brokers as usize).map(String::from).collect();
+        }
+        // The first leader is in the first rack.
+        let Some(rack) = cluster.racks.get(1) else { return };
+        (cluster.rack_aware, cluster.config.replica_selector) = (true, ReplicaSelector::RackAware);
+        config.client_rack.clone_from(rack);
+        // After a timeout it would return to the leader.
+        config.request_timeout = config.request_timeout.max(Duration::from_secs(5));
+        let (start, client, rack) = (*start, Target::Client(name.clone()), Target::Rack(rack.clone()));
+        for key in ["log.retention.check.interval.ms", "log.initial.task.delay.ms"] {
+            variant.cluster.config.set(key, "300").expect("a legal value");
+        }
+        let fault = |at, action, target, lasts| {
+            Fault::generated(
+                (When::At(start + pace.time(self.after + at)), Duration::ZERO),
+                action,
+                Some(target),
+                Some(pace.time(lasts)),
+            )
+        };
+        variant.faults.extend([
+            fault(0, Action::Process(ProcessAction::Pause), client, 3_000),
+            fault(1_000, Action::Clock(ClockAction::Step { by_ns: TEN_DAYS_NS }), rack, 1_500),
+        ]);
+    }
+}

@@ -1,0 +1,77 @@
+//! Three controllers in some scenarios, and faults that hit them. They are drawn after everything else, so that a seed
+//! keeps the rest of its scenario.
+
+use std::time::Duration;
+
+use faultline_scenario::{Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target, When};
+use faultline_world::sim::Survivors;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::Pace;
+use super::cluster::slowest_link;
+
+const COUNT: u32 = 3;
+/// Of 100 scenarios.
+const WEIGHT: u32 = 20;
+
+/// What happens to the controllers.
+#[derive(Clone, Debug)]
+pub(super) struct Controllers {
+    faults: Vec<Fault>,
+}
+
+pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
+    let action = select(vec![
+        Action::Process(ProcessAction::Crash),
+        Action::Process(ProcessAction::Crash),
+        Action::Process(ProcessAction::PowerLoss(Survivors::NOTHING)),
+        Action::Process(ProcessAction::Pause),
+        Action::Network(NetworkAction::Isolate),
+        Action::Network(NetworkAction::Isolate),
+        Action::Process(ProcessAction::ControlledShutdown),
+    ]);
+    // The active one first: everything depends on it.
+    let target = prop_oneof![
+        4 => Just(Target::Controller),
+        3 => (1..=COUNT).prop_map(Target::ControllerNode),
+        1 => Just(Target::Controllers),
+    ];
+    let fault = (action, target, 0..25_000_u64, 100..9_000_u64).prop_map(move |(action, target, at, lasts)| {
+        // Brokers still reach an active controller that is cut off from the other controllers.
+        let (action, target) = if action == Action::Network(NetworkAction::Isolate) && target == Target::Controllers {
+            let groups = vec![vec![Target::Controller], vec![Target::Follower(CONTROLLERS.to_owned(), None)]];
+            (Action::Network(NetworkAction::Partition { groups, one_way: false }), None)
+        } else {
+            (action, Some(target))
+        };
+        let duration = Some(pace.time(lasts));
+        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, duration)
+    });
+    let faults = prop::collection::vec(fault, 1..=4);
+    (0..100_u32, faults).prop_map(|(draw, faults)| (draw < WEIGHT).then_some(Controllers { faults })).boxed()
+}
+
+impl Controllers {
+    /// Makes room for them in the cluster, and returns what happens to them.
+    pub fn join(self, cluster: &mut Cluster, pace: Pace) -> Vec<Fault> {
+        cluster.controllers = COUNT;
+        if pace == Pace::Swift {
+            // A vote and a fetch each take a way there and back, and a fetch waits for up to half a second in between.
+            let slowest = slowest_link(cluster);
+            let (election, fetch) = (pace.time(300) + slowest * 4, Duration::from_millis(700) + slowest * 8);
+            let quorum = &mut cluster.config.quorum;
+            (quorum.election_timeout, quorum.fetch_timeout) = (election, fetch);
+            (quorum.election_backoff_max, quorum.request_timeout) = (election, fetch);
+        }
+        // One of three is not always the same machine.
+        for links in cluster.links.iter_mut().map(|setting| &mut setting.links) {
+            for end in [&mut links.from, &mut links.to] {
+                if *end == Target::Controller {
+                    *end = Target::Controllers;
+                }
+            }
+        }
+        self.faults
+    }
+}

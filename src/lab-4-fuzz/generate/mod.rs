@@ -1,0 +1,424 @@
+//! Scenarios drawn from a seed, with proptest's strategies.
+//!
+//! Swarm testing (Groce et al., ISSTA 2012): each scenario enables its own random subset of fault kinds and
+//! configurations, so that rare combinations are not drowned by frequent ones. The schedule has a regime, from many
+//! short faults to few long ones, and some faults wait for a state instead of a time. The cluster has a pace: timeouts
+//! from Kafka's defaults down to a fiftieth of them, so that a run holds one election or thirty. In half of the
+//! scenarios most of the faults are about one broker, so several faults on the same replica are not left to luck.
+
+mod absence;
+mod addresses;
+mod aim;
+mod clients;
+mod cluster;
+mod controllers;
+mod corners;
+mod disks;
+mod episodes;
+mod faults;
+mod groups;
+mod operations;
+mod topics;
+mod transactions;
+mod workloads;
+
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use absence::Absence;
+use addresses::Addresses;
+use controllers::Controllers;
+use episodes::Episode;
+use faultline_config::ReplicaSelector;
+use faultline_protocol::topic_of;
+use faultline_scenario::{Cluster, Fault, Scenario, Topic, Variant, Workload};
+use faults::{Kind, Regime};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use topics::Recreation;
+use transactions::Transactions;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::shrink::without;
+use super::{Profile, reparsed, single};
+
+/// How quickly things go: timeouts, and with them how long faults last and how far they are apart.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Pace {
+    /// Sessions of half a second.
+    Swift,
+    /// Sessions of some seconds.
+    Brisk,
+}
+
+impl Pace {
+    /// When faults stop and everything is healed: long enough for sessions to time out and an ISR to shrink and to
+    /// grow again, several times.
+    fn seconds(self) -> u64 {
+        match self {
+            Pace::Swift => 12,
+            Pace::Brisk => 30,
+        }
+    }
+
+    /// A time of the schedule, given as it is in a brisk cluster.
+    fn time(self, brisk_ms: u64) -> Duration {
+        Duration::from_millis(match self {
+            Pace::Swift => (brisk_ms / 3).max(1),
+            Pace::Brisk => brisk_ms,
+        })
+    }
+}
+
+/// No schedule has more.
+const FAULTS_MAX: usize = 32;
+
+/// What the parts of a scenario must agree on.
+#[derive(Clone, Debug)]
+struct Shape {
+    profile: Profile,
+    pace: Pace,
+    brokers: u32,
+    topics: Vec<Topic>,
+    /// `cleanup.policy` is `compact`: records need keys.
+    compacts: bool,
+    /// Log directories of each broker.
+    log_dirs: u32,
+    /// The rack of each broker, or none.
+    racks: Vec<String>,
+    /// Consumer groups.
+    groups: Vec<String>,
+    /// The broker that most faults are about.
+    focus: Option<u32>,
+    /// The enabled kinds of fault.
+    kinds: Vec<Kind>,
+    regime: Regime,
+    episode: Option<Episode>,
+}
+
+impl Shape {
+    fn partitions(&self) -> Vec<String> {
+        let of = |topic: &Topic| (0..topic.partitions).map(|p| format!("{}-{p}", topic.name)).collect::<Vec<_>>();
+        self.topics.iter().flat_map(of).collect()
+    }
+
+    /// Replicas of a partition of this topic.
+    fn replicas(&self, partition: &str) -> i16 {
+        self.topic(partition).map_or(1, |topic| topic.replication_factor)
+    }
+
+    fn topic(&self, partition: &str) -> Option<&Topic> {
+        self.topics.iter().find(|topic| topic.name == topic_of(partition))
+    }
+}
+
+/// The scenario that `seed` means in `profile`; its own seed is `seed` too.
+///
+/// Seeds from 2^48 on are variations ([`variation`]).
+pub fn scenario(profile: Profile, seed: u64) -> Scenario {
+    let drawn = draw(&drafts(profile), profile, seed % VARIATION);
+    let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
+    // No scenario has this seed, so the stream is another one.
+    let additions = draw(&additions(), profile, !(seed % VARIATION));
+    Scenario { seed, ..drawn.scenario(additions) }
+}
+
+type Additions = (operations::Operations, clients::Clients, corners::Corners);
+
+fn additions() -> BoxedStrategy<Additions> {
+    (operations::operations(), clients::clients(), corners::corners()).boxed()
+}
+
+/// The seed of variation `number` of the scenario of `seed`: the same brokers, topics and clients under nearly the same
+/// faults, in a third of them with another configuration.
+/// Where a scenario comes to a decision that is rare, they come to it again, and a bit otherwise.
+pub fn variation(seed: u64, number: u16) -> u64 {
+    seed % VARIATION + u64::from(number) * VARIATION
+}
+
+const VARIATION: u64 = 1 << 48;
+
+/// Tells one generator from another. When it changes, seeds mean other scenarios than before.
+pub fn fingerprint(profile: Profile) -> &'static str {
+    static DRAWN: [OnceLock<String>; Profile::ALL.len()] = [const { OnceLock::new() }; _];
+    DRAWN[profile as usize].get_or_init(|| {
+        let seeds = (1..=16).flat_map(|seed| [seed, variation(seed, 1)]);
+        let drawn: String = seeds.map(|seed| faultline_scenario::render(&scenario(profile, seed), &[])).collect();
+        format!("{:016x}", xxh3_64(drawn.as_bytes()))
+    })
+}
+
+fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64) -> T {
+    let mut key = [0; 32];
+    key[..8].copy_from_slice(&seed.to_le_bytes());
+    key[8..16].copy_from_slice(&xxh3_64(profile.name().as_bytes()).to_le_bytes());
+    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &key);
+    let mut runner = TestRunner::new_with_rng(Config::default(), rng);
+    from.new_tree(&mut runner).expect("no strategy filters").current()
+}
+
+/// Every scenario of a profile.
+pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
+    (drafts(profile), additions()).prop_map(|(draft, additions)| draft.scenario(additions)).boxed()
+}
+
+/// A scenario of one's own under faults that are drawn. Its cluster, topics, clients and expectations stay; the faults that it
+/// has do not. With several variants, one of them is drawn too.
+///
+/// # Panics
+/// If the scenario has no topic.
+pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
+    let variants: Vec<Scenario> = (0..own.variants.len()).filter_map(|variant| single(own, variant)).collect();
+    let drawn = select(variants).prop_flat_map(move |own| {
+        let shape = shape_of(&own.variants[0], own.duration, profile);
+        (Just(own), shape)
+    });
+    let drawn = drawn.prop_flat_map(|(own, shape)| {
+        let mut drafts = faults::drafts(&shape, &clients(&own.variants[0].workloads));
+        if let Some(id) = own.variants[0].transactional_ids().pop_first() {
+            let more = transactions::faults(shape.pace, id).prop_map(faults::Draft::Episode);
+            drafts = (drafts, more).prop_map(|(drafts, more)| [drafts, vec![more]].concat()).boxed();
+        }
+        // All stay. proptest shrinks `true` to `false`, and so removes one after the other.
+        let stays = vec(prop::bool::weighted(1.0), FAULTS_MAX);
+        (Just(own), Just(shape), drafts, stays)
+    });
+    let under_faults = |(mut own, shape, drafts, stays): (Scenario, Shape, Vec<faults::Draft>, Vec<bool>)| {
+        let mut faults = faults::schedule(drafts, &shape);
+        // A transactional producer waits as long as a fault lasts, so without a duration nothing would end the run.
+        if own.duration.is_none() && own.variants[0].has_transactions() {
+            let endless = faults.iter_mut().filter(|fault| fault.duration.is_none() && fault.action.lasts());
+            endless.for_each(|fault| fault.duration = Some(Duration::from_secs(shape.pace.seconds())));
+        }
+        let removed: Vec<usize> = (0..faults.len()).filter(|index| stays.get(*index) == Some(&false)).collect();
+        own.variants[0].faults = without(&faults, &removed, &[]);
+        reparsed(&own)
+    };
+    drawn.prop_filter_map("some faults need what this cluster does not have", under_faults).boxed()
+}
+
+/// Single faults for a scenario of one's own, each at a time of its own.
+///
+/// # Panics
+/// If the scenario has no topic.
+pub fn faults(own: &Scenario, profile: Profile) -> BoxedStrategy<Fault> {
+    let variant = &own.variants[0];
+    let clients = clients(&variant.workloads);
+    let drawn = shape_of(variant, own.duration, profile).prop_flat_map(move |shape| {
+        let draft = faults::draft(&shape, &clients);
+        (Just(shape), draft)
+    });
+    drawn.prop_map(|(shape, draft)| faults::schedule(vec![draft], &shape).remove(0)).boxed()
+}
+
+/// The scenario of one's own that `seed` means, under its faults ([`schedules`]).
+pub fn schedule(own: &Scenario, profile: Profile, seed: u64) -> Scenario {
+    Scenario { seed, ..draw(&schedules(own, profile), profile, seed) }
+}
+
+/// What faults must know of a cluster that is given. `duration`: of the scenario.
+fn shape_of(variant: &Variant, duration: Option<Duration>, profile: Profile) -> BoxedStrategy<Shape> {
+    let Variant { cluster, topics, workloads, .. } = variant.clone();
+    assert!(!topics.is_empty(), "the scenario has no topic that faults could be aimed at");
+    let config = &cluster.config;
+    let compacts = topics.iter().any(|topic| topic.effective_config(config).log.cleanup_policy.compacts());
+    let is_short = duration.is_some_and(|duration| duration.as_secs() < Pace::Brisk.seconds());
+    let is_swift = is_short || config.broker_session_timeout < Duration::from_secs(1);
+    let pace = if is_swift { Pace::Swift } else { Pace::Brisk };
+    let members = workloads.iter().filter_map(|workload| match workload {
+        Workload::Consume { config, .. } => config.group_id.clone(),
+        Workload::Produce { .. } => None,
+    });
+    let groups: BTreeSet<String> = members.collect();
+    let groups: Vec<String> = groups.into_iter().collect();
+    let focus = prop_oneof![1 => Just(None), 1 => (1..=cluster.brokers).prop_map(Some)];
+    let drawn = (faults::kinds(profile, compacts), faults::regime(), episodes::episodes(profile, compacts), focus);
+    drawn
+        .prop_map(move |(kinds, regime, episode, focus)| Shape {
+            profile,
+            pace,
+            brokers: cluster.brokers,
+            topics: topics.clone(),
+            compacts,
+            log_dirs: cluster.log_dirs.len() as u32,
+            racks: cluster.racks.clone(),
+            kinds: without_rot(kinds, &groups),
+            groups: groups.clone(),
+            focus,
+            regime,
+            episode,
+        })
+        .boxed()
+}
+
+/// The parts of a scenario, as they are drawn.
+#[derive(Clone, Debug)]
+struct Draft {
+    shape: Shape,
+    cluster: Cluster,
+    workloads: Vec<Workload>,
+    faults: Vec<faults::Draft>,
+    absence: Option<Absence>,
+    transactions: Option<Transactions>,
+    controllers: Option<Controllers>,
+    recreation: Option<Recreation>,
+    addresses: Option<Addresses>,
+}
+
+fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
+    let parts = shape(profile).prop_flat_map(|shape| {
+        let workloads = workloads::workloads(&shape);
+        (Just(shape.clone()), cluster::cluster(&shape), workloads)
+    });
+    let parts = parts.boxed();
+    let parts = parts.prop_flat_map(move |(shape, cluster, workloads)| {
+        let faults = faults::drafts(&shape, &clients(&workloads));
+        let absence = absence::absence(&shape);
+        let transactions = transactions::transactions(profile, shape.pace);
+        let controllers = controllers::controllers(shape.pace);
+        let recreation = match profile {
+            Profile::Groups | Profile::All => topics::recreation(shape.pace, shape.brokers),
+            Profile::Replication | Profile::Storage | Profile::Transactions => Just(None).boxed(),
+        };
+        let addresses = match profile {
+            Profile::Groups | Profile::Transactions | Profile::All => addresses::addresses(shape.pace, shape.brokers),
+            // They look for what happens between brokers.
+            Profile::Replication | Profile::Storage => Just(None).boxed(),
+        };
+        let late = (controllers, recreation, addresses);
+        (Just(shape), Just(cluster), Just(workloads), faults, absence, transactions, late)
+    });
+    let draft = |(shape, cluster, workloads, faults, absence, transactions, late)| {
+        let (controllers, recreation, addresses) = late;
+        Draft { shape, cluster, workloads, faults, absence, transactions, controllers, recreation, addresses }
+    };
+    parts.prop_map(draft).boxed()
+}
+
+impl Draft {
+    /// Under nearly the same faults, now and then with other settings.
+    fn varied(self) -> BoxedStrategy<Draft> {
+        let faults = faults::varied(self.faults.clone(), &self.shape, &clients(&self.workloads));
+        let cluster = prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
+        let absence = match &self.absence {
+            Some(absence) => absence.varied(),
+            None => Just(None).boxed(),
+        };
+        (faults, cluster, absence)
+            .prop_map(move |(faults, cluster, absence)| Draft { faults, cluster, absence, ..self.clone() })
+            .boxed()
+    }
+
+    fn scenario(mut self, (operations, clients, corners): Additions) -> Scenario {
+        if let Some(absence) = &self.absence {
+            absence.configure(&mut self.cluster);
+        }
+        groups::allow_for_the_way(&mut self.cluster, &mut self.workloads);
+        read_from_the_closest(&mut self.cluster, &mut self.workloads);
+        let duration = Duration::from_secs(self.shape.pace.seconds());
+        let absence = self.absence.as_ref();
+        let jump = absence.and_then(|absence| absence.happen(&mut self.cluster, &mut self.workloads, duration));
+        let of_transactions = self.transactions.as_ref().map_or_else(Vec::new, |transactions| {
+            transactions.apply(&mut self.cluster, &mut self.shape.topics, &mut self.workloads)
+        });
+        let Draft { shape, mut cluster, mut workloads, faults, controllers, recreation, addresses, .. } = self;
+        let of_controllers = controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
+        let faults = faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
+        let of_topics = recreation.map(|recreation| recreation.happen(&mut cluster, &shape.topics, &workloads));
+        let of_addresses = addresses.map(|addresses| addresses.change(&cluster, &mut workloads));
+        let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());
+        let faults = faults.chain(of_addresses).collect();
+        let mut variant =
+            Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
+        operations.happen(&mut variant, shape.pace);
+        clients.happen(&mut variant, shape.pace);
+        corners.happen(&mut variant, shape.pace);
+        let drawn = Scenario {
+            name: "generated".to_owned(),
+            file: String::new(),
+            title: format!("Generated by the fuzzer, profile {}.", shape.profile.name()),
+            duration: Some(duration),
+            seed: 1,
+            matrix: Vec::new(),
+            variants: vec![variant],
+            notes: Vec::new(),
+        };
+        let text = faultline_scenario::render(&drawn, &[]);
+        faultline_scenario::parse(&drawn.name, &drawn.file, &text)
+            .unwrap_or_else(|error| panic!("a drawn scenario is valid: {}\n{text}", error.render(false, 120)))
+    }
+}
+
+/// Where brokers know their racks, consumers stand in them in turn and read from the replica there (KIP-392).
+fn read_from_the_closest(cluster: &mut Cluster, workloads: &mut [Workload]) {
+    if !cluster.rack_aware || cluster.racks.is_empty() {
+        return;
+    }
+    cluster.config.replica_selector = ReplicaSelector::RackAware;
+    for (number, workload) in workloads.iter_mut().enumerate() {
+        if let Workload::Consume { config, .. } = workload {
+            config.client_rack.clone_from(&cluster.racks[number % cluster.racks.len()]);
+        }
+    }
+}
+
+fn clients(workloads: &[Workload]) -> Vec<String> {
+    workloads.iter().map(Workload::name).cloned().collect()
+}
+
+/// The cleaner of `__consumer_offsets` would give what has rotted a valid CRC.
+#[allow(clippy::ptr_arg, reason = "the type of what is drawn follows from it")]
+fn without_rot(kinds: Vec<Kind>, groups: &Vec<String>) -> Vec<Kind> {
+    kinds.into_iter().filter(|kind| groups.is_empty() || *kind != Kind::BitRot).collect()
+}
+
+fn shape(profile: Profile) -> BoxedStrategy<Shape> {
+    let brokers = match profile {
+        Profile::Replication | Profile::Groups => {
+            prop_oneof![8 => Just(3), 2 => Just(2), 1 => Just(4), 1 => Just(5)].boxed()
+        }
+        Profile::Storage => prop_oneof![6 => Just(3), 2 => Just(1), 2 => Just(2)].boxed(),
+        Profile::Transactions | Profile::All => {
+            prop_oneof![10 => Just(3), 1 => Just(1), 2 => Just(2), 1 => Just(4), 2 => Just(5_u32)].boxed()
+        }
+    };
+    let pace = prop_oneof![3 => Just(Pace::Swift), 2 => Just(Pace::Brisk)];
+    let compacts = match profile {
+        Profile::Replication | Profile::Groups => Just(false).boxed(),
+        Profile::Storage | Profile::Transactions | Profile::All => prop::bool::weighted(0.08).boxed(),
+    };
+    let log_dirs = match profile {
+        Profile::Replication | Profile::Groups => Just(1).boxed(),
+        Profile::Storage | Profile::Transactions | Profile::All => {
+            prop_oneof![8 => Just(1), 1 => Just(2), 1 => Just(3_u32)].boxed()
+        }
+    };
+    let sized = (brokers, pace, compacts, log_dirs).prop_flat_map(move |(brokers, pace, compacts, log_dirs)| {
+        let topics = cluster::topics(profile, brokers);
+        let focus = prop_oneof![1 => Just(None), 1 => (1..=brokers).prop_map(Some)];
+        let groups = groups::names(profile);
+        let faults = (faults::kinds(profile, compacts), faults::regime(), episodes::episodes(profile, compacts));
+        let drawn = (topics, faults, focus, cluster::racks(brokers), groups);
+        (Just((brokers, pace, compacts, log_dirs)), drawn)
+    });
+    let shape =
+        move |((brokers, pace, compacts, log_dirs), (topics, (kinds, regime, episode), focus, racks, groups))| Shape {
+            kinds: without_rot(kinds, &groups),
+            profile,
+            pace,
+            brokers,
+            topics,
+            compacts,
+            log_dirs,
+            racks,
+            groups,
+            focus,
+            regime,
+            episode,
+        };
+    sized.prop_map(shape).boxed()
+}

@@ -1,0 +1,55 @@
+//! A topic that is deleted in some scenarios while clients use it, and exists again soon after. It is drawn after everything
+//! else, so that a seed keeps the rest of its scenario.
+
+use std::time::Duration;
+
+use faultline_scenario::{Action, AdminAction, Cluster, Fault, Topic, When, Workload};
+use proptest::prelude::*;
+use proptest::sample::Index;
+
+use super::Pace;
+
+/// Of 100 scenarios.
+const WEIGHT: u32 = 12;
+
+#[derive(Clone, Debug)]
+pub(super) struct Recreation {
+    topic: Index,
+    at: Duration,
+    /// Without it clients create the topic again, as soon as they ask for it.
+    back_after: Option<Duration>,
+    replication_factor: Option<i16>,
+}
+
+pub(super) fn recreation(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Recreation>> {
+    let back_after = prop_oneof![3 => (10..5_000_u64).prop_map(Some), 1 => Just(None)];
+    let replicas = prop_oneof![3 => Just(None), 1 => (1..=brokers as i16).prop_map(Some)];
+    let drawn = (0..100_u32, any::<Index>(), 1_000..20_000_u64, back_after, replicas);
+    drawn
+        .prop_map(move |(draw, topic, at, back_after, replication_factor)| {
+            let (at, back_after) = (pace.time(at), back_after.map(|after| pace.time(after)));
+            (draw < WEIGHT).then_some(Recreation { topic, at, back_after, replication_factor })
+        })
+        .boxed()
+}
+
+impl Recreation {
+    /// What an administrator does. Nothing where all topics are used in transactions.
+    pub fn happen(self, cluster: &mut Cluster, topics: &[Topic], workloads: &[Workload]) -> Vec<Fault> {
+        let is_transactional = |topic: &Topic| workloads.iter().any(|of| of.uses_in_transactions(&topic.name));
+        let topics: Vec<&Topic> = topics.iter().filter(|topic| !is_transactional(topic)).collect();
+        if topics.is_empty() {
+            return Vec::new();
+        }
+        let topic = self.topic.get(&topics).name.clone();
+        let admin = |at, action| Fault::generated((When::At(at), Duration::ZERO), Action::Admin(action), None, None);
+        let mut faults = vec![admin(self.at, AdminAction::DeleteTopic { topic: topic.clone() })];
+        if let Some(after) = self.back_after {
+            cluster.config.auto_create_topics_enable = false;
+            let replication_factor = self.replication_factor;
+            let create = AdminAction::CreateTopic { topic, partitions: None, replication_factor };
+            faults.push(admin(self.at + after, create));
+        }
+        faults
+    }
+}

@@ -1,0 +1,178 @@
+//! Clients that write in transactions, and those that read them. Drawn behind everything else, so that a seed of a profile
+//! without them means what it meant before.
+
+use std::time::Duration;
+
+use faultline_config::{Acks, Isolation, ProducerConfig};
+use faultline_scenario::{
+    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic, When, Workload,
+};
+use faultline_world::sim::Direction;
+use kafka_protocol::messages::ApiKey;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::{Pace, Profile};
+
+/// Where members write what they make of their topic.
+const OUTPUT: &str = "invoices";
+
+/// The `transactional.id` of the first producer.
+const FIRST_ID: &str = "job";
+
+/// What the clients of a scenario have in common.
+#[derive(Clone, Debug)]
+pub(super) struct Transactions {
+    records: u64,
+    aborts: Option<u64>,
+    timeout: Duration,
+    /// Each producer ends in the middle of a transaction, so long after its start.
+    exits_after: Option<Duration>,
+    /// All producers have one `transactional.id`: each stops those before it.
+    is_shared: bool,
+    /// `transaction.version`
+    version: i16,
+    /// Members of groups write in transactions too.
+    is_transforming: bool,
+    reads_committed: bool,
+    /// Producers abandon a batch after two seconds, so it can arrive when its transaction is over.
+    is_impatient: bool,
+    log_partitions: i32,
+    /// `transaction.partition.verification.enable`; under `transaction.version` 2 epochs protect in any case.
+    verifies: bool,
+    /// `producer.id.expiration.ms`, where it is not so long that nobody notices.
+    producer_expiration: Option<Duration>,
+    faults: Vec<Fault>,
+}
+
+pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option<Transactions>> {
+    if matches!(profile, Profile::Replication | Profile::Storage | Profile::Groups) {
+        return Just(None).boxed();
+    }
+    let records = select(&[1, 5, 10, 50][..]);
+    let aborts = prop_oneof![2 => Just(None), 1 => select(&[2, 3, 7][..]).prop_map(Some)];
+    let timeout = select(&[1_000, 5_000, 60_000][..]).prop_map(Duration::from_millis);
+    let last_ms = pace.seconds() * 800;
+    let exits_after = prop_oneof![5 => Just(None), 1 => (500..last_ms).prop_map(Some)];
+    let flags =
+        (prop::bool::weighted(0.15), prop::bool::weighted(0.7), prop::bool::weighted(0.8), prop::bool::weighted(0.3));
+    let version = prop_oneof![2 => Just(2), 1 => Just(0)];
+    let expiration = prop_oneof![7 => Just(None), 1 => select(&[1_000, 5_000, 20_000][..]).prop_map(Some)];
+    let forgets = (prop::bool::weighted(0.8), expiration);
+    let drawn =
+        (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, faults(pace, FIRST_ID.to_owned()));
+    let drawn =
+        drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets, faults)| {
+            let (is_shared, is_transforming, reads_committed, is_impatient) = flags;
+            let exits_after = exits_after.map(Duration::from_millis);
+            Transactions {
+                records,
+                aborts,
+                timeout,
+                exits_after,
+                is_shared,
+                version,
+                is_transforming,
+                reads_committed,
+                is_impatient,
+                log_partitions,
+                faults,
+                verifies: forgets.0,
+                producer_expiration: forgets.1.map(Duration::from_millis),
+            }
+        });
+    match profile {
+        Profile::Transactions => drawn.prop_map(Some).boxed(),
+        _ => prop::option::weighted(0.25, drawn).boxed(),
+    }
+}
+
+/// Faults of the requests that transactions consist of, and of the coordinator of the transactional id `id`.
+pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
+    let key = select(
+        &[
+            ApiKey::EndTxn,
+            ApiKey::EndTxn,
+            ApiKey::AddPartitionsToTxn,
+            ApiKey::AddPartitionsToTxn,
+            ApiKey::Produce,
+            ApiKey::Produce,
+            ApiKey::WriteTxnMarkers,
+            ApiKey::TxnOffsetCommit,
+            ApiKey::InitProducerId,
+        ][..],
+    );
+    let direction = select(&[Direction::Request, Direction::Response][..]);
+    let messages = (key, direction, prop::option::of(1..=3_u32), any::<bool>());
+    let messages = messages.prop_map(|(key, direction, count, is_verification)| {
+        // Leaders send this request too, to verify a transaction (KIP-890).
+        let ends = (key == ApiKey::AddPartitionsToTxn && is_verification).then_some(Target::Brokers);
+        Messages { request: (format!("{key:?}"), key as i16), direction, from: ends.clone(), to: ends, count }
+    });
+    // Longer than many of the clients' timeouts, which do not depend on the pace.
+    let by = (200..12_000_u64).prop_map(Duration::from_millis);
+    let action = prop_oneof![
+        5 => (messages.clone(), by).prop_map(|(messages, by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
+        1 => messages.prop_map(|messages| Action::Network(NetworkAction::DropMessage { messages })),
+        2 => select(vec![ProcessAction::Crash, ProcessAction::Pause]).prop_map(Action::Process),
+    ];
+    let fault = move |(action, at, lasts)| {
+        let target = matches!(action, Action::Process(_)).then(|| Target::Coordinator(id.clone()));
+        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, Some(pace.time(lasts)))
+    };
+    vec((action, 0..24_000_u64, 300..15_000_u64).prop_map(fault), 0..=3).boxed()
+}
+
+impl Transactions {
+    /// Makes the clients transactional, and returns the faults that are aimed at their transactions.
+    pub fn apply(&self, cluster: &mut Cluster, topics: &mut Vec<Topic>, workloads: &mut [Workload]) -> Vec<Fault> {
+        let config = &mut cluster.config.transactions;
+        config.transaction_version = self.version;
+        config.topic_num_partitions = self.log_partitions;
+        config.topic_replication_factor = i16::try_from(cluster.brokers.min(3)).unwrap_or(1);
+        config.topic_min_isr = config.topic_min_isr.min(i32::from(config.topic_replication_factor));
+        cluster.config.log.transaction_verification = self.verifies || self.version >= 2;
+        if let Some(expiration) = self.producer_expiration {
+            cluster.config.producer_id_expiration = expiration;
+            cluster.config.producer_id_expiration_check_interval = Duration::from_millis(500);
+        }
+        let mut has_output = false;
+        for (number, workload) in workloads.iter_mut().enumerate() {
+            match workload {
+                Workload::Produce { load, config, .. } => {
+                    self.configure(config, number);
+                    (load.transaction, load.aborts, load.tombstones) = (self.records, self.aborts, None);
+                    load.exits_after = self.exits_after;
+                }
+                Workload::Consume { config, membership, .. } => {
+                    if self.reads_committed {
+                        config.isolation_level = Isolation::ReadCommitted;
+                    }
+                    let Some(membership) = membership.as_mut().filter(|_| self.is_transforming) else { continue };
+                    (membership.commit, membership.output) = (CommitStyle::Transaction, Some(OUTPUT.to_owned()));
+                    (membership.seek, membership.workers) = (None, 1);
+                    config.enable_auto_commit = false;
+                    has_output = true;
+                }
+            }
+        }
+        if let Some(like) = topics.first().cloned().filter(|_| has_output) {
+            topics.push(Topic { name: OUTPUT.to_owned(), config: Default::default(), ..like });
+        }
+        self.faults.clone()
+    }
+
+    fn configure(&self, config: &mut ProducerConfig, number: usize) {
+        let defaults = ProducerConfig::default();
+        config.transactional_id =
+            if self.is_shared || number == 0 { FIRST_ID.to_owned() } else { format!("job-{number}") };
+        config.transaction_timeout = self.timeout;
+        if self.is_impatient && config.request_timeout <= Duration::from_secs(2) {
+            config.delivery_timeout = Duration::from_secs(2) + config.linger;
+        }
+        (config.acks, config.enable_idempotence, config.retries) = (Acks::All, true, defaults.retries);
+        let in_flight = config.max_in_flight_requests_per_connection;
+        config.max_in_flight_requests_per_connection = in_flight.min(defaults.max_in_flight_requests_per_connection);
+    }
+}

@@ -1,0 +1,324 @@
+//! What a campaign found, for people and programs: the result of `faultline fuzz`, and of `faultline merge`.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use faultline_protocol::defect::Defect;
+use faultline_report::{Look, SCHEMA, Verdict, count, wrap};
+use minijinja::value::Serde;
+use minijinja::{Environment, Value, context};
+use serde::Serialize;
+
+use super::campaign::{Campaign, Found, Tally};
+use super::coverage::Discovery;
+use super::found::{self, Origin};
+use crate::shard::Plan as _;
+
+/// Seeds that a report names of each failure.
+const SEEDS_NAMED: usize = 10;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    schema: u32,
+    profile: &'static str,
+    defects: Vec<&'static str>,
+    first_seed: u64,
+    /// With variations.
+    seeds_run: u64,
+    failing_runs: usize,
+    /// Of one process. Shards take their time on several machines.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    speed: Option<Speed>,
+    failures: Vec<FailureReport>,
+    /// Of a merged campaign.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Discovery>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Speed {
+    wall_ms: u64,
+    runs_per_second: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct FailureReport {
+    pub signature: String,
+    /// No earlier campaign found it; `None` if none was asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_new: Option<bool>,
+    /// The lowest that fails like this.
+    seed: u64,
+    /// The lowest ten.
+    seeds: Vec<u64>,
+    /// Runs that failed like this.
+    runs: usize,
+    /// Runs the lowest seed again.
+    command: String,
+    /// The file that shows it; `null` if it was not shrunk.
+    pub scenario: Option<String>,
+    /// Its runs to watch, as seen from the report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    faults_before: usize,
+    faults_after: usize,
+    shrink_ms: u64,
+    certificate: Option<&'static str>,
+    /// Every broken rule and its first case.
+    broken: BTreeMap<String, String>,
+    /// What became of the first record that was lost or duplicated, and why.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub explanation: Vec<String>,
+}
+
+const LOOK: Look = Look { color: false, width: 80 };
+
+/// The scenario of a failure as it was drawn, to look into it.
+pub fn as_drawn(found: &Found, campaign: &Campaign) -> found::File {
+    let (seed, rule) = (found.seed(), &found.failure.signature.rule);
+    let scenario = campaign.scenario(seed);
+    let title = format!("As drawn from seed {seed}: {rule}.");
+    let text = faultline_scenario::render(&faultline_scenario::Scenario { title, ..scenario }, &[]);
+    found::File { name: format!("{}-{seed}.toml", campaign.profile.name()), text, verdict: Verdict::Unexpected }
+}
+
+impl FailureReport {
+    pub fn of(found: &Found, campaign: &Campaign) -> FailureReport {
+        let scenario = campaign.scenario(found.seed());
+        let faults = scenario.variants[0].faults.len();
+        FailureReport {
+            signature: found.failure.signature.to_string(),
+            is_new: None,
+            seed: found.seed(),
+            seeds: found.seeds.iter().copied().take(SEEDS_NAMED).collect(),
+            runs: found.seeds.len(),
+            command: Campaign { first_seed: found.seed(), seeds: 1, steering: None, ..campaign.clone() }.command(),
+            scenario: None,
+            page: None,
+            faults_before: faults,
+            faults_after: faults,
+            shrink_ms: 0,
+            certificate: None,
+            broken: found.failure.broken.clone(),
+            explanation: Vec::new(),
+        }
+    }
+
+    /// Makes the scenario of a failure small; the caller writes the file.
+    pub fn shrunk(found: &Found, campaign: &Campaign) -> (FailureReport, found::File) {
+        let shrunk = campaign.shrink(found);
+        let report = FailureReport {
+            faults_after: shrunk.faults_after,
+            shrink_ms: shrunk.time.as_millis() as u64,
+            certificate: Some(shrunk.certificate()),
+            ..FailureReport::of(found, campaign)
+        };
+        let origin = match &campaign.own {
+            Some(own) => Origin::File(&own.file),
+            None => Origin::Fuzzer { profile: campaign.profile, seed: found.seed() },
+        };
+        (report, found::file(&shrunk, origin))
+    }
+
+    fn is_known(&self) -> bool {
+        self.is_new == Some(false)
+    }
+
+    fn text(&self) -> String {
+        let mut text = String::new();
+        let mark = if self.is_new == Some(true) { "new: " } else { "" };
+        let _ = writeln!(text, "\n{mark}{} (seed {}, {})", self.signature, self.seed, count(self.runs as u64, "run"));
+        for (rule, detail) in &self.broken {
+            wrap(&mut text, &format!("{rule}: {detail}"), "  ", LOOK);
+        }
+        if let (Some(scenario), Some(certificate)) = (&self.scenario, self.certificate) {
+            let needed = if certificate == "complete" && self.faults_after > 0 { ", and each is needed" } else { "" };
+            let _ = writeln!(
+                text,
+                "  shrunk from {} to {} faults in {:.1} s{needed}\n  faultline run {scenario}",
+                self.faults_before,
+                self.faults_after,
+                self.shrink_ms as f64 / 1000.0
+            );
+        }
+        text
+    }
+}
+
+impl Report {
+    /// New failures come first.
+    pub fn of(campaign: &Campaign, tally: &Tally, mut failures: Vec<FailureReport>) -> Report {
+        failures.sort_by_key(|failure| failure.is_known());
+        let speed = || Speed {
+            wall_ms: tally.wall.as_millis() as u64,
+            runs_per_second: (tally.runs_per_second() * 10.0).round() / 10.0,
+        };
+        Report {
+            schema: SCHEMA,
+            profile: campaign.profile.name(),
+            defects: campaign.defects.iter().map(Defect::name).collect(),
+            first_seed: campaign.first_seed,
+            seeds_run: tally.runs,
+            failing_runs: tally.failing_runs(),
+            speed: (!tally.wall.is_zero()).then(speed),
+            failures,
+            coverage: None,
+        }
+    }
+
+    pub fn json(&self) -> String {
+        serde_json::to_string_pretty(self).expect("figures are finite") + "\n"
+    }
+
+    fn verdict(&self) -> String {
+        let new = self.failures.iter().filter(|failure| failure.is_new == Some(true)).count();
+        let verdict = match self.failures.len() {
+            0 => "nothing found".to_owned(),
+            1 => "1 failure".to_owned(),
+            n => format!("{n} distinct failures"),
+        };
+        let is_compared = self.failures.iter().any(|failure| failure.is_new.is_some());
+        match (self.failures.len(), new) {
+            _ if !is_compared => verdict,
+            (1, 0) => format!("{verdict} (not new)"),
+            (1, _) => format!("{verdict} (new)"),
+            (_, 0) => format!("{verdict} (none new)"),
+            _ => format!("{verdict} ({new} new)"),
+        }
+    }
+
+    /// What was run, and how much of it failed.
+    fn what(&self) -> String {
+        let Report { profile, defects, first_seed, seeds_run, failing_runs, .. } = self;
+        let with = if defects.is_empty() { String::new() } else { format!(" with {}", defects.join(", ")) };
+        let speed = self.speed.map_or_else(String::new, |Speed { wall_ms, runs_per_second }| {
+            format!(" {:.1} s, {runs_per_second:.1} runs per second,", wall_ms as f64 / 1000.0)
+        });
+        format!(
+            "{} of profile {profile}{with}, seeds from {first_seed} on:{speed} {}",
+            count(*seeds_run, "run"),
+            count(*failing_runs as u64, "failing run")
+        )
+    }
+
+    /// Whether more seeds are worth their time. The chance that the next run shows something new is about the share of runs
+    /// that showed something nobody else did (Good and Turing's estimate).
+    fn outlook(&self) -> String {
+        let once = self.failures.iter().filter(|failure| failure.runs == 1).count() as u64;
+        match once {
+            0 if self.failures.is_empty() => {
+                // The rule of three: 95 % certain.
+                format!("Fewer than one in {} such runs fails.", (self.seeds_run / 3).max(1))
+            }
+            0 => format!("Fewer than one in {} further runs would show another failure.", (self.seeds_run / 3).max(1)),
+            _ => format!("More seeds will find more: about one run in {} shows a new failure.", self.seeds_run / once),
+        }
+    }
+
+    /// What the runs reached, and whether more of them would reach more, by the same estimate.
+    fn reach(&self) -> String {
+        let Some(Discovery { points, new_points, reached_once, never_reached, phases_never_reached, .. }) =
+            &self.coverage
+        else {
+            return String::new();
+        };
+        let never: usize = never_reached.values().map(Vec::len).sum();
+        let outlook = match self.seeds_run.checked_div(*reached_once) {
+            Some(0 | 1) => "Almost every further run would reach a new point.".to_owned(),
+            Some(runs) => format!("About one in {runs} further runs would reach a new point."),
+            None => "More seeds will hardly reach another point.".to_owned(),
+        };
+        let (phases, never) = (count(phases_never_reached.len() as u64, "phase"), count(never as u64, "other point"));
+        format!(
+            "Coverage: {points} points were reached, {new_points} of them new.\nNever reached: {phases} and {never}.\n\
+             {outlook}\n"
+        )
+    }
+
+    pub fn text(&self) -> String {
+        let failures: String = self.failures.iter().map(FailureReport::text).collect();
+        // A campaign that ended early says little of what is left.
+        let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
+        let mut text = String::new();
+        wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
+        text + &outlook + &failures
+    }
+
+    /// A page without a request to anywhere. `command`: makes it again.
+    pub fn page(&self, command: &str) -> Result<String, minijinja::Error> {
+        let mut environment = Environment::new();
+        environment.add_template("campaign.html", include_str!("campaign.html"))?;
+        environment.get_template("campaign.html")?.render(context! {
+            palette => include_str!("../lab-3-report/templates/palette.css").trim_end(),
+            verdict => self.verdict(),
+            what => self.what(),
+            outlook => self.outlook(),
+            failures => Value::from(Serde(&self.failures)),
+            reach => self.reach(),
+            coverage => Value::from(Serde(&self.coverage)),
+            command,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use faultline_judge::{Failure, Signature};
+
+    use super::*;
+    use crate::Profile;
+    use crate::coverage::Coverage;
+
+    /// A merged campaign of 3,000 runs with failures that so many of them show.
+    fn merged(failing: &[u64]) -> Report {
+        let found = |(at, runs): (usize, &u64)| Found {
+            failure: Failure {
+                signature: Signature { rule: format!("rule-{at}"), site: String::new() },
+                broken: BTreeMap::from([(format!("rule-{at}"), "<record 7>".to_owned())]),
+            },
+            seeds: (1..=*runs).collect::<BTreeSet<u64>>(),
+        };
+        let campaign = Campaign::plain(Profile::All, 3_000);
+        let tally = Tally { runs: 3_000, found: failing.iter().enumerate().map(found).collect(), ..Tally::default() };
+        let report = |found: &Found| FailureReport {
+            is_new: Some(found.failure.signature.rule == "rule-1"),
+            ..FailureReport::of(found, &campaign)
+        };
+        let failures = tally.found.iter().map(report).collect();
+        Report::of(&campaign, &tally, failures)
+    }
+
+    #[test]
+    fn a_report_says_whether_more_seeds_are_worth_their_time() {
+        assert!(merged(&[]).text().ends_with("Fewer than one in 1000 such runs fails.\n"));
+        assert!(merged(&[2, 9]).text().contains("Fewer than one in 1000 further runs would show another"));
+        assert!(merged(&[1, 9, 1]).text().contains("about one run in 1500 shows a new failure"));
+    }
+
+    #[test]
+    fn a_report_says_that_no_failure_is_new() {
+        assert!(merged(&[2]).text().starts_with("1 failure (not new) in 3000 runs"));
+    }
+
+    #[test]
+    fn the_page_says_which_run_it_describes_and_what_no_run_reached() {
+        let mut report = merged(&[2]);
+        report.failures[0].explanation = vec!["the story".to_owned()];
+        report.coverage = Some(Discovery::of(&Coverage::default(), [].into_iter()));
+        let page = report.page("faultline merge campaign").expect("the template is valid");
+        let parts = ["seed 1, before shrinking", "record 7", "run of the shrunk", "the story", "follower: truncating"];
+        assert!(parts.map(|part| page.find(part).unwrap_or_else(|| panic!("no {part} in {page}"))).is_sorted());
+    }
+
+    #[test]
+    fn what_is_new_comes_first() {
+        let report = merged(&[2, 2, 2]);
+        assert!(report.text().starts_with("3 distinct failures (1 new) in 3000 runs of profile all"));
+        let page = report.page("faultline merge campaign").expect("the template is valid");
+        let place = |text: &str| page.find(text).unwrap_or_else(|| panic!("no {text} in {page}"));
+        assert!(place("</span> rule-1") < place("<h2>rule-0") && place("<h2>rule-0") < place("<h2>rule-2"));
+        assert!(page.contains("&lt;record 7&gt;"), "what a run says is text");
+    }
+}

@@ -1,0 +1,280 @@
+//! Passes over the schedule: fewer faults, shorter and simpler ones, rounder times.
+
+use std::time::Duration;
+
+use faultline_scenario::{Condition, Fault, Target, When};
+use faultline_trace::outcome::FiredFault;
+
+use super::Search;
+
+/// Delta debugging: first those that never fired, then halves, quarters, … single faults.
+pub(super) fn drop_faults(search: &mut Search<'_>) {
+    let fired: Vec<usize> = search.fired.iter().map(|fired| fired.index).collect();
+    let idle: Vec<usize> = (0..search.faults().len()).filter(|index| !fired.contains(index)).collect();
+    if !idle.is_empty() {
+        offer_without(search, &idle);
+    }
+    let mut size = search.faults().len();
+    while size >= 1 && !search.is_spent() {
+        let mut from = 0;
+        while from < search.faults().len() {
+            let chunk: Vec<usize> = (from..(from + size).min(search.faults().len())).collect();
+            if !offer_without(search, &chunk) {
+                from += size;
+            }
+        }
+        size /= 2;
+    }
+}
+
+fn offer_without(search: &mut Search<'_>, indices: &[usize]) -> bool {
+    let faults = without(search.faults(), indices, &search.fired);
+    let candidate = search.with_faults(faults);
+    search.offer(&candidate)
+}
+
+/// The faults without those at `indices`. A fault that waits for one of them starts at the time at which it started in
+/// the run at hand instead, or is left out too if it never did; one that is aimed at another's machines is aimed at what
+/// the other was aimed at.
+pub(crate) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
+    let mut gone = vec![false; faults.len()];
+    for index in indices {
+        gone[*index] = true;
+    }
+    let started = |index: usize| fired.iter().find(|fired| fired.index == index).map(|fired| fired.at);
+    while let Some(index) = (0..faults.len())
+        .find(|index| !gone[*index] && started(*index).is_none() && awaited(&faults[*index]).is_some_and(|by| gone[by]))
+    {
+        gone[index] = true;
+    }
+    let kept: Vec<usize> = (0..faults.len()).filter(|index| !gone[*index]).collect();
+    let number = |old: usize| kept.iter().position(|index| *index == old).map(|position| position + 1);
+    let renumbered = |index: &usize| {
+        let mut fault = faults[*index].clone();
+        if let When::Condition(Condition::Fault { index: awaited, ended: _ }) = &mut fault.when {
+            match number(*awaited - 1) {
+                Some(new) => *awaited = new,
+                None => {
+                    let at = started(*index).expect("those that never started are gone with what they wait for");
+                    (fault.when, fault.after) = (When::At(Duration::from_nanos(at.as_nanos())), Duration::ZERO);
+                }
+            }
+        }
+        each_target(&mut fault, &mut |target| {
+            aim_directly(target, faults, &gone);
+            if let Target::SameAs(index) = target {
+                // Without a number the other has no machines to aim at: the candidate is refused as invalid.
+                *index = number(*index - 1).unwrap_or(faults.len());
+            }
+        });
+        fault
+    };
+    kept.iter().map(renumbered).collect()
+}
+
+/// The fault (0-based) that this one waits for.
+fn awaited(fault: &Fault) -> Option<usize> {
+    match &fault.when {
+        When::Condition(Condition::Fault { index, ended: _ }) => Some(index - 1),
+        When::Condition(_) | When::At(_) => None,
+    }
+}
+
+/// Follows references to faults that are gone.
+fn aim_directly(target: &mut Target, faults: &[Fault], gone: &[bool]) {
+    while let Target::SameAs(index) = target
+        && gone[*index - 1]
+        && let Some(aimed) = &faults[*index - 1].target
+    {
+        *target = aimed.clone();
+    }
+}
+
+fn each_target(fault: &mut Fault, change: &mut dyn FnMut(&mut Target)) {
+    if let Some(target) = &mut fault.target {
+        change(target);
+    }
+    fault.action.each_target(change);
+}
+
+/// Each fault by itself: milder, until the end of the run, one for two.
+pub(super) fn simplify(search: &mut Search<'_>) {
+    let mut index = 0;
+    while index < search.faults().len() && !search.is_spent() {
+        merge_with_next(search, index);
+        for simpler in simpler(&search.faults()[index].clone()) {
+            let mut faults = search.faults().to_vec();
+            faults[index] = simpler;
+            let candidate = search.with_faults(faults);
+            search.offer(&candidate);
+        }
+        index += 1;
+    }
+}
+
+/// Two faults of one kind on one target become one that lasts over both.
+fn merge_with_next(search: &mut Search<'_>, index: usize) {
+    let faults = search.faults();
+    let same = |other: &Fault| other.action == faults[index].action && other.target == faults[index].target;
+    let Some(next) = (index + 1..faults.len()).find(|other| same(&faults[*other])) else { return };
+    let times = |index: usize| search.fired.iter().find(|fired| fired.index == index);
+    let (Some(one), Some(other)) = (times(index), times(next)) else { return };
+    let (Some(_), Some(end)) = (one.ended_at, other.ended_at.max(one.ended_at)) else { return };
+    let mut merged = without(faults, &[next], &search.fired);
+    merged[index].duration = Some(Duration::from_nanos(end.as_nanos().saturating_sub(one.at.as_nanos()).max(1)));
+    let candidate = search.with_faults(merged);
+    search.offer(&candidate);
+}
+
+fn simpler(fault: &Fault) -> Vec<Fault> {
+    let actions = fault.action.simpler().into_iter();
+    let mut simpler: Vec<Fault> = actions.map(|action| Fault { action, ..fault.clone() }).collect();
+    if fault.duration.is_some() {
+        simpler.push(Fault { duration: None, ..fault.clone() });
+    }
+    if !fault.after.is_zero() {
+        simpler.push(Fault { after: Duration::ZERO, ..fault.clone() });
+    }
+    simpler
+}
+
+/// Every time of the schedule on the roundest number that still fails, and shorter rather than longer.
+pub(super) fn round_times(search: &mut Search<'_>) {
+    for index in 0..search.faults().len() {
+        for part in [Part::Start, Part::After, Part::Length, Part::Severity] {
+            let Some(time) = part.of(&mut search.faults()[index].clone()).map(|time| *time) else { continue };
+            for rounder in rounder(time) {
+                let mut faults = search.faults().to_vec();
+                if let Some(time) = part.of(&mut faults[index]) {
+                    *time = rounder;
+                }
+                let candidate = search.with_faults(faults);
+                if search.offer(&candidate) {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Part {
+    Start,
+    After,
+    Length,
+    Severity,
+}
+
+impl Part {
+    fn of(self, fault: &mut Fault) -> Option<&mut Duration> {
+        match self {
+            Part::Start => match &mut fault.when {
+                When::At(at) => Some(at),
+                When::Condition(_) => None,
+            },
+            Part::After => Some(&mut fault.after).filter(|after| !after.is_zero()),
+            Part::Length => fault.duration.as_mut(),
+            Part::Severity => fault.action.severity(),
+        }
+    }
+}
+
+/// Rounder than `time`, the roundest first: below it, then above it.
+pub(super) fn rounder(time: Duration) -> Vec<Duration> {
+    let now = time.as_nanos() as u64;
+    let mut rounder = Vec::new();
+    for unit in [5_000_000_000, 1_000_000_000, 500_000_000, 100_000_000, 10_000_000, 1_000_000_u64] {
+        let below = now / unit * unit;
+        if below == now {
+            break;
+        }
+        for candidate in [below, below + unit] {
+            if candidate > 0 {
+                rounder.push(Duration::from_nanos(candidate));
+            }
+        }
+    }
+    rounder
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_scenario::{Leeway, ProcessAction};
+    use faultline_world::Time;
+
+    use super::*;
+
+    fn at(seconds: u64) -> When {
+        When::At(Duration::from_secs(seconds))
+    }
+
+    fn after(index: usize) -> When {
+        When::Condition(Condition::Fault { index, ended: true })
+    }
+
+    fn crash(when: When, target: Target) -> Fault {
+        let (after, text) = (Duration::ZERO, (String::new(), String::new()));
+        let leeway = Leeway::default();
+        Fault {
+            when,
+            after,
+            action: ProcessAction::Crash.into(),
+            target: Some(target),
+            duration: None,
+            leeway,
+            text,
+            line: 0,
+        }
+    }
+
+    fn fired(index: usize, seconds: u64) -> FiredFault {
+        let at = Time::from_millis(seconds * 1_000);
+        FiredFault { index, at, ended_at: None, resolved: Vec::new(), refused: None }
+    }
+
+    #[test]
+    fn what_waited_for_a_fault_that_is_gone_starts_when_it_did() {
+        let faults = [crash(at(1), Target::Broker(1)), crash(after(1), Target::Broker(2))];
+        let left = without(&faults, &[0], &[fired(0, 1), fired(1, 7)]);
+        assert_eq!(left, [crash(at(7), Target::Broker(2))]);
+    }
+
+    #[test]
+    fn what_never_started_goes_with_what_it_waited_for() {
+        let faults = [
+            crash(at(1), Target::Broker(1)),
+            crash(after(1), Target::Broker(2)),
+            crash(after(2), Target::Broker(3)),
+            crash(at(2), Target::Brokers),
+        ];
+        let left = without(&faults, &[0], &[fired(0, 1), fired(3, 2)]);
+        assert_eq!(left, [crash(at(2), Target::Brokers)]);
+    }
+
+    #[test]
+    fn references_follow_the_faults_that_stay() {
+        let faults =
+            [crash(at(1), Target::Broker(1)), crash(at(2), Target::Broker(2)), crash(after(2), Target::SameAs(2))];
+        let left = without(&faults, &[0], &[fired(0, 1), fired(1, 2)]);
+        assert_eq!(left, [crash(at(2), Target::Broker(2)), crash(after(1), Target::SameAs(1))]);
+    }
+
+    #[test]
+    fn an_aim_through_faults_that_are_gone_becomes_their_target() {
+        let faults = [
+            crash(at(1), Target::Leader("orders-0".to_owned())),
+            crash(at(2), Target::SameAs(1)),
+            crash(at(3), Target::SameAs(2)),
+        ];
+        let left = without(&faults, &[0, 1], &[]);
+        assert_eq!(left, [crash(at(3), Target::Leader("orders-0".to_owned()))]);
+    }
+
+    #[test]
+    fn rounder_times_come_the_roundest_first() {
+        let ms = Duration::from_millis;
+        let of_1234 = rounder(ms(1_234));
+        assert_eq!(of_1234[..4], [ms(5_000), ms(1_000), ms(2_000), ms(1_000)]);
+        assert!(rounder(ms(5_000)).is_empty(), "it is as round as can be");
+    }
+}

@@ -1,0 +1,36 @@
+//! Lists the files below `scenarios/`, so that the program contains them and nobody keeps a list by hand.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+/// The fuzzer's regression tests. They run by path only.
+const NOT_SHIPPED: &str = "found";
+
+fn main() -> io::Result<()> {
+    let root = Path::new("../../scenarios");
+    println!("cargo::rerun-if-changed={}", root.display());
+    // The tests of the program are at the top level, and read scenarios and documents from there.
+    println!("cargo::rustc-env=FAULTLINE_ROOT={}", Path::new("../..").canonicalize()?.display());
+    let mut list = String::from("&[\n");
+    for folder in sorted(&root.canonicalize()?)?.iter().filter(|path| path.is_dir() && !path.ends_with(NOT_SHIPPED)) {
+        for file in sorted(folder)?.iter().filter(|path| path.extension().is_some_and(|ending| ending == "toml")) {
+            let (folder, name) = (stem(folder), stem(file));
+            writeln!(list, "ShippedScenario {{ folder: {folder:?}, name: {name:?}, text: include_str!({file:?}) }},")
+                .expect("a string can be written to");
+        }
+    }
+    let out = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
+    fs::write(Path::new(&out).join("scenarios.rs"), list + "]")
+}
+
+/// The entries of a directory, in the order of their names without the ending.
+fn sorted(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.sort_by_key(|path| stem(path));
+    Ok(paths)
+}
+
+fn stem(path: &Path) -> String {
+    path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
+}

@@ -1,0 +1,334 @@
+//! `faultline check`: a history in, its anomalies out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, ensure};
+use faultline_judge::check::{
+    self, ALWAYS_ALLOWED, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Spread,
+    Unseen, allowed, records,
+};
+use faultline_protocol::topic_of;
+use faultline_report::{Look, SCHEMA, wrap};
+use faultline_trace::history::{self, HistoryConfig, HistoryEvent, Joined, MicroOp};
+use faultline_world::name::Name;
+use serde::Serialize;
+
+use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look};
+
+/// Evidence printed of each anomaly for people; the JSON has every case.
+const EVIDENCE_MAX: usize = 8;
+
+/// What many clients are set to, some by default: librdkafka has no idempotence. A history that says nothing is held to safer
+/// settings.
+const COMMON_SETTINGS: [(&str, &str); 3] =
+    [("enable.idempotence", "false"), ("acks", "1"), ("auto.offset.reset", "latest")];
+
+/// Keys whose time without a successful send is printed for people, the longest first.
+const KEYS_MAX: usize = 8;
+
+#[derive(Serialize)]
+struct Checked<'a> {
+    schema: u32,
+    valid: bool,
+    /// Name -> every case, the allowed ones too.
+    anomalies: BTreeMap<&'a str, &'a [Evidence]>,
+    /// Names that do not make the history invalid.
+    allowed: BTreeSet<&'a str>,
+    /// Why each of them is allowed.
+    reasons: &'a [Allowance],
+    /// A history shows what clients saw; violations need an omniscient observer.
+    violations: [(); 0],
+    measured: &'a Measured,
+}
+
+/// A history, checked.
+struct Outcome {
+    name: String,
+    anomalies: Anomalies,
+    /// What is allowed where nothing else is said.
+    table: Vec<Allowance>,
+    /// What is allowed in each topic that the anomalies and the skipped records are about.
+    of_topics: BTreeMap<String, Vec<Allowance>>,
+    /// What would be allowed with a common setting that the history does not mention.
+    unsaid: Vec<(&'static str, &'static str, Vec<Allowance>)>,
+    /// It is that of one of our runs. The judge of the run knew more than the history says.
+    is_judged: bool,
+    measured: Measured,
+}
+
+impl Outcome {
+    /// Why an anomaly is allowed, if each of its cases is in its own topic.
+    fn reason(&self, name: &str) -> Option<&str> {
+        self.allowance(name, self.anomalies.evidence(name).iter().map(Evidence::key))
+    }
+
+    /// Why an anomaly is allowed in all of these partitions.
+    fn allowance<'a>(&self, name: &str, keys: impl Iterator<Item = Option<&'a str>>) -> Option<&str> {
+        let reasons = keys.map(|key| {
+            let table = key.and_then(|key| self.of_topics.get(topic_of(key))).unwrap_or(&self.table);
+            table.iter().find(|row| row.anomaly == name).map(|row| row.reason.as_ref())
+        });
+        reasons.collect::<Option<Vec<&str>>>()?.first().copied()
+    }
+
+    /// Why a group may skip its records. If nobody read them, they may as well be lost.
+    fn excuse(&self, group: &GroupFigures) -> Option<&str> {
+        let name = if group.read_by_others > 0 { "committed-too-far" } else { "lost-write" };
+        self.allowance(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
+    }
+
+    /// The groups that skipped records, as far as that is for us to judge.
+    fn skipping(&self) -> impl Iterator<Item = &GroupFigures> {
+        self.measured.groups.iter().filter(|group| group.skipped > 0 && !self.is_judged)
+    }
+
+    /// The cases to tell a person. What a group skipped is not told again as lost, and what is lost not again as unseen.
+    fn told(&self) -> Vec<(&'static str, Vec<&Evidence>)> {
+        let mut missing: BTreeSet<(Name, i64)> =
+            self.skipping().flat_map(|group| &group.all_skipped).copied().collect();
+        let mut is_news = |case: &&Evidence| match case {
+            Evidence::LostWrite(LostWrite { key, offset: Some(offset), .. })
+            | Evidence::Unseen(Unseen { key, offset: Some(offset), .. }) => missing.insert((Name::of(key), *offset)),
+            _ => true,
+        };
+        let cases = self.anomalies.iter().map(|(name, cases)| (name, cases.iter().filter(&mut is_news).collect()));
+        cases.filter(|(_, cases): &(_, Vec<&Evidence>)| !cases.is_empty()).collect()
+    }
+
+    /// What makes the history invalid.
+    fn problems(&self) -> Vec<String> {
+        let skipping = self.skipping().filter(|group| self.excuse(group).is_none());
+        let skipped =
+            skipping.map(|GroupFigures { group, skipped, .. }| format!("group {group} skipped {}", records(*skipped)));
+        let anomalies = self.told().into_iter().map(|(name, _)| name).filter(|name| self.reason(name).is_none());
+        skipped.chain(anomalies.map(str::to_owned)).collect()
+    }
+}
+
+/// `acks=1`
+pub fn setting(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
+    let mut config = HistoryConfig::default();
+    config.set(key, value);
+    match config.mistake() {
+        Some(mistake) => Err(mistake),
+        None => Ok((key.to_owned(), value.to_owned())),
+    }
+}
+
+pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
+    let Joined { mut config, mut events, has_times } = read(args)?;
+    let names: Vec<String> = args.histories.iter().map(|path| name(path)).collect();
+    let name = names.join(", ");
+    ensure!(!events.is_empty(), "{name}: no operation in it");
+    for (key, value) in &args.config {
+        config.set(key, value.as_str());
+    }
+    history::tell_apart(&mut events);
+    let context = Context::of_history(&config, &events);
+    let mut anomalies = check::analyze_with(&events, Options { ww_deps: context.ww_deps });
+    let sends = |op: &MicroOp| matches!(op, MicroOp::Send { .. });
+    if !events.iter().flat_map(HistoryEvent::ops).any(sends) {
+        // No producer kept a history, so every record is one that nobody sent.
+        anomalies.remove("phantom");
+    }
+    if has_times {
+        let start = events.iter().map(|event| event.time).min().unwrap_or(0);
+        events.iter_mut().for_each(|event| event.time -= start);
+    }
+    let mut measured = check::measure(&events);
+    let keys = anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key);
+    let skipped = measured.groups.iter().flat_map(|group| &group.first_skipped).map(|record| record.key.as_str());
+    let topics: BTreeSet<&str> = keys.chain(skipped).map(topic_of).collect();
+    let table_of = |topic: &str| allowed(&Context::of_history(&config.of_topic(topic), &events));
+    let of_topics = topics.into_iter().map(|topic| (topic.to_owned(), table_of(topic))).collect();
+    let unsaid = COMMON_SETTINGS.into_iter().filter(|(key, _)| config.text(key).is_none()).map(|(key, value)| {
+        let mut config = config.clone();
+        config.set(key, value);
+        (key, value, allowed(&Context::of_history(&config, &events)))
+    });
+    let unsaid = unsaid.collect();
+    if !has_times {
+        (measured.realtime_lag_ms, measured.worst_realtime_lag, measured.end_to_end_latency_ms) = (None, None, None);
+    }
+    let (table, is_judged) = (allowed(&context), context.expected.is_some());
+    let outcome = Outcome { name, anomalies, table, of_topics, unsaid, is_judged, measured };
+    print(&match args.format {
+        HumanOrJson::Human => human(&outcome, stdout_look()),
+        HumanOrJson::Json => json(&outcome),
+    })?;
+    Ok(if outcome.problems().is_empty() { Exit::AsExpected } else { Exit::Unexpected })
+}
+
+fn read(args: &CheckArgs) -> anyhow::Result<Joined> {
+    let mut files = Vec::new();
+    for path in &args.histories {
+        files.push((path.as_path(), open(path).with_context(|| name(path))?));
+    }
+    history::join(files, args.group.as_deref()).map_err(|(path, error)| {
+        let name = name(path);
+        if is_report(path) {
+            return anyhow!(
+                "{name} is a report, not a history; `faultline run NAME --keep history` saves the history of a run"
+            );
+        }
+        anyhow::Error::new(error).context(name)
+    })
+}
+
+fn name(path: &Path) -> String {
+    if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+}
+
+/// Whether this is a report.json of `faultline run`.
+fn is_report(path: &Path) -> bool {
+    let json = File::open(path).ok().and_then(|file| serde_json::from_reader::<_, serde_json::Value>(file).ok());
+    json.is_some_and(|json| json.get("runs").is_some())
+}
+
+fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    if path == Path::new("-") {
+        return Ok(Box::new(io::stdin().lock()));
+    }
+    Ok(Box::new(BufReader::with_capacity(1 << 16, File::open(path)?)))
+}
+
+fn json(outcome: &Outcome) -> String {
+    let checked = Checked {
+        schema: SCHEMA,
+        valid: outcome.problems().is_empty(),
+        anomalies: outcome.anomalies.iter().collect(),
+        allowed: outcome.table.iter().map(|row| row.anomaly.as_ref()).collect(),
+        reasons: &outcome.table,
+        violations: [],
+        measured: &outcome.measured,
+    };
+    let mut text = serde_json::to_string_pretty(&checked).expect("string keys and finite numbers");
+    text.push('\n');
+    text
+}
+
+fn human(outcome: &Outcome, look: Look) -> String {
+    let mut text = String::new();
+    let (problems, told) = (outcome.problems(), outcome.told());
+    let is_whole = told.is_empty() && outcome.skipping().next().is_none();
+    let verdict = match (problems.is_empty(), is_whole) {
+        (true, true) if outcome.measured.groups.iter().any(|group| group.reprocessed > 0) => {
+            look.paint("33", "valid, but some records were processed again")
+        }
+        (true, true) => look.paint("32", "valid: no anomaly"),
+        (true, false) => look.paint("33", "valid: only allowed anomalies"),
+        (false, _) => look.paint("1;31", &format!("not valid: {}", problems.join(", "))),
+    };
+    let _ = writeln!(text, "{}: {verdict}", outcome.name);
+    outcome.measured.groups.iter().for_each(|group| write_group(&mut text, outcome, group, look));
+    let (fine, bad): (Vec<_>, Vec<_>) = told.into_iter().partition(|(name, _)| outcome.reason(name).is_some());
+    for (name, evidence) in bad.into_iter().chain(fine) {
+        let reason = outcome.reason(name);
+        let judged = reason.map_or_else(|| "not allowed".to_owned(), |why| format!("allowed: {why}"));
+        let _ = writeln!(text);
+        wrap(&mut text, &format!("{}: {} ({judged})", look.paint("1", name), evidence.len()), "", look);
+        for case in evidence.iter().take(EVIDENCE_MAX) {
+            wrap(&mut text, &case.to_string(), "  ", look);
+        }
+        if evidence.len() > EVIDENCE_MAX {
+            let _ = writeln!(text, "  … {} more (--format json has all)", evidence.len() - EVIDENCE_MAX);
+        }
+        let unsaid = outcome.unsaid.iter().find(|(.., table)| table.iter().any(|row| row.anomaly == name));
+        if let (None, Some((key, value, _))) = (reason, unsaid) {
+            let hint = format!(
+                "Kafka allows this with {key}={value}, which is the default of some clients. If yours has it, add \
+                 --config {key}={value}."
+            );
+            wrap(&mut text, &hint, "  ", look);
+        }
+    }
+    write_measured(&mut text, &outcome.measured, look);
+    let table: Vec<&Allowance> = outcome.table.iter().filter(|row| !ALWAYS_ALLOWED.contains(&&*row.anomaly)).collect();
+    if !table.is_empty() {
+        let _ = writeln!(text, "\nAllowed, and why");
+    }
+    for rows in table.chunk_by(|a, b| a.reason == b.reason) {
+        let names: Vec<&str> = rows.iter().map(|row| row.anomaly.as_ref()).collect();
+        wrap(&mut text, &format!("{}: {}", names.join(", "), rows[0].reason), "  - ", look);
+    }
+    text
+}
+
+fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, look: Look) {
+    let GroupFigures { group, processed, reprocessed, written_twice, skipped, read_by_others, .. } = figures;
+    let _ = writeln!(text, "\nGroup {group}");
+    let _ = writeln!(text, "  processed {}, {reprocessed} of them more than once", records(*processed));
+    if *written_twice > 0 {
+        let _ = writeln!(text, "    {written_twice} because a producer sent them again, so Kafka has them twice");
+    }
+    let noun = if *skipped == 1 { "record" } else { "records" };
+    let _ = writeln!(text, "  skipped {skipped} acknowledged {noun}{}", if *skipped > 0 { ":" } else { "" });
+    for record in &figures.first_skipped {
+        let _ = writeln!(text, "    {} at offset {} of {}", record.value, record.offset, record.key);
+    }
+    if *skipped > figures.first_skipped.len() as u64 {
+        let _ = writeln!(text, "    … {} more", skipped - figures.first_skipped.len() as u64);
+    }
+    if *skipped == 0 || outcome.is_judged {
+        return;
+    }
+    let note = match skipped - read_by_others {
+        0 => "Other consumers read them, so Kafka has not lost them.".to_owned(),
+        unread => format!(
+            "This happens when a consumer commits before it processes, and then crashes. But nobody else read {}, so Kafka may have \
+             lost them instead. To find out, add what a consumer reads from the \
+             beginning.",
+            if unread == *skipped { "them".to_owned() } else { format!("{unread} of them") }
+        ),
+    };
+    wrap(text, &note, "  ", look);
+    if let Some(why) = outcome.excuse(figures) {
+        wrap(text, &format!("This is allowed: {why}."), "  ", look);
+    }
+}
+
+fn write_measured(text: &mut String, measured: &Measured, look: Look) {
+    let _ = writeln!(text, "\nMeasured");
+    let mut line = |figures: &str| wrap(text, figures, "  ", look);
+    let values = &measured.values;
+    line(&format!(
+        "values: {} sent, {} acknowledged, {} failed, {} unknown ({} of them never read), {} read",
+        values.sent, values.acknowledged, values.failed, values.unknown, values.sent_and_missing, values.read
+    ));
+    if let Some(spread) = &measured.realtime_lag_ms {
+        let worst = measured.worst_realtime_lag.as_ref().filter(|lag| lag.lag_ms > 0.0);
+        let worst = worst.map_or_else(String::new, |lag| {
+            format!("; the worst by process {} in {} at {} ms", lag.process, lag.key, lag.at_ms)
+        });
+        line(&format!("real-time lag of polls: {}{worst}", spread_text(spread)));
+    }
+    if let Some(spread) = &measured.end_to_end_latency_ms {
+        line(&format!("end-to-end latency: {}", spread_text(spread)));
+    }
+    let mut stretches: Vec<(&String, &Spread)> = measured.without_successful_send_ms.iter().collect();
+    stretches.sort_by(|a, b| b.1.max.total_cmp(&a.1.max).then(a.0.cmp(b.0)));
+    for (key, spread) in stretches.iter().take(KEYS_MAX) {
+        line(&format!("without a successful send in {key}: {}", spread_text(spread)));
+    }
+    if stretches.len() > KEYS_MAX {
+        line(&format!("… and in {} more keys", stretches.len() - KEYS_MAX));
+    }
+    // Groups have figures of their own.
+    if let Some(most) = measured.consumed.most.first().filter(|_| measured.groups.is_empty()) {
+        let again: u64 = measured.consumed.distribution.range(2..).map(|(_, records)| records).sum();
+        line(&format!(
+            "consumed more than once: {again} records; {} of {} {} times by {}",
+            most.value, most.key, most.times, most.consumer
+        ));
+    }
+}
+
+fn spread_text(spread: &Spread) -> String {
+    let Spread { samples, p50, p90, p99, max } = spread;
+    format!("p50 {p50} ms, p90 {p90} ms, p99 {p99} ms, max {max} ms ({samples} samples)")
+}

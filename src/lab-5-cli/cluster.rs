@@ -1,0 +1,318 @@
+//! A running cluster that a command asks something, one request after another.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use clap::Args;
+use faultline_client::{Admin, AdminOutcome, ClientError};
+use faultline_protocol::rpc::{Completion, Reply, RpcClient, RpcConfig, RpcError};
+use faultline_protocol::{ErrorCode, ErrorName};
+use faultline_world::real::{RealEndpoint, RealWorld};
+use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
+use futures_util::future::select_all;
+use kafka_protocol::messages::{MetadataResponse, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
+use serde_json::Value;
+
+use super::serve::host_port;
+use super::{Exit, HumanOrJson, complain, print};
+
+/// Until a request is repeated that the cluster could not serve yet (`retry.backoff.ms`).
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct Connection {
+    /// Brokers of the cluster. One that responds is enough.
+    #[arg(long, value_name = "HOST:PORT,…", value_parser = host_port, value_delimiter = ',', required = true)]
+    bootstrap_server: Vec<HostPort>,
+    /// How long to wait for the cluster's response.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    timeout: u64,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    pub format: HumanOrJson,
+}
+
+impl Connection {
+    pub fn new(bootstrap_server: HostPort, timeout: Duration) -> Connection {
+        Connection { bootstrap_server: vec![bootstrap_server], timeout: timeout.as_secs(), format: HumanOrJson::Human }
+    }
+}
+
+/// Why there is no result.
+pub(super) enum Trouble {
+    Refused(String),
+    /// No broker has responded, or none is ready to.
+    NotReady(String),
+    Other(anyhow::Error),
+}
+
+impl From<anyhow::Error> for Trouble {
+    fn from(error: anyhow::Error) -> Trouble {
+        Trouble::Other(error)
+    }
+}
+
+/// How a command ends that did this. What the cluster refused is said on stderr.
+pub(super) fn exit(result: Result<(), Trouble>) -> anyhow::Result<Exit> {
+    match result {
+        Ok(()) => Ok(Exit::AsExpected),
+        Err(Trouble::Refused(message)) => {
+            complain(&message);
+            Ok(Exit::Unexpected)
+        }
+        Err(Trouble::NotReady(message)) => {
+            complain(&message);
+            Ok(Exit::Broken)
+        }
+        Err(Trouble::Other(error)) => Err(error),
+    }
+}
+
+pub(super) fn refused(what: &str, error: ErrorCode) -> Trouble {
+    Trouble::Refused(format!("{what}: {}", ErrorName(error)))
+}
+
+pub(super) fn unexpected(outcome: &AdminOutcome) -> Trouble {
+    Trouble::Other(anyhow!("a response to another request: {outcome:?}"))
+}
+
+pub(super) fn name_of(topic: &str) -> TopicName {
+    TopicName(StrBytes::from_string(topic.to_owned()))
+}
+
+pub(super) struct Cluster {
+    runtime: tokio::runtime::Runtime,
+    world: World,
+    /// Those that the user named. The first one listens.
+    bootstrap: Vec<HostPort>,
+    timeout: Duration,
+    give_up_at: Time,
+    format: HumanOrJson,
+}
+
+impl Cluster {
+    /// Waits until somebody listens there, if that is soon.
+    pub fn connect(to: &Connection) -> Result<Cluster, Trouble> {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")?;
+        let mut bootstrap = to.bootstrap_server.clone();
+        let Some(first) = runtime.block_on(listening(&bootstrap)) else {
+            return Err(Trouble::NotReady(format!(
+                "nothing listens on {}: is a broker running there?",
+                list(&bootstrap)
+            )));
+        };
+        bootstrap.swap(0, first);
+        // Nothing is written; a world has a disk.
+        let world = World::Real(RealWorld::new(std::env::temp_dir()).context("the temporary directory")?);
+        let timeout = Duration::from_secs(to.timeout);
+        let give_up_at = world.now() + timeout;
+        Ok(Cluster { runtime, world, bootstrap, timeout, give_up_at, format: to.format })
+    }
+
+    pub fn wall_clock_ms(&self) -> i64 {
+        self.world.wall_clock_ms()
+    }
+
+    /// Prints what was found, as text or as JSON.
+    pub fn print(&self, human: impl FnOnce() -> String, json: &Value) -> Result<(), Trouble> {
+        let text = match self.format {
+            HumanOrJson::Human => human(),
+            HumanOrJson::Json => format!("{json}\n"),
+        };
+        print(&text).context("stdout").map_err(Trouble::Other)
+    }
+
+    fn silent(&self) -> Trouble {
+        let (brokers, timeout) = (list(&self.bootstrap), self.timeout.as_secs());
+        Trouble::NotReady(format!("no response from {brokers} within {timeout} s: is a broker running there?"))
+    }
+
+    /// Makes one call of the admin client.
+    pub fn call(&self, call: impl FnOnce(&mut Admin, Time, &mut Endpoint)) -> Result<AdminOutcome, Trouble> {
+        let admin = Admin::new(&self.world, "faultline", self.bootstrap.clone());
+        let (world, give_up_at) = (self.world.clone(), self.give_up_at);
+        let process = OneCall { admin, call: Some(call), world, give_up_at, outcome: None };
+        let outcome = self.run(process).outcome.context("the process ended without an outcome")?;
+        outcome.map_err(|error| match error {
+            ClientError::Timeout => self.silent(),
+            error => Trouble::Refused(format!("the cluster refused: {error}")),
+        })
+    }
+
+    fn run<P: Process>(&self, mut process: P) -> P {
+        self.runtime.block_on(async {
+            faultline_world::run(&mut process, &mut Endpoint::Real(RealEndpoint::new())).await;
+        });
+        process
+    }
+
+    /// All brokers, and one topic or all.
+    pub fn metadata(&self, topic: Option<TopicName>) -> Result<MetadataResponse, Trouble> {
+        let outcome = self.call(move |admin, now, net| {
+            admin.describe(now, topic.as_ref().map(std::slice::from_ref), net);
+        })?;
+        match outcome {
+            AdminOutcome::Described(metadata) => Ok(metadata),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Sends a request to one broker; without one, to a broker that the user named.
+    pub fn ask<R: Request>(
+        &self,
+        broker: Option<&HostPort>,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Trouble> {
+        let config = RpcConfig {
+            client_id: StrBytes::from_static_str("faultline"),
+            reconnect_backoff: RETRY_BACKOFF,
+            reconnect_backoff_max: RETRY_BACKOFF,
+            connection_setup_timeout: self.timeout,
+            connection_setup_timeout_max: self.timeout,
+            discover_versions: true,
+        };
+        let rpc = RpcClient::new(config, self.world.rng("cluster"));
+        let (world, give_up_at) = (self.world.clone(), self.give_up_at);
+        let broker = broker.unwrap_or(&self.bootstrap[0]);
+        let process = OneRequest { rpc, world, broker, request, version, give_up_at, result: None };
+        match self.run(process).result.context("the process ended without an outcome")? {
+            Ok(reply) => Ok(reply.decode::<R>().context("a response that is not understood")?),
+            Err(RpcError::UnsupportedVersion) => Err(refused("the cluster is too old", ErrorCode::UnsupportedVersion)),
+            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => {
+                let HostPort { host, port } = broker;
+                Err(Trouble::NotReady(format!("no response from {host}:{port}")))
+            }
+        }
+    }
+
+    /// Repeats what failed because the cluster was not ready, until the time is up.
+    pub fn until<T>(&self, mut attempt: impl FnMut() -> Result<T, Trouble>) -> Result<T, Trouble> {
+        loop {
+            match attempt() {
+                Err(Trouble::NotReady(_)) if self.world.now() + RETRY_BACKOFF < self.give_up_at => {
+                    self.runtime.block_on(async { tokio::time::sleep(RETRY_BACKOFF).await });
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+/// Where the brokers of a cluster are.
+pub(super) fn addresses(metadata: &MetadataResponse) -> BTreeMap<i32, HostPort> {
+    let address = |host: &StrBytes, port: i32| HostPort::new(host.to_string(), port as u16);
+    metadata.brokers.iter().map(|broker| (broker.node_id.0, address(&broker.host, broker.port))).collect()
+}
+
+/// `localhost:9092,localhost:9093`
+fn list(brokers: &[HostPort]) -> String {
+    brokers.iter().map(HostPort::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// The position of the first that accepts a connection now, or soon: a server may just be starting.
+async fn listening(brokers: &[HostPort]) -> Option<usize> {
+    const PATIENCE: Duration = Duration::from_secs(3);
+    let connect = |HostPort { host, port }: &HostPort| {
+        let (host, port) = (host.clone(), *port);
+        Box::pin(async move {
+            while tokio::net::TcpStream::connect((&*host, port)).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        })
+    };
+    let first = tokio::time::timeout(PATIENCE, select_all(brokers.iter().map(connect))).await;
+    first.ok().map(|((), position, _)| position)
+}
+
+/// A process that makes one call of the admin client and ends.
+struct OneCall<F> {
+    admin: Admin,
+    call: Option<F>,
+    world: World,
+    give_up_at: Time,
+    outcome: Option<Result<AdminOutcome, ClientError>>,
+}
+
+impl<F: FnOnce(&mut Admin, Time, &mut Endpoint)> OneCall<F> {
+    fn look(&mut self) {
+        if let Some(result) = self.admin.take_results().next() {
+            self.outcome = Some(result.outcome);
+        } else if self.world.now() >= self.give_up_at {
+            self.outcome = Some(Err(ClientError::Timeout));
+        }
+    }
+}
+
+impl<F: FnOnce(&mut Admin, Time, &mut Endpoint)> Process for OneCall<F> {
+    fn start(&mut self, net: &mut Endpoint) {
+        let call = self.call.take().expect("a process starts once");
+        call(&mut self.admin, self.world.now(), net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        self.admin.on_event(&mut event, net);
+        self.look();
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        self.admin.on_timer(net);
+        self.look();
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.admin.deadline().into_iter().chain([self.give_up_at]).min()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.outcome.is_some()
+    }
+}
+
+/// A process that sends one request to one broker and ends.
+struct OneRequest<'a, R> {
+    rpc: RpcClient<()>,
+    world: World,
+    broker: &'a HostPort,
+    request: &'a R,
+    version: i16,
+    give_up_at: Time,
+    result: Option<Result<Reply, RpcError>>,
+}
+
+impl<R> OneRequest<'_, R> {
+    fn take(&mut self, completions: Vec<Completion<()>>) {
+        self.result = self.result.take().or(completions.into_iter().next().map(|completion| completion.result));
+    }
+}
+
+impl<R: Request> Process for OneRequest<'_, R> {
+    fn start(&mut self, net: &mut Endpoint) {
+        let (now, peer) = (self.world.now(), self.rpc.peer(self.broker));
+        let timeout = self.give_up_at.since(now);
+        self.rpc.send(now, peer, self.version, self.request, timeout, (), net);
+    }
+
+    fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+        let mut completions = Vec::new();
+        self.rpc.on_event(self.world.now(), &mut event, net, &mut completions);
+        self.take(completions);
+    }
+
+    fn on_timer(&mut self, net: &mut Endpoint) {
+        let mut completions = Vec::new();
+        self.rpc.on_timer(self.world.now(), net, &mut completions);
+        self.take(completions);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.rpc.deadline()
+    }
+
+    fn is_finished(&self) -> bool {
+        self.result.is_some()
+    }
+}

@@ -1,0 +1,153 @@
+//! `faultline explain`: why a record was lost, duplicated, reordered or wrongly read.
+
+use anyhow::{Context as _, bail};
+use faultline_report::SCHEMA;
+use faultline_report::explain::{self, Case, Explanation, Wanted};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Shipped};
+use faultline_trace::outcome::RunOutcome;
+use indexmap::IndexMap;
+use serde::Serialize;
+
+use super::saved::{self, SavedReport, SavedRun};
+use super::{Exit, ExplainArgs, HumanOrJson, print, stdout_look};
+
+#[derive(Serialize)]
+struct Explained<'a> {
+    file: &'a str,
+    variant: &'a IndexMap<String, String>,
+    seed: u64,
+    digest: &'a str,
+    explanations: Vec<Explanation>,
+    /// How many more `--all` would add.
+    left_out: usize,
+}
+
+pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let wanted = wanted(&args)?;
+    let report = SavedReport::read(&args.report)?;
+    let mut explained: Vec<Explained<'_>> = Vec::new();
+    let mut unknown = None;
+    for run in select(&report.runs, args.variant.as_deref(), args.seed)? {
+        let Some((scenarios, tasks)) = saved::prepare([run], shipped)? else { return Ok(Exit::Usage) };
+        let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
+        let case = Case::of_run(&scenarios[0].variants[tasks[0].variant], &outcome);
+        let all = matches!(wanted, Wanted::First).then(|| explain::explain(&case, &Wanted::All)).transpose()?;
+        match explain::explain(&case, &wanted) {
+            Ok(explanations) => explained.push(Explained {
+                file: &run.file,
+                variant: &run.variant,
+                seed: run.seed,
+                digest: &run.digest,
+                left_out: all.map_or(0, |all| all.len() - explanations.len()),
+                explanations,
+            }),
+            Err(error) => {
+                let error = anyhow::Error::from(error).context(run.name());
+                unknown.get_or_insert(error);
+            }
+        }
+    }
+    if let Some(error) = unknown.filter(|_| explained.is_empty()) {
+        return Err(error);
+    }
+    print(&match args.format {
+        HumanOrJson::Human => human(&explained),
+        HumanOrJson::Json => {
+            serde_json::to_string_pretty(&serde_json::json!({ "schema": SCHEMA, "runs": explained }))? + "\n"
+        }
+    })?;
+    Ok(Exit::AsExpected)
+}
+
+fn wanted(args: &ExplainArgs) -> anyhow::Result<Wanted> {
+    if let Some(transaction) = &args.transaction {
+        // A transactional id may have an @ itself.
+        let with_epoch = transaction.rsplit_once('@').and_then(|(id, epoch)| Some((id, epoch.parse().ok()?)));
+        return Ok(match with_epoch {
+            Some((id, epoch)) => Wanted::Transaction { id: id.to_owned(), epoch: Some(epoch) },
+            None => Wanted::Transaction { id: transaction.clone(), epoch: None },
+        });
+    }
+    let Some(record) = &args.record else { return Ok(if args.all { Wanted::All } else { Wanted::First }) };
+    let parsed = record.rsplit_once('@').and_then(|(partition, offset)| {
+        let offset: i64 = offset.parse().ok().filter(|offset| *offset >= 0)?;
+        Some(Wanted::Record { partition: partition.to_owned(), offset })
+    });
+    parsed.with_context(|| format!("--record {record}: a record is named by partition and offset, as in orders-0@512"))
+}
+
+/// The runs that are meant: those of --variant and --seed; of the others of a variant, the one that the page shows.
+pub fn select<'a>(runs: &'a [SavedRun], variant: Option<&str>, seed: Option<u64>) -> anyhow::Result<Vec<&'a SavedRun>> {
+    let is_wanted = |run: &&SavedRun| {
+        let axes = variant.iter().flat_map(|text| text.split(','));
+        axes.into_iter().filter(|axis| !axis.is_empty()).all(|axis| {
+            axis == "-"
+                || axis.split_once('=').is_some_and(|(key, value)| run.variant.get(key).is_some_and(|v| v == value))
+        })
+    };
+    let of_variant: Vec<&SavedRun> = runs.iter().filter(is_wanted).collect();
+    if of_variant.is_empty() {
+        let mut labels: Vec<String> = runs.iter().map(SavedRun::variant_text).collect();
+        labels.dedup();
+        bail!("the report has no run of variant {}; it has {}", variant.unwrap_or("-"), labels.join(" "));
+    }
+    if let Some(seed) = seed {
+        let of_seed: Vec<&SavedRun> = of_variant.iter().copied().filter(|run| run.seed == seed).collect();
+        if of_seed.is_empty() {
+            bail!("the report has no run with seed {seed}; the nearest is {}", nearest(&of_variant, seed));
+        }
+        return Ok(of_seed);
+    }
+    let mut by_variant: IndexMap<String, &SavedRun> = IndexMap::new();
+    for run in of_variant {
+        let kept = by_variant.entry(run.variant_text()).or_insert(run);
+        if kept.event_digests.is_empty() && !run.event_digests.is_empty() {
+            *kept = run;
+        }
+    }
+    Ok(by_variant.into_values().collect())
+}
+
+fn nearest(runs: &[&SavedRun], seed: u64) -> u64 {
+    runs.iter().map(|run| run.seed).min_by_key(|other| other.abs_diff(seed)).unwrap_or(seed)
+}
+
+/// Everything about a run follows from its file, seed and build, so nothing of it has to be saved.
+pub fn run_again(run: &SavedRun, scenario: &Scenario, variant: usize) -> anyhow::Result<RunOutcome> {
+    let outcome = run_one(scenario, variant, run.seed);
+    let digest = format!("{:016x}", outcome.digest);
+    if digest != run.digest {
+        bail!(
+            "{}: run again, its digest is {digest}, but the report says {}. The scenario file or the build has changed since: \
+             `faultline run {}` makes a new report",
+            run.name(),
+            run.digest,
+            run.file
+        );
+    }
+    Ok(outcome)
+}
+
+fn human(explained: &[Explained<'_>]) -> String {
+    let look = stdout_look();
+    let mut text = String::new();
+    for run in explained {
+        let label: Vec<String> = run.variant.iter().map(|(axis, value)| format!("{axis}={value}")).collect();
+        let label = if label.is_empty() { String::new() } else { format!("{}, ", label.join(",")) };
+        let heading = format!("{label}seed {}", run.seed);
+        if run.explanations.is_empty() {
+            text += &format!("{heading}: nothing was lost, duplicated, reordered or wrongly read\n\n");
+            continue;
+        }
+        text += &format!("── {heading} ──\n\n");
+        text += &explain::human(&run.explanations, look.color, look.width);
+        if run.left_out > 0 {
+            text += &format!("\nThis run has other cases too: --all explains {} more.\n", run.left_out);
+        }
+        text.push('\n');
+    }
+    text.truncate(text.trim_end().len());
+    text.push('\n');
+    text
+}

@@ -1,0 +1,102 @@
+//! `faultline export`: a run for other programs, a picture of it, or a summary.
+
+use std::path::PathBuf;
+
+use anyhow::bail;
+use clap::{Args, ValueEnum};
+use faultline_report::export::{perfetto, records, shiviz};
+use faultline_report::player::picture;
+use faultline_report::{RunReport, markdown, tab};
+use faultline_scenario::{Shipped, parse_duration};
+use faultline_world::Time;
+
+use super::explain::{run_again, select};
+use super::saved::{self, SavedReport};
+use super::{Exit, print};
+
+/// Write a run for another program, or as a picture or a summary.
+///
+/// The run of a saved report is repeated, because everything about it follows from scenario, variant and seed. All formats
+/// but markdown need one run: choose it with --variant.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline export reports/leader-power-loss --as markdown                          for a pull request
+  faultline export reports/leader-power-loss --variant acks=1 --as svg > lost.svg   the moment that decided
+  faultline export reports/a --as perfetto > run.json                               open it at ui.perfetto.dev
+  faultline export reports/a --as shiviz --from 1.5s --to 2s > run.log              who told whom
+  faultline export reports/a --as csv > records.csv                                 a row for each record")]
+pub struct ExportArgs {
+    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    #[arg(long = "as", value_enum)]
+    format: Format,
+    /// Only the variants that agree with these axes.
+    #[arg(long, value_name = "K=V,…")]
+    variant: Option<String>,
+    /// The run with this seed [default: of each variant the one that the page shows]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// For svg: the moment to show, since the workloads began [default: the one that decided]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    at: Option<std::time::Duration>,
+    /// For shiviz: only events from this time on, since the workloads began
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    from: Option<std::time::Duration>,
+    /// For shiviz: only events before this time
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    to: Option<std::time::Duration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum Format {
+    /// Events and spans, as JSON for Perfetto or Chrome.
+    Perfetto,
+    /// Events with vector clocks.
+    Shiviz,
+    /// A row for each record.
+    Csv,
+    /// A picture of one moment.
+    Svg,
+    /// A table and the first account, for people.
+    Markdown,
+}
+
+pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let saved = SavedReport::read(&args.report)?;
+    let runs = select(&saved.runs, args.variant.as_deref(), args.seed)?;
+    if runs.len() > 1 && args.format != Format::Markdown {
+        let labels: Vec<String> = runs.iter().map(|run| run.variant_text()).collect();
+        bail!("the report has several runs; choose one: --variant {}", labels.join(", or --variant "));
+    }
+    let mut reports = Vec::new();
+    for run in runs {
+        let Some((scenarios, tasks)) = saved::prepare([run], shipped)? else { return Ok(Exit::Usage) };
+        let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
+        let report = RunReport::of(&scenarios[0], tasks[0].variant, &outcome);
+        let faults =
+            report.faults.iter().map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
+        match args.format {
+            Format::Markdown => {}
+            Format::Perfetto => print(&perfetto(&outcome, &faults.collect::<Vec<_>>()))?,
+            Format::Csv => print(&records(&outcome))?,
+            Format::Shiviz => {
+                let from = args.from.map_or(Time::ZERO, |from| outcome.started_at + from);
+                let to = args.to.map_or(outcome.ended_at, |to| outcome.started_at + to);
+                print(&shiviz(&outcome, &(from..to)))?;
+            }
+            Format::Svg => {
+                let Some(tab) = tab(&report, &outcome, None) else { bail!("the run has no topic") };
+                let decisive = tab.stops.get(tab.opens).map_or(tab.scene.end, |stop| stop.at);
+                let at = args.at.map_or(decisive, |at| at.as_micros() as u64);
+                print(&picture(&tab.scene, &format!("{} {}", report.scenario, report.label), at))?;
+            }
+        }
+        reports.push(report);
+    }
+    if args.format == Format::Markdown {
+        print(&markdown(&reports))?;
+    }
+    Ok(Exit::AsExpected)
+}

@@ -1,0 +1,377 @@
+//! `faultline fuzz`: scenarios from nothing, failures made small.
+
+use std::io::{self, IsTerminal, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::{Args, ValueEnum};
+use faultline_config::nearest;
+use faultline_fuzz::campaign::{self, Campaign, Found, Own, Part, Steering, Tally};
+use faultline_fuzz::coverage::Store;
+use faultline_fuzz::hunt::BLOCK;
+use faultline_fuzz::report::{FailureReport, Report, as_drawn};
+use faultline_fuzz::shard::Shard;
+use faultline_fuzz::{Profile, found, table};
+use faultline_protocol::defect::Defect;
+use faultline_scenario::{ScenarioError, parse_duration};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+use super::pool::{cores, lock};
+use super::shard::Log;
+use super::{Exit, HumanOrJson, print, stop_on_signal, tell_mistakes};
+
+/// Make up scenarios, run them, and shrink what fails.
+///
+/// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, about 30 simulated seconds
+/// and 500 records. Each run is judged by every checker; a loss counts unless it is one that Kafka may suffer under
+/// that configuration and those faults. Failures are distinguished by what was broken and which decision broke it, and
+/// each is shrunk to a scenario file that states what it shows and can be run by itself.
+#[derive(Args, Debug)]
+#[command(after_help = format!("\
+Examples:
+  faultline fuzz --time 10m                          every core, for ten minutes
+  faultline fuzz --profile storage --seeds 10000
+  faultline fuzz --defect hw-from-leader-log-end     see it find a known defect
+  faultline fuzz --seed 4711 --seeds 1               one seed again
+  faultline fuzz --cluster my.toml                   my cluster and clients, under faults that are made up
+  faultline fuzz --defects-table reports/defects.md  how long it takes to find each known defect
+  faultline fuzz --seeds 1000000 --shard 3/8 --out campaign   one of eight machines; see `faultline merge`
+
+Ctrl-C ends a campaign early; it still reports.
+
+{}
+With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was interrupted.", super::EXIT_CODES))]
+pub struct FuzzArgs {
+    /// How many seeds to try. With --defect, variations of those that reach it are also tried.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+    /// How long to continue, for example 60s or 10m [default: 60s, unless --seeds is given]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    time: Option<Duration>,
+    /// Keep the cluster, topics and clients of this scenario, and draw faults only. A run fails if it breaks what the
+    /// scenario expects, or shows a bug.
+    #[arg(long, value_name = "SCENARIO", conflicts_with = "defects_table")]
+    cluster: Option<PathBuf>,
+    /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds each campaign to it.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "defects_table"])]
+    coverage: Option<PathBuf>,
+    /// What to look at [default: all; with --defects-table the profile that each defect belongs to]
+    #[arg(long, value_enum)]
+    profile: Option<ProfileArg>,
+    /// Switch on a known defect; may be given several times. See `faultline defects`.
+    #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
+    defects: Vec<Defect>,
+    /// The first seed. Seeds of 2^48 and above are variations of another seed's scenario.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
+    seed: u64,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// Stop after this many distinct failures [default: 10; 1 with --defect]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    failures: Option<u64>,
+    /// Do not shrink failures. Their scenarios are written as they were drawn, and only if --out is given.
+    #[arg(long)]
+    no_shrink: bool,
+    /// Where the scenario files of failures go [default: scenarios/found], or the results of a shard.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight. Its results go to a
+    /// file in --out as they come, and a shard that was killed continues there. `faultline merge` joins all shards.
+    #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"], conflicts_with_all = ["time", "failures", "no_shrink", "format"])]
+    shard: Option<Shard>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Instead: look for each known defect (or those of --defect) in five campaigns of at most 20,000 seeds (or
+    /// --seeds), and write a table of what it took to this file. Each campaign is kept next to it (`.jsonl`): a search
+    /// that was ended continues there. Delete that file to start again.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "failures", "no_shrink", "shard"])]
+    defects_table: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum ProfileArg {
+    /// Leadership, ISR, high watermark and truncation
+    Replication,
+    /// What disks keep
+    Storage,
+    /// Consumer groups and their coordinators
+    Groups,
+    /// Transactional producers, and groups that write in transactions
+    Transactions,
+    /// Everything
+    All,
+}
+
+impl ProfileArg {
+    fn profile(self) -> Profile {
+        match self {
+            ProfileArg::Replication => Profile::Replication,
+            ProfileArg::Storage => Profile::Storage,
+            ProfileArg::Groups => Profile::Groups,
+            ProfileArg::Transactions => Profile::Transactions,
+            ProfileArg::All => Profile::All,
+        }
+    }
+}
+
+fn parse_defect(name: &str) -> Result<Defect, String> {
+    Defect::named(name).ok_or_else(|| match nearest(name, Defect::ALL.iter().map(|defect| defect.name())) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "`faultline defects` lists them".to_owned(),
+    })
+}
+
+pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
+    if let Some(file) = &args.defects_table {
+        return defects_table(args, file);
+    }
+    let own = match args.cluster.as_deref().map(own_cluster).transpose()? {
+        None => None,
+        Some(Ok(own)) => Some(own),
+        Some(Err(error)) => {
+            tell_mistakes(&error);
+            return Ok(Exit::Usage);
+        }
+    };
+    let profile = args.profile.unwrap_or(ProfileArg::All).profile();
+    let campaign = Campaign {
+        profile,
+        steering: args.coverage.as_deref().map(|path| steering(path, profile, args.shard.is_some())).transpose()?,
+        defects: args.defects.iter().copied().collect(),
+        first_seed: args.seed,
+        seeds: args.seeds.unwrap_or(u64::MAX),
+        own,
+    };
+    let jobs = args.jobs.map_or_else(cores, usize::from);
+    if let (Some(shard), Some(directory)) = (args.shard, &args.out) {
+        return run_shard(&campaign, shard, jobs, directory);
+    }
+    let is_unbounded = args.seeds.is_none() && args.time.is_none();
+    let failures_max = args.failures.unwrap_or(if args.defects.is_empty() { 10 } else { 1 });
+    let part = Part {
+        time: if is_unbounded { Some(Duration::from_secs(60)) } else { args.time },
+        failures_max: usize::try_from(failures_max).unwrap_or(usize::MAX),
+        ..Part::whole(jobs)
+    };
+    let stop = stop_on_signal();
+    let progress = Progress::new(args.seeds);
+    let tally = campaign::run(&campaign, &part, stop, |tally| progress.show(tally), |_| ());
+    progress.end();
+    let mut failures = Vec::new();
+    for found in &tally.found {
+        failures.push(report(found, &campaign, args)?);
+    }
+    let report = Report::of(&campaign, &tally, failures);
+    print(&match args.format {
+        HumanOrJson::Human => report.text(),
+        HumanOrJson::Json => report.json(),
+    })?;
+    Ok(exit(&tally))
+}
+
+/// Reads the file of `--coverage`. A campaign that will be merged may be the first one.
+fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Result<Steering> {
+    let file = path.display().to_string();
+    let store = match path.exists() {
+        false if will_be_merged => {
+            if let Some(directory) = path.parent().filter(|parent| *parent != Path::new("") && !parent.is_dir()) {
+                bail!("`faultline merge` could not create {file}, because {} is not a directory", directory.display());
+            }
+            Store::new(profile)
+        }
+        false => bail!("{file} does not exist: a campaign with --shard and `faultline merge` creates it"),
+        true => {
+            let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
+            Store::parse(&text).with_context(|| format!("{file} is not a coverage file of `faultline merge`"))?
+        }
+    };
+    if store.profile != profile {
+        bail!("{file} belongs to the profile {}: use one file for each profile", store.profile.name());
+    }
+    Ok(Steering { file, store })
+}
+
+/// Reads the scenario of `--cluster`, and finds its mistakes.
+fn own_cluster(path: &Path) -> anyhow::Result<Result<Own, ScenarioError>> {
+    let file = path.display().to_string();
+    let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
+    let own = Own { file, text };
+    Ok(match own.scenario() {
+        Ok(scenario) if scenario.variants.iter().any(|variant| variant.topics.is_empty()) => {
+            bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file)
+        }
+        Ok(_) => Ok(own),
+        Err(error) => Err(error),
+    })
+}
+
+fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -> anyhow::Result<Exit> {
+    let stop = stop_on_signal();
+    let log = Log::open(campaign.clone(), shard, directory, stop)?;
+    let part = Part { shard, blocks_done: log.done(), ..Part::whole(jobs) };
+    let progress = Progress::new(Some(log.left() * BLOCK));
+    campaign::run(campaign, &part, stop, |tally| progress.show(tally), |block| log.add(block));
+    progress.end();
+    log.finish(|blocks| {
+        let tally = Tally::sum(blocks);
+        let (failing, found) = (tally.failing_runs(), tally.found.len());
+        format!("{} runs, {failing} failing, distinct failures: {found}", tally.runs)
+    })
+}
+
+pub(super) fn exit(tally: &Tally) -> Exit {
+    let is_broken = |found: &Found| ["panicked", "unfinished"].contains(&found.failure.signature.rule.as_str());
+    if tally.found.iter().any(is_broken) {
+        return Exit::Broken;
+    }
+    if tally.found.is_empty() { Exit::AsExpected } else { Exit::Unexpected }
+}
+
+/// Shrinks a failure and writes its file.
+fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result<FailureReport> {
+    if args.no_shrink {
+        let mut report = FailureReport::of(found, campaign);
+        if let Some(directory) = &args.out {
+            report.scenario = Some(save(directory, &as_drawn(found, campaign))?.display().to_string());
+        }
+        return Ok(report);
+    }
+    let _ = writeln!(io::stderr(), "shrinking seed {}: {}", found.seed(), found.failure.signature);
+    let (mut report, file) = FailureReport::shrunk(found, campaign);
+    let directory = args.out.as_deref().unwrap_or(Path::new("scenarios/found"));
+    report.scenario = Some(save(directory, &file)?.display().to_string());
+    Ok(report)
+}
+
+/// Writes a found scenario. An existing file of that name is not overwritten.
+fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
+    std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
+    let stem = file.name.trim_end_matches(".toml");
+    for number in 1.. {
+        let name = if number == 1 { file.name.clone() } else { format!("{stem}-{number}.toml") };
+        let path = directory.join(name);
+        if std::fs::read_to_string(&path).is_ok_and(|old| old == file.text) {
+            return Ok(path);
+        }
+        if !path.exists() {
+            std::fs::write(&path, &file.text).with_context(|| path.display().to_string())?;
+            return Ok(path);
+        }
+    }
+    unreachable!("some number is free")
+}
+
+fn defects_table(args: &FuzzArgs, file: &Path) -> anyhow::Result<Exit> {
+    let defects = if args.defects.is_empty() { Defect::ALL.to_vec() } else { args.defects.clone() };
+    let stop = stop_on_signal();
+    let search = table::Search {
+        profile: args.profile.map(ProfileArg::profile),
+        first_seed: args.seed,
+        seeds: args.seeds.unwrap_or(table::SEEDS_MAX),
+        jobs: args.jobs.map_or_else(cores, usize::from),
+        shrinking: table::SHRINKING,
+    };
+    if let Some(directory) = file.parent() {
+        std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
+    }
+    let path = file.with_extension("jsonl");
+    let kept = what_is_kept(&path, &search)?;
+    let bar = spinner(None, "{spinner} {pos} seeds tried, {msg}");
+    let kept = table::search(&defects, &search, kept, stop, |kept, ended| {
+        bar.suspend(|| {
+            for record in ended {
+                let _ = writeln!(io::stderr(), "{}", record.line());
+            }
+        });
+        bar.set_position(kept.tried());
+        bar.set_message(format!("{} of {} campaigns are over", kept.ended(), defects.len() as u64 * table::CAMPAIGNS));
+        if let Err(error) = std::fs::write(&path, kept.to_text()) {
+            let _ = writeln!(io::stderr(), "{}: {error}", path.display());
+        }
+    });
+    bar.finish_and_clear();
+    let text = table::markdown(&defects, &kept, &search, cores());
+    std::fs::write(file, &text).with_context(|| file.display().to_string())?;
+    print(&text)?;
+    Ok(if table::all_found(&defects, &kept) { Exit::AsExpected } else { Exit::Unexpected })
+}
+
+/// What an earlier search has left behind.
+fn what_is_kept(path: &Path, search: &table::Search) -> anyhow::Result<table::Kept> {
+    let text = match std::fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        text => text.with_context(|| path.display().to_string())?,
+    };
+    table::Kept::parse(&text, search).map_err(|(line, error)| {
+        let place = format!("{}, line {line} (delete the file to start over)", path.display());
+        anyhow::Error::new(error).context(place)
+    })
+}
+
+/// A line on stderr if that is a terminal.
+fn spinner(length: Option<u64>, template: &str) -> ProgressBar {
+    let bar = match io::stderr().is_terminal() {
+        true => ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()),
+        false => ProgressBar::hidden(),
+    };
+    bar.set_style(ProgressStyle::with_template(template).expect("templates are constant and valid"));
+    bar
+}
+
+/// The progress of a campaign: a line that changes if stderr is a terminal, else one now and then; and every new failure.
+struct Progress {
+    bar: ProgressBar,
+    shown: Mutex<Shown>,
+}
+
+#[derive(Default)]
+struct Shown {
+    runs: u64,
+    found: usize,
+    /// When a line was last written, since the beginning.
+    written_at: Duration,
+}
+
+/// How often a line is written where it cannot be changed.
+const WRITTEN_EVERY: Duration = Duration::from_secs(60);
+
+impl Progress {
+    /// `length`: how many runs there will be, if that is known.
+    fn new(length: Option<u64>) -> Progress {
+        Progress { bar: spinner(length, "{spinner} {pos} runs, {msg}"), shown: Mutex::default() }
+    }
+
+    fn show(&self, tally: &Tally) {
+        let mut shown = lock(&self.shown);
+        if tally.runs <= shown.runs {
+            return;
+        }
+        shown.runs = tally.runs;
+        for found in &tally.found[shown.found..] {
+            let signature = &found.failure.signature;
+            self.write(&format!("{signature} (seed {}), found with run {}", found.seed(), tally.runs));
+        }
+        shown.found = tally.found.len();
+        let (failing, found, speed) = (tally.failing_runs(), tally.found.len(), tally.runs_per_second());
+        let state = format!("{speed:.1}/s, {failing} failing, {found} distinct failures");
+        if self.bar.is_hidden() && shown.written_at + WRITTEN_EVERY <= tally.wall {
+            shown.written_at = tally.wall;
+            self.write(&format!("{} runs, {state}", tally.runs));
+        }
+        self.bar.set_position(tally.runs);
+        self.bar.set_message(state);
+    }
+
+    /// A line of its own on stderr.
+    fn write(&self, line: &str) {
+        self.bar.suspend(|| eprintln!("{line}"));
+    }
+
+    fn end(&self) {
+        self.bar.finish_and_clear();
+    }
+}

@@ -1,0 +1,82 @@
+//! `faultline learn`: lessons about Kafka, each a true run that one can watch in the browser.
+
+use std::fmt::Write as _;
+use std::io::{self, IsTerminal, Write as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use faultline_apps::lesson::{self, Lesson};
+use faultline_scenario::{Shipped, ShippedScenario};
+
+use super::{Exit, open_page, print};
+
+/// Learn how Kafka keeps or loses records: eleven lessons to watch.
+///
+/// Without NUMBER, lists the lessons. A lesson is a page with a true run that stops where something happens, in English
+/// and Chinese. It needs no network. In a terminal the page opens in the browser.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline learn                                  the list
+  faultline learn 3                                the third lesson
+  faultline learn 3 --out lesson.html              only write the page
+  faultline learn 3 --print > mine.toml            its scenario, to change it
+  faultline learn my/lesson.toml                   one of your own; docs/teaching.md explains how to write it")]
+pub struct LearnArgs {
+    /// Number of the lesson, or a scenario file with stops.
+    #[arg(value_name = "NUMBER|FILE")]
+    lesson: Option<String>,
+    /// Write the page here, and do not open it [default: reports/lessons/<name>.html]
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Print the scenario file of the lesson instead.
+    #[arg(long, requires = "lesson", conflicts_with = "out")]
+    print: bool,
+}
+
+pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let lessons: Vec<&ShippedScenario> = lesson::shipped(shipped).collect();
+    let Some(wanted) = &args.lesson else {
+        print(&list(&lessons)?)?;
+        return Ok(Exit::AsExpected);
+    };
+    let number = wanted.parse::<usize>().ok();
+    let (name, text) = match number.and_then(|number| lessons.get(number.checked_sub(1)?)) {
+        Some(shipped) => (shipped.name.to_owned(), shipped.text.to_owned()),
+        None if number.is_some() => bail!("there is no lesson {wanted}; there are {} of them", lessons.len()),
+        None => {
+            let path = Path::new(wanted);
+            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {wanted}"))?;
+            (path.file_stem().map_or_else(|| wanted.clone(), |stem| stem.to_string_lossy().into_owned()), text)
+        }
+    };
+    if args.print {
+        print(&text)?;
+        return Ok(Exit::AsExpected);
+    }
+    let lesson = Lesson::parse(&name, &text)?;
+    let page = lesson.page(number.map(|number| (number, lessons.len())), None)?;
+    let default = || Path::new("reports/lessons").join(&lesson.scenario.name).with_extension("html");
+    let path = args.out.clone().unwrap_or_else(default);
+    let place = || format!("cannot write {}", path.display());
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory).with_context(place)?;
+    }
+    std::fs::write(&path, page).with_context(place)?;
+    let _ = writeln!(io::stderr(), "lesson: {}", path.display());
+    if args.out.is_none() && io::stdout().is_terminal() {
+        open_page(&path);
+    }
+    Ok(Exit::AsExpected)
+}
+
+fn list(lessons: &[&ShippedScenario]) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for (index, shipped) in lessons.iter().enumerate() {
+        let lesson = Lesson::parse(shipped.name, shipped.text)?;
+        let _ = writeln!(text, "{:>4}  {}", index + 1, lesson.title["en"]);
+    }
+    text += "\nTo watch the first one: faultline learn 1\n";
+    Ok(text)
+}

@@ -1,0 +1,484 @@
+//! The command line: few verbs, behaviour lives in scenario files, flags choose seeds and output.
+//!
+//! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
+
+mod admin;
+mod assess;
+mod check;
+mod cluster;
+mod compare;
+mod defects;
+mod explain;
+mod export;
+mod fuzz;
+mod help;
+mod http;
+mod learn;
+mod merge;
+mod play;
+mod pool;
+mod real;
+mod replay;
+mod run;
+mod saved;
+mod scenarios;
+mod schema;
+mod serve;
+mod shard;
+mod shell;
+mod shrink;
+mod site;
+mod topics;
+mod transactions;
+
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::process::{self, ExitCode, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use faultline_fuzz::shard::Shard;
+use faultline_report::{Look, RunReport, Verdict, files};
+use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
+
+pub use self::serve::Server;
+
+const EXIT_CODES: &str = "\
+Exit codes:
+  0  every claim holds, and nothing is a bug
+  1  a claim does not hold, or there is a bug that the scenario does not name
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish";
+
+const EXAMPLES: &str = "\
+Examples:
+  faultline scenarios power
+  faultline run leader-power-loss
+  faultline run scenarios --seeds 20 --jobs 4
+  faultline replay reports/leader-power-loss/report.json
+  faultline explain reports/leader-power-loss/report.json
+  faultline check history.jsonl --format json";
+
+/// A deterministic simulation testbed for a Kafka-style log: what is lost, duplicated, reordered or
+/// unavailable when things break, and why.
+#[derive(Parser, Debug)]
+#[command(name = "faultline", version, disable_help_subcommand = true, after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    Run(RunArgs),
+    Assess(assess::AssessArgs),
+    Compare(compare::CompareArgs),
+    Scenarios(scenarios::ScenariosArgs),
+    Learn(learn::LearnArgs),
+    Play(play::PlayArgs),
+    Site(site::SiteArgs),
+    Replay(ReplayArgs),
+    Fuzz(fuzz::FuzzArgs),
+    Merge(merge::MergeArgs),
+    Shrink(shrink::ShrinkArgs),
+    Check(CheckArgs),
+    Explain(ExplainArgs),
+    Export(export::ExportArgs),
+    Defects(DefectsArgs),
+    Serve(serve::ServeArgs),
+    /// Crash, stop, pause, isolate or start one broker of a running `faultline serve`.
+    #[command(after_help = serve::node_help("broker"))]
+    Broker(serve::NodeArgs),
+    /// Crash, stop, pause, isolate or start one controller of a running `faultline serve`.
+    #[command(after_help = serve::node_help("controller"))]
+    Controller(serve::NodeArgs),
+    #[command(hide = true)]
+    Node(serve::AloneArgs),
+    Cluster(admin::ClusterArgs),
+    Topics(topics::TopicsArgs),
+    Transactions(transactions::TransactionsArgs),
+    Schema(SchemaArgs),
+    Completions(shell::CompletionsArgs),
+    Man(shell::ManArgs),
+    Help(help::HelpArgs),
+}
+
+/// Run scenarios, every variant of each, and judge what happened.
+///
+/// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of its
+/// matrix is one variant; acks is an axis unless the workloads set it. Without --seed the scenario's own
+/// seed is used. The same scenario, seed and build give the same run, event by event.
+#[derive(Args, Debug)]
+#[command(after_help = format!("\
+Examples:
+  faultline run leader-power-loss                  a shipped scenario; `faultline scenarios` lists them
+  faultline run scenarios                          every *.toml below the directory
+  faultline run my/a.toml --seed 42                another seed
+  faultline run my/a.toml --seeds 100              seeds 1 to 100: a row per variant, details of the unexpected
+  faultline run scenarios --format junit > junit.xml
+
+Reports are written to reports/<scenario>/: report.html and report.json. Several scenarios also get an
+index.html and a report.json of all runs, one directory above. With --seeds, the page shows one run of each
+variant: the first unexpected one, or the first that lost something. `replay` and `explain` need no more
+than the report, because they run again what they need. Ctrl-C ends the runs, and reports what is done.
+
+{EXIT_CODES}"))]
+struct RunArgs {
+    /// Scenario files, directories with *.toml files below them, or names of shipped scenarios or their folders.
+    #[arg(required = true, value_name = "FILE|DIR|NAME")]
+    paths: Vec<PathBuf>,
+    /// The seed, or the first of --seeds [default: the scenario's]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Run every variant under this many consecutive seeds.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    seeds: u64,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = RunFormat::Human)]
+    format: RunFormat,
+    /// Also save these of the runs that a page shows: every event of the trace, or the history of client operations.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
+    keep: Vec<Keep>,
+    /// Print every figure and every account, however long.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Open the report in the browser.
+    #[arg(long)]
+    open: bool,
+    /// Directory for the reports; with several scenarios, a directory below it for each
+    /// [default: reports/<scenario>]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Play the scenarios on real processes too, and show both verdicts. A run takes a minute, and --jobs is 1 unless you set it.
+    #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["seeds", "keep", "open", "shard"])]
+    on: Option<real::On>,
+    /// With --on kafka: the release to play on, from 4.0 to 4.4 [default: 4.4]
+    #[arg(long, value_name = "RELEASE", requires = "on", value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
+    kafka: Option<String>,
+    /// Run one part of the scenarios, which are shared by several machines: 3/8 is the third of eight. A part that was
+    /// killed continues after the last scenario that it completed. `faultline merge` joins all parts.
+    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]
+    shard: Option<Shard>,
+}
+
+/// Run again what a report names, and compare.
+///
+/// Every run of the report is repeated from its scenario file, variant and seed. Where the digest differs,
+/// the first thousand events with a difference are named, or the event itself if the trace was saved (--keep trace). Paths of scenario files are taken
+/// from the current directory.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline replay reports/leader-power-loss/report.json
+
+Exit codes:
+  0  every run gave the same digest
+  1  a run differs
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish although it did before")]
+struct ReplayArgs {
+    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+}
+
+/// Check a history of client operations for anomalies.
+///
+/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index", "process",
+/// "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time", "value"}. The first line
+/// may be {"config": {"acks": "1", ...}}: it decides what is allowed, never what is found (only ww_deps
+/// makes writes that follow each other count for cycles). The history may come from a real cluster. The
+/// format is described in docs/history-format.md.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline run leader-power-loss --keep history
+  faultline check reports/leader-power-loss/history-acks=1-1.jsonl
+  faultline check history.jsonl --format json
+  my-tool | faultline check -
+  kafka-verifiable-producer … >sent.json; kafka-verifiable-consumer --verbose … >read.json
+  faultline check sent.json read.json --group billing
+
+Exit codes:
+  0  no anomaly, or only allowed ones
+  1  an anomaly that is not allowed, or a group that skipped records
+  2  wrong usage, or a bad file")]
+struct CheckArgs {
+    /// Histories of clients that belong together; - is stdin. They can also be what kafka-verifiable-producer,
+    /// kafka-verifiable-consumer (with --verbose), kcat (with -J) or kafka-console-consumer (with print.partition and
+    /// print.offset) has printed.
+    #[arg(value_name = "HISTORY", required = true)]
+    histories: Vec<PathBuf>,
+    /// The consumer group of these tools: they do not print it.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// What the clients and the cluster were set to, such as acks=1, as in the first line of a history.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
+    config: Vec<(String, String)>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Tell the life of a record that was lost, duplicated, reordered or wrongly read, or of a transaction, and why.
+///
+/// Cut out of a saved run: the few events that mattered, the one that sealed the record's fate, why the configuration
+/// allowed that or which rule it broke, and the setting that would have saved it. Without --record, the first record of
+/// every kind of anomaly and partition, in every variant of the report. The run is repeated for that.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline explain reports/leader-power-loss/report.json
+  faultline explain reports/a --variant acks=1 --record orders-0@151
+  faultline explain reports/a --transaction job-1
+  faultline explain reports/a/report.json --all --format json
+
+Exit codes:
+  0  explained, or there is nothing to explain
+  2  wrong usage, a bad file, or a record or transaction that the run does not know")]
+struct ExplainArgs {
+    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// One record, whatever became of it.
+    #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
+    record: Option<String>,
+    /// One transaction of this transactional.id: in an epoch of its producer, or the one that was open for longest.
+    #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
+    transaction: Option<String>,
+    /// Every fate, not only the first of each kind and partition.
+    #[arg(long)]
+    all: bool,
+    /// Only the variants that agree with these axes.
+    #[arg(long, value_name = "K=V,…")]
+    variant: Option<String>,
+    /// The run with this seed [default: of each variant the one that the page shows]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// List the known defects that a scenario can switch on.
+///
+/// Each is a rule of Kafka's that is broken in one place: as it was before a fix, or a guard taken away. A
+/// scenario switches them on with [cluster] defects = ["NAME"], or shows itself with and without them with
+/// [matrix] defects = ["none", "NAME"]. None is on by default.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline defects
+  faultline defects --format json")]
+struct DefectsArgs {
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Print the JSON Schema of scenario files, for editors.
+///
+/// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check scenario files
+/// with it: save it, and begin a file with the line `#:schema <path or URL>`, before the claim.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline schema > scenario.schema.json
+  #:schema ../scenario.schema.json                 the first line of a scenario file")]
+struct SchemaArgs {}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum RunFormat {
+    Human,
+    Json,
+    Junit,
+}
+
+/// What can be saved of a run in addition to its report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum Keep {
+    Trace,
+    History,
+}
+
+impl RunArgs {
+    fn keep(&self) -> files::Keep {
+        files::Keep { trace: self.keep.contains(&Keep::Trace), history: self.keep.contains(&Keep::History) }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum HumanOrJson {
+    Human,
+    Json,
+}
+
+/// How the process ends.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Exit {
+    AsExpected = 0,
+    Unexpected = 1,
+    Usage = 2,
+    Broken = 3,
+}
+
+impl Exit {
+    fn of_verdict(verdict: Verdict) -> Exit {
+        match verdict {
+            Verdict::AsExpected => Exit::AsExpected,
+            Verdict::Unexpected => Exit::Unexpected,
+            Verdict::Unfinished | Verdict::Panicked => Exit::Broken,
+        }
+    }
+
+    /// The worst of all verdicts.
+    fn of_runs(runs: &[RunReport]) -> Exit {
+        runs.iter().map(|run| Exit::of_verdict(run.verdict)).max().unwrap_or(Exit::AsExpected)
+    }
+}
+
+/// The scenarios that the program contains. `build.rs` lists them.
+pub const SHIPPED: Shipped = Shipped {
+    scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")),
+    former_names: include_str!("../../scenarios/former-names.tsv"),
+};
+
+/// Parses the arguments and does what they say.
+pub fn main(keep_memory: fn()) -> ExitCode {
+    let shipped = SHIPPED;
+    let command = Cli::parse().command;
+    // A server gives back what it does not need.
+    if !matches!(command, Command::Serve(_) | Command::Node(_)) {
+        keep_memory();
+    }
+    let result = match command {
+        Command::Run(args) => run::run(args, shipped),
+        Command::Assess(args) => assess::assess(&args),
+        Command::Compare(args) => compare::compare(&args, shipped),
+        Command::Scenarios(args) => scenarios::scenarios(&args, shipped),
+        Command::Learn(args) => learn::learn(&args, shipped),
+        Command::Play(args) => play::play(&args, shipped),
+        Command::Site(args) => site::site(&args, shipped),
+        Command::Replay(args) => replay::replay(args, shipped),
+        Command::Fuzz(args) => fuzz::fuzz(&args),
+        Command::Merge(args) => merge::merge(&args),
+        Command::Shrink(args) => shrink::shrink(&args, shipped),
+        Command::Check(args) => check::check(&args),
+        Command::Explain(args) => explain::explain(args, shipped),
+        Command::Export(args) => export::export(&args, shipped),
+        Command::Defects(args) => defects::defects(&args),
+        Command::Serve(args) => serve::serve(&args),
+        Command::Broker(args) => serve::broker(&args),
+        Command::Controller(args) => serve::controller(&args),
+        Command::Node(args) => serve::node(&args),
+        Command::Cluster(args) => admin::cluster(&args),
+        Command::Topics(args) => topics::topics(&args),
+        Command::Transactions(args) => transactions::transactions(&args),
+        Command::Schema(SchemaArgs {}) => schema::run(),
+        Command::Completions(args) => shell::completions(&args),
+        Command::Man(shell::ManArgs {}) => shell::man(),
+        Command::Help(args) => help::help(&args),
+    };
+    let exit = result.unwrap_or_else(|error| {
+        complain(&format!("{error:#}"));
+        Exit::Usage
+    });
+    ExitCode::from(exit as u8)
+}
+
+/// Prints to stdout. A reader that went away is no error: the exit code still tells the verdict.
+fn print(text: &str) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        result => result,
+    }
+}
+
+/// An error on stderr. There is nowhere left to report that stderr is closed.
+fn complain(message: &str) {
+    let _ = writeln!(io::stderr(), "error: {message}");
+}
+
+/// Prints the mistakes in a scenario, each with its place.
+fn tell_mistakes(error: &ScenarioError) {
+    let look = stderr_look();
+    let _ = writeln!(io::stderr(), "{}", error.render(look.color, look.width));
+}
+
+/// Says what a shipped scenario is called now, if `path` is its former name.
+fn tell_new_name(path: &Path, shipped: Shipped) {
+    if let Some(scenario) = shipped.renamed(path) {
+        let _ = writeln!(io::stderr(), "note: `{}` is now called `{}`", path.display(), scenario.name);
+    }
+}
+
+/// Set by the first Ctrl-C or SIGTERM, which ends the work in good order. The second one ends the process.
+fn stop_on_signal() -> &'static AtomicBool {
+    static STOP: AtomicBool = AtomicBool::new(false);
+    std::thread::spawn(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let Ok(runtime) = runtime else { return };
+        while runtime.block_on(serve::stop_signal()).is_ok() {
+            if STOP.swap(true, Ordering::Relaxed) {
+                std::process::exit(Exit::Broken as i32);
+            }
+        }
+    });
+    &STOP
+}
+
+/// Opens a page with the desktop's program for it. The path was printed, so it does not matter if there is none.
+fn open_page(path: &Path) {
+    let opener = match std::env::consts::OS {
+        "macos" => "open",
+        "windows" => "explorer",
+        _ => "xdg-open",
+    };
+    let _ = process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+}
+
+/// Colours on a terminal only, unless `NO_COLOR` is set (<https://no-color.org>).
+fn look(is_terminal: bool) -> Look {
+    let color = is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    Look { color, width: width(is_terminal) }
+}
+
+/// Columns of the terminal, at most 100, which is as long as prose should be; 80 elsewhere.
+fn width(is_terminal: bool) -> usize {
+    let columns = console::Term::stderr().size_checked().map(|(_, columns)| usize::from(columns));
+    columns.filter(|_| is_terminal).map_or(80, |columns| columns.clamp(40, 100))
+}
+
+fn stdout_look() -> Look {
+    look(io::stdout().is_terminal())
+}
+
+fn stderr_look() -> Look {
+    look(io::stderr().is_terminal())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_worst_verdict_decides_the_exit_code() {
+        let order = [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished].map(Exit::of_verdict);
+        assert_eq!(order, [Exit::AsExpected, Exit::Unexpected, Exit::Broken]);
+        assert!(order.is_sorted());
+    }
+}

@@ -1,0 +1,298 @@
+//! `faultline merge`: the shards of a campaign become one result.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow, bail};
+use clap::Args;
+use faultline_fuzz::campaign::{Campaign, Steering, Tally};
+use faultline_fuzz::coverage::{Discovery, Store};
+use faultline_fuzz::found;
+use faultline_fuzz::report::{FailureReport, Report};
+use faultline_fuzz::shard::{Joined, Kept, Plan, join};
+use faultline_report::files::{self, Keep};
+use faultline_report::{RunReport, SCHEMA, Summary, Verdict};
+use faultline_runner::run::run_one;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::assess::Cells;
+use super::fuzz::exit;
+use super::pool::{self, Task};
+use super::run::{Scenarios, below};
+use super::shard::build;
+use super::{Exit, HumanOrJson, open_page, print};
+
+/// Join the shards of a campaign, and shrink each failure once.
+///
+/// The result is that of one machine. After `faultline fuzz --shard` it is a page with a section for each failure,
+/// report.json, and scenario files in found/ that show the failures. After `faultline run --shard` it is the list of all
+/// scenarios, and after `faultline assess --shard` the assessment. Shards that are missing are named with the
+/// command that runs them.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline merge campaign                           all shards wrote to one directory
+  faultline merge machine-1 machine-2 --out campaign
+  faultline merge nightly/2026-12-20 --known nightly new failures first
+
+Exit codes:
+  0  no failure; with --known, none that is new
+  1  a failure
+  2  wrong usage, a bad file, or a shard that is missing or of another campaign
+  3  a run panicked or could not finish")]
+pub struct MergeArgs {
+    /// Where the shards of `faultline fuzz`, `run` or `assess` wrote their results.
+    #[arg(required = true, value_name = "DIR")]
+    directories: Vec<PathBuf>,
+    /// A merged campaign, or a directory of them: what they found is not new.
+    #[arg(long, value_name = "DIR")]
+    known: Vec<PathBuf>,
+    /// Directory for the result [default: the first DIR]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Failures shrunk at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Open the page in the browser.
+    #[arg(long)]
+    open: bool,
+}
+
+pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
+    let from = &args.directories;
+    let (campaign, scenarios, cells) = (read::<Campaign>(from)?, read::<Scenarios>(from)?, read::<Cells>(from)?);
+    match (campaign.len(), scenarios.len(), cells.len()) {
+        (0, 0, 0) => bail!("there is no shard; `faultline fuzz --help` tells how to run one"),
+        (_, 0, 0) => merge_campaign(args, &campaign),
+        (0, _, 0) => merge_scenarios(args, &scenarios),
+        (0, 0, _) => {
+            let (cells, blocks) = join_all(args, &cells)?;
+            let done = blocks.iter().map(|(_, block)| block.result.clone()).collect();
+            cells.merge(done, args.out.as_ref().unwrap_or(&from[0]), args.jobs, args.format, args.open)
+        }
+        _ => bail!("there are shards of different commands: give each command a directory of its own"),
+    }
+}
+
+/// The blocks of all shards, if nothing is missing and this build did them.
+fn join_all<'a, P: Plan>(
+    args: &MergeArgs,
+    shards: &'a BTreeMap<String, Kept<P>>,
+) -> anyhow::Result<(&'a P, Vec<Joined<'a, P>>)> {
+    let joined = join(shards, &args.directories[0].display().to_string())?;
+    let build = build()?;
+    if let Some((name, _)) = shards.iter().find(|(_, kept)| kept.head.build != build) {
+        bail!("{name} was written by another build of Faultline: merge with that one");
+    }
+    Ok(joined)
+}
+
+/// A `report.json` of `faultline run`. What it says of each run stays as it is.
+#[derive(Default, Serialize, Deserialize)]
+struct Saved<'a> {
+    schema: u32,
+    #[serde(borrow)]
+    runs: Vec<&'a RawValue>,
+    summary: Summary,
+    #[serde(borrow, default, skip_serializing_if = "Vec::is_empty")]
+    outcomes: Vec<&'a RawValue>,
+}
+
+/// Writes the list of all scenarios, as `faultline run` does it on one machine.
+fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>) -> anyhow::Result<Exit> {
+    let out = args.out.as_ref().unwrap_or(&args.directories[0]);
+    let (mut rows, mut texts) = (Vec::new(), Vec::new());
+    for (file, block) in join_all(args, shards)?.1 {
+        let page = Path::new(file).with_file_name(&block.result.page);
+        let path = page.with_file_name("report.json");
+        texts.push(fs::read_to_string(&path).with_context(|| path.display().to_string())?);
+        // On another disk perhaps: a link to that leads nowhere else than there.
+        let page = if page.starts_with(out) { page } else { fs::canonicalize(page)? };
+        let mut row = block.result.clone();
+        row.page = below(out, &page);
+        rows.push(row);
+    }
+    let mut all = Saved { schema: SCHEMA, ..Saved::default() };
+    for (text, row) in texts.iter().zip(&rows) {
+        let saved: Saved<'_> = serde_json::from_str(text).with_context(|| format!("the report of {}", row.scenario))?;
+        all.runs.extend(saved.runs);
+        all.outcomes.extend(saved.outcomes);
+        all.summary.runs += saved.summary.runs;
+        all.summary.unexpected += saved.summary.unexpected;
+    }
+    let json = serde_json::to_string_pretty(&all)? + "\n";
+    files::write_combined(out, &json, &rows).with_context(|| out.display().to_string())?;
+    let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
+    let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
+    let Summary { runs, unexpected } = all.summary;
+    tell(
+        args,
+        &out.join("index.html"),
+        &match args.format {
+            HumanOrJson::Human => {
+                format!("{} scenarios, {runs} runs, {unexpected} not as expected{wrong}\n", rows.len())
+            }
+            HumanOrJson::Json => json,
+        },
+    )?;
+    Ok(rows.iter().map(|row| Exit::of_verdict(row.verdict)).max().unwrap_or(Exit::AsExpected))
+}
+
+/// Prints the result, and says where its page is.
+fn tell(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
+    print(text)?;
+    let _ = writeln!(io::stderr(), "report: {}", page.display());
+    if args.open {
+        open_page(page);
+    }
+    Ok(())
+}
+
+fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
+    let out = args.out.as_ref().unwrap_or(&args.directories[0]);
+    let (campaign, blocks) = join_all(args, shards)?;
+    let earlier = campaign.steering.as_ref().map(|steering| steering.store.coverage.clone()).unwrap_or_default();
+    let discovery =
+        Discovery::of(&earlier, blocks.iter().map(|(_, block)| (block.result.runs, &block.result.coverage)));
+    let mut tally = Tally::sum(blocks.into_iter().map(|(_, block)| block));
+    let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
+
+    if !tally.found.is_empty() {
+        let _ = writeln!(io::stderr(), "failures to shrink: {}, up to a minute each", tally.found.len());
+    }
+    let tasks: Vec<Task> = (0..tally.found.len()).map(|scenario| Task { scenario, variant: 0, seed: 0 }).collect();
+    let shrunk = pool::run_all(&tasks, args.jobs, |at, _| FailureReport::shrunk(&tally.found[at], campaign));
+    let (mut failures, mut names) = (Vec::new(), BTreeMap::new());
+    for (mut failure, file) in shrunk {
+        let count = names.entry(file.name.clone()).or_insert(0);
+        *count += 1;
+        let stem = file.name.trim_end_matches(".toml");
+        let name = if *count == 1 { stem.to_owned() } else { format!("{stem}-{count}") };
+        show(&mut failure, out, &name, &file).with_context(|| format!("cannot write to {}", out.display()))?;
+        failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
+        failures.push(failure);
+    }
+    let mut report = Report::of(campaign, &tally, failures);
+    report.coverage = Some(discovery);
+    let page = out.join("report.html");
+    fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
+    fs::write(&page, report.page(&command(args))?)?;
+    tell(
+        args,
+        &page,
+        &match args.format {
+            HumanOrJson::Human => report.text(),
+            HumanOrJson::Json => report.json(),
+        },
+    )?;
+    // Last, so that a coverage file that cannot be written does not cost the report.
+    if let Some(steering) = &campaign.steering {
+        learn(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
+    }
+    let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
+    tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
+    Ok(exit(&tally))
+}
+
+/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that merging
+/// twice neither counts runs twice nor undoes a later campaign.
+fn learn(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
+    if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
+        let _ = writeln!(io::stderr(), "{file} has changed since this campaign began, so nothing is added");
+        return Ok(());
+    }
+    let (mut store, next) = (store.clone(), format!("{file}.new"));
+    store.coverage.add(&tally.coverage);
+    fs::write(&next, serde_json::to_string(&store)?)?;
+    Ok(fs::rename(next, file)?)
+}
+
+/// The files of shards in `directories`, by path.
+fn read<P: Plan>(directories: &[PathBuf]) -> anyhow::Result<BTreeMap<String, Kept<P>>> {
+    let mut files = BTreeMap::new();
+    for path in entries(directories)? {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if !name.starts_with(&format!("{}-", P::NAME)) || !name.ends_with(".jsonl") {
+            continue;
+        }
+        let name = path.display().to_string();
+        let bytes = fs::read(&path).with_context(|| name.clone())?;
+        let kept = Kept::parse(&String::from_utf8_lossy(&bytes));
+        let kept = kept.with_context(|| format!("{name} is not the file of a shard"))?;
+        files.extend(kept.map(|kept| (name, kept)));
+    }
+    Ok(files)
+}
+
+fn entries(directories: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for directory in directories {
+        let place = || directory.display().to_string();
+        for entry in fs::read_dir(directory).with_context(place)? {
+            paths.push(entry.with_context(place)?.path());
+        }
+    }
+    Ok(paths)
+}
+
+/// The signatures that earlier campaigns found. `own`: where the result of this one goes.
+fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>> {
+    #[derive(Deserialize)]
+    struct Earlier {
+        failures: Vec<Failure>,
+    }
+    #[derive(Deserialize)]
+    struct Failure {
+        signature: String,
+    }
+    let mut signatures = BTreeSet::new();
+    let own = fs::canonicalize(own).ok();
+    let below = entries(directories)?;
+    for directory in directories.iter().chain(&below).filter(|path| fs::canonicalize(path).ok() != own) {
+        let path = directory.join("report.json");
+        if path.exists() {
+            let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+            let earlier: Earlier = serde_json::from_str(&text)
+                .with_context(|| format!("{} is not a result of `faultline merge`", path.display()))?;
+            signatures.extend(earlier.failures.into_iter().map(|failure| failure.signature));
+        }
+    }
+    Ok(signatures)
+}
+
+/// Writes a failure's scenario, and the page of its runs, which explain it.
+fn show(failure: &mut FailureReport, out: &Path, name: &str, file: &found::File) -> anyhow::Result<()> {
+    let directory = out.join("found").join(name);
+    let path = directory.with_extension("toml");
+    fs::create_dir_all(&directory)?;
+    fs::write(&path, &file.text)?;
+    let scenario = faultline_scenario::load(&path).map_err(|error| anyhow!(error.render(false, 100)))?;
+    let (mut reports, mut kept) = (Vec::new(), Vec::new());
+    for variant in 0..scenario.variants.len() {
+        let outcome = run_one(&scenario, variant, scenario.seed);
+        let report = RunReport::of(&scenario, variant, &outcome);
+        kept.push((variant, files::Kept::of(&report, &outcome, Keep::default())?));
+        reports.push(report);
+    }
+    files::write(&directory, &mut reports, kept)?;
+    // The last variant has the defects.
+    let account = reports.last().and_then(|report| report.accounts.first());
+    failure.explanation = account.map_or_else(Vec::new, |account| account.lines.clone());
+    failure.scenario = Some(path.display().to_string());
+    failure.page = Some(format!("found/{name}/report.html"));
+    Ok(())
+}
+
+/// The command line that gives the same page.
+fn command(args: &MergeArgs) -> String {
+    let path = |path: &PathBuf| format!(" {}", path.display());
+    let known = args.known.iter().map(|known| format!(" --known {}", known.display()));
+    let out = args.out.iter().map(|out| format!(" --out {}", out.display()));
+    "faultline merge".to_owned() + &args.directories.iter().map(path).chain(known).chain(out).collect::<String>()
+}

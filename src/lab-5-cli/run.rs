@@ -1,0 +1,295 @@
+//! `faultline run`: scenarios in, verdicts and reports out.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::Ordering;
+
+use anyhow::Context as _;
+use faultline_fuzz::shard::{Block, Plan};
+use faultline_report::files::{self, Kept};
+use faultline_report::{Detail, Report, Row, RunReport, Verdict, human, junit};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Shipped, render};
+use faultline_trace::outcome::RunOutcome;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::pool::{self, Task, lock};
+use super::shard::Log;
+use super::{
+    Exit, RunArgs, RunFormat, open_page, print, real, stdout_look, stop_on_signal, tell_mistakes, tell_new_name,
+};
+
+/// The scenarios of a command line, which machines can share: a block is one of them, with all variants and seeds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Scenarios {
+    paths: Vec<String>,
+    seed: Option<u64>,
+    seeds: u64,
+    /// The name of each, and a hash of what it says.
+    scenarios: Vec<(String, String)>,
+}
+
+impl Plan for Scenarios {
+    const NAME: &'static str = "run";
+    type Result = Row;
+
+    fn blocks(&self) -> u64 {
+        self.scenarios.len() as u64
+    }
+
+    fn command(&self) -> String {
+        let seed = self.seed.map_or_else(String::new, |seed| format!(" --seed {seed}"));
+        format!("faultline run {}{seed} --seeds {}", self.paths.join(" "), self.seeds)
+    }
+
+    fn changed_input(&self, other: &Scenarios) -> String {
+        match self.scenarios.iter().zip(&other.scenarios).find(|(ours, theirs)| ours != theirs) {
+            Some(((name, _), (other, _))) if name == other => format!("the scenario {name}"),
+            Some(_) | None => "the list of scenarios".to_owned(),
+        }
+    }
+}
+
+pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let Some(scenarios) = load(&args.paths, shipped)? else { return Ok(Exit::Usage) };
+    if let Some(on) = args.on {
+        return real::run(&args, on, &scenarios);
+    }
+    let mut tasks = tasks(&scenarios, args.seed, args.seeds);
+    let stop = stop_on_signal();
+    let mut log = None;
+    if let (Some(shard), Some(out)) = (args.shard, &args.out) {
+        let hash = |scenario| format!("{:016x}", xxh3_64(render(scenario, &[]).as_bytes()));
+        let plan = Scenarios {
+            paths: args.paths.iter().map(|path| path.display().to_string()).collect(),
+            seed: args.seed,
+            seeds: args.seeds,
+            scenarios: scenarios.iter().map(|scenario| (scenario.name.clone(), hash(scenario))).collect(),
+        };
+        let begun = Log::open(plan, shard, out, stop)?;
+        let next = shard.block(begun.done());
+        tasks.retain(|task| shard.has(task.scenario as u64) && task.scenario as u64 >= next);
+        log = Some(begun);
+    }
+    let writer = Writer::new(&args, &scenarios, &tasks, log.as_ref());
+    pool::run_until(&tasks, args.jobs, stop, |index, task| {
+        let scenario = &scenarios[task.scenario];
+        let outcome = run_one(scenario, task.variant, task.seed);
+        let report = RunReport::of(scenario, task.variant, &outcome);
+        writer.take(index, report, &outcome);
+    });
+    if log.is_some() {
+        writer.check()?;
+    }
+    if let Some(log) = log {
+        let unexpected =
+            |rows: &[Block<Row>]| rows.iter().filter(|row| row.result.verdict != Verdict::AsExpected).count();
+        return log.finish(|rows| format!("{} not as expected", unexpected(rows)));
+    }
+    let (reports, page) = writer.finish()?;
+    let detail = if args.verbose { Detail::Everything } else { Detail::Brief };
+    match args.format {
+        RunFormat::Human => print(&human(&reports, stdout_look(), detail))?,
+        RunFormat::Json => print(&Report::of(&reports).to_json())?,
+        RunFormat::Junit => print(&junit(&reports)?)?,
+    }
+    if let Some(page) = page {
+        let _ = writeln!(io::stderr(), "report: {}", page.display());
+        if args.open {
+            open_page(&page);
+        }
+    }
+    if stop.load(Ordering::Relaxed) {
+        let _ = writeln!(io::stderr(), "interrupted: {} of {} runs were done", reports.len(), tasks.len());
+        return Ok(Exit::Broken);
+    }
+    Ok(Exit::of_runs(&reports))
+}
+
+/// Loads every scenario; `None` if one of them is wrong, after all of their mistakes are on stderr.
+fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
+    let mut scenarios = Vec::new();
+    let mut is_good = true;
+    for path in paths {
+        tell_new_name(path, shipped);
+    }
+    for source in shipped.find_all(paths)? {
+        match source.load() {
+            Ok(scenario) => {
+                for note in &scenario.notes {
+                    let _ = writeln!(io::stderr(), "note: {note}");
+                }
+                scenarios.push(scenario);
+            }
+            Err(error) => {
+                is_good = false;
+                tell_mistakes(&error);
+            }
+        }
+    }
+    Ok(is_good.then_some(scenarios))
+}
+
+fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    for (index, scenario) in scenarios.iter().enumerate() {
+        let first = seed.unwrap_or(scenario.seed);
+        for variant in 0..scenario.variants.len() {
+            let seeds = (0..seeds).map(|n| first.wrapping_add(n));
+            tasks.extend(seeds.map(|seed| Task { scenario: index, variant, seed }));
+        }
+    }
+    tasks
+}
+
+/// Lower is kept: unexpected before expected, harmful before harmless, then by seed from the first one on.
+type Rank = (bool, bool, u64);
+
+/// What is there of one scenario.
+#[derive(Default)]
+struct Collected {
+    /// By their place among the tasks.
+    reports: BTreeMap<usize, RunReport>,
+    /// The one run of each variant that is shown in detail: its first unexpected one, otherwise the first that harmed data or
+    /// clients, otherwise its first. With its place among the tasks.
+    kept: BTreeMap<usize, (Rank, usize, Kept)>,
+    /// Its report is on the disk.
+    is_written: bool,
+}
+
+/// Writes each scenario's report as soon as its last run is done, so that memory does not grow with their number.
+struct Writer<'a> {
+    args: &'a RunArgs,
+    scenarios: &'a [Scenario],
+    tasks: &'a [Task],
+    /// The tasks of each scenario.
+    ranges: Vec<Range<usize>>,
+    collected: Vec<Mutex<Collected>>,
+    /// Of a shard.
+    log: Option<&'a Log<Scenarios>>,
+    failed: Mutex<Option<anyhow::Error>>,
+}
+
+impl<'a> Writer<'a> {
+    fn new(
+        args: &'a RunArgs,
+        scenarios: &'a [Scenario],
+        tasks: &'a [Task],
+        log: Option<&'a Log<Scenarios>>,
+    ) -> Writer<'a> {
+        let from = |scenario: usize| tasks.partition_point(|task| task.scenario < scenario);
+        let ranges = (0..scenarios.len()).map(|scenario| from(scenario)..from(scenario + 1)).collect();
+        let collected = scenarios.iter().map(|_| Mutex::default()).collect();
+        Writer { args, scenarios, tasks, ranges, collected, log, failed: Mutex::default() }
+    }
+
+    fn take(&self, index: usize, report: RunReport, outcome: &RunOutcome) {
+        let task = self.tasks[index];
+        let rank = (report.verdict == Verdict::AsExpected, report.is_harmless(), task.seed);
+        let is_first = |collected: &Collected| collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept);
+        // It reads the whole run: other threads report meanwhile.
+        let is_wanted = is_first(&lock(&self.collected[task.scenario]));
+        let kept = is_wanted.then(|| Kept::of(&report, outcome, self.args.keep()));
+        let mut collected = lock(&self.collected[task.scenario]);
+        match kept {
+            Some(Ok(kept)) if is_first(&collected) => {
+                collected.kept.insert(task.variant, (rank, index, kept));
+            }
+            Some(Err(error)) => drop(lock(&self.failed).get_or_insert(error.into())),
+            Some(Ok(_)) | None => {}
+        }
+        collected.reports.insert(index, report);
+        if collected.reports.len() == self.ranges[task.scenario].len() {
+            self.write(task.scenario, &mut collected);
+        }
+    }
+
+    fn write(&self, scenario: usize, collected: &mut Collected) {
+        let places: Vec<usize> = collected.reports.keys().copied().collect();
+        let place = |index: usize| places.iter().position(|place| *place == index).expect("what is kept was reported");
+        let kept = std::mem::take(&mut collected.kept);
+        let kept: Vec<(usize, Kept)> = kept.into_values().map(|(_, index, kept)| (place(index), kept)).collect();
+        let mut reports: Vec<RunReport> = std::mem::take(&mut collected.reports).into_values().collect();
+        let directory = self.directory(scenario);
+        let written = files::write(&directory, &mut reports, kept)
+            .with_context(|| format!("cannot write the report to {}", directory.display()));
+        match written {
+            Err(error) => drop(lock(&self.failed).get_or_insert(error)),
+            Ok(()) => {
+                if let Some(log) = self.log {
+                    let page = below(&base(self.args.out.as_deref()), &directory.join("report.html"));
+                    log.add(Block { block: scenario as u64, result: Row::of(&reports, page) });
+                }
+            }
+        }
+        collected.reports = places.into_iter().zip(reports).collect();
+        collected.is_written = true;
+    }
+
+    /// Whether everything could be written so far.
+    fn check(&self) -> anyhow::Result<()> {
+        lock(&self.failed).take().map_or(Ok(()), Err)
+    }
+
+    /// Writes what is left: scenarios that were interrupted, and the list of all of them. Returns all reports, and the page to
+    /// look at.
+    fn finish(self) -> anyhow::Result<(Vec<RunReport>, Option<PathBuf>)> {
+        let (mut reports, mut done) = (Vec::new(), Vec::new());
+        for scenario in 0..self.scenarios.len() {
+            let mut collected = lock(&self.collected[scenario]);
+            if collected.reports.is_empty() {
+                continue;
+            }
+            if !collected.is_written {
+                self.write(scenario, &mut collected);
+            }
+            let from = reports.len();
+            reports.extend(std::mem::take(&mut collected.reports).into_values());
+            done.push((from..reports.len(), self.directory(scenario)));
+        }
+        self.check()?;
+        if self.scenarios.len() == 1 {
+            return Ok((reports, done.first().map(|(_, directory)| directory.join("report.html"))));
+        }
+        let base = base(self.args.out.as_deref());
+        let mut located = reports.clone();
+        let mut rows = Vec::new();
+        for (range, directory) in done {
+            for report in &mut located[range.clone()] {
+                report.trace = report.trace.as_ref().map(|name| below(&base, &directory.join(name)));
+                report.history = report.history.as_ref().map(|name| below(&base, &directory.join(name)));
+            }
+            rows.push(Row::of(&reports[range], below(&base, &directory.join("report.html"))));
+        }
+        files::write_combined(&base, &Report::of(&located).to_json(), &rows)
+            .with_context(|| format!("cannot write the report to {}", base.display()))?;
+        Ok((reports, Some(base.join("index.html"))))
+    }
+
+    /// `--out` for a single scenario, a directory below it for each of several; `reports/<scenario>` without it.
+    /// Files of one name in different directories get a number.
+    fn directory(&self, scenario: usize) -> PathBuf {
+        let out = self.args.out.as_deref();
+        if let (Some(out), [_], None) = (out, self.scenarios, self.log) {
+            return out.to_owned();
+        }
+        let name = &self.scenarios[scenario].name;
+        match self.scenarios[..scenario].iter().filter(|other| other.name == *name).count() {
+            0 => base(out).join(name),
+            earlier => base(out).join(format!("{name}-{}", earlier + 1)),
+        }
+    }
+}
+
+/// A file as seen from `base`.
+pub fn below(base: &Path, file: &Path) -> String {
+    file.strip_prefix(base).unwrap_or(file).display().to_string()
+}
+
+fn base(out: Option<&Path>) -> PathBuf {
+    out.map_or_else(|| PathBuf::from("reports"), Path::to_owned)
+}

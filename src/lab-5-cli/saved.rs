@@ -1,0 +1,95 @@
+//! A `report.json` read back: what `replay` and `explain` need of it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use faultline_report::SCHEMA;
+use faultline_scenario::{Scenario, Shipped};
+use indexmap::IndexMap;
+use serde::Deserialize;
+
+use super::pool::Task;
+use super::tell_mistakes;
+
+#[derive(Deserialize)]
+pub struct SavedReport {
+    schema: u32,
+    pub runs: Vec<SavedRun>,
+    /// Where traces lie.
+    #[serde(skip)]
+    pub directory: PathBuf,
+}
+
+#[derive(Deserialize)]
+pub struct SavedRun {
+    pub file: String,
+    pub variant: IndexMap<String, String>,
+    pub seed: u64,
+    pub digest: String,
+    pub verdict: String,
+    pub trace: Option<String>,
+    /// Of each thousand events; none for a run that the page does not show.
+    #[serde(default)]
+    pub event_digests: Vec<String>,
+}
+
+impl SavedReport {
+    /// `path`: a report.json, or the directory that it lies in.
+    pub fn read(path: &Path) -> anyhow::Result<SavedReport> {
+        let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
+        let place = || file.display().to_string();
+        let text = fs::read_to_string(&file).with_context(place)?;
+        let mut saved: SavedReport =
+            serde_json::from_str(&text).with_context(|| format!("{} is not a report of `faultline run`", place()))?;
+        if saved.schema != SCHEMA {
+            bail!("{}: schema {} is not the one this build writes ({SCHEMA})", place(), saved.schema);
+        }
+        if let Some(run) = saved.runs.iter().find(|run| run.file.is_empty()) {
+            bail!("{}: the run with seed {} names no scenario file", place(), run.seed);
+        }
+        saved.directory = file.parent().unwrap_or(Path::new(".")).to_owned();
+        Ok(saved)
+    }
+}
+
+impl SavedRun {
+    pub fn name(&self) -> String {
+        format!("{} {} seed {}", self.file, self.variant_text(), self.seed)
+    }
+
+    /// `acks=1,min.insync.replicas=2`, or `-`.
+    pub fn variant_text(&self) -> String {
+        if self.variant.is_empty() {
+            return "-".to_owned();
+        }
+        self.variant.iter().map(|(axis, value)| format!("{axis}={value}")).collect::<Vec<_>>().join(",")
+    }
+}
+
+/// Loads each scenario once and finds each run's variant; `None` after mistakes in scenario files are printed.
+pub fn prepare<'a>(
+    runs: impl IntoIterator<Item = &'a SavedRun>,
+    shipped: Shipped,
+) -> anyhow::Result<Option<(Vec<Scenario>, Vec<Task>)>> {
+    let mut scenarios: IndexMap<&str, Scenario> = IndexMap::new();
+    let mut tasks = Vec::new();
+    for run in runs {
+        if !scenarios.contains_key(run.file.as_str()) {
+            match shipped.find(Path::new(&run.file))?.load() {
+                Ok(scenario) => scenarios.insert(&run.file, scenario),
+                Err(error) => {
+                    tell_mistakes(&error);
+                    return Ok(None);
+                }
+            };
+        }
+        let index = scenarios.get_index_of(run.file.as_str()).expect("just loaded");
+        let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
+        let Some(variant) = scenarios[index].variants.iter().position(|variant| is_same(&variant.point)) else {
+            bail!("{} has no variant {} any more", run.file, run.variant_text());
+        };
+        tasks.push(Task { scenario: index, variant, seed: run.seed });
+    }
+    Ok(Some((scenarios.into_values().collect(), tasks)))
+}

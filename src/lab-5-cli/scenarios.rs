@@ -1,0 +1,98 @@
+//! `faultline scenarios`: the shipped scenarios by subject, and a search through them.
+
+use std::fmt::Write;
+
+use clap::Args;
+use faultline_report::{Look, SCHEMA, wrap};
+use faultline_scenario::{Shipped, ShippedScenario};
+use serde::Serialize;
+
+use super::{Exit, HumanOrJson, print, stdout_look};
+
+const WIDTH: usize = 80;
+
+/// List the shipped scenarios, or search them.
+///
+/// Each scenario has a name and a claim, which its run confirms. WORD is searched in names, claims and comments; upper
+/// and lower case are the same. With several words, a scenario must contain all of them.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline scenarios                              all of them
+  faultline scenarios fsync                        those that mention fsync
+  faultline scenarios acks/                        one folder
+  faultline run leader-power-loss                  run one by its name")]
+pub struct ScenariosArgs {
+    /// What to search for.
+    #[arg(value_name = "WORD")]
+    words: Vec<String>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    schema: u32,
+    scenarios: Vec<Entry>,
+}
+
+#[derive(Serialize)]
+struct Entry {
+    folder: &'static str,
+    name: &'static str,
+    claim: &'static str,
+    /// The first sentence of the comments with a word that neither name nor claim contains.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mention: Option<String>,
+}
+
+impl Entry {
+    /// `None` if the scenario lacks one of `words`, which are in lower case.
+    fn of(scenario: &ShippedScenario, words: &[String]) -> Option<Entry> {
+        let ShippedScenario { folder, name, .. } = *scenario;
+        let claim = scenario.claim();
+        let shown = format!("{folder}/{name} {claim}").to_lowercase();
+        let comments = scenario.comments();
+        let mut mention = None;
+        for word in words.iter().filter(|word| !shown.contains(*word)) {
+            if !comments.to_lowercase().contains(word) {
+                return None;
+            }
+            let sentence = comments.split_inclusive(". ").find(|sentence| sentence.to_lowercase().contains(word));
+            mention = mention.or_else(|| sentence.map(|sentence| sentence.trim_end().to_owned()));
+        }
+        Some(Entry { folder, name, claim, mention })
+    }
+}
+
+pub fn scenarios(args: &ScenariosArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    let words: Vec<String> = args.words.iter().map(|word| word.to_lowercase()).collect();
+    let entries: Vec<Entry> = shipped.scenarios.iter().filter_map(|scenario| Entry::of(scenario, &words)).collect();
+    let text = match args.format {
+        HumanOrJson::Human => human(&entries, &args.words.join(" "), Look { width: WIDTH, ..stdout_look() }),
+        HumanOrJson::Json => serde_json::to_string_pretty(&Listed { schema: SCHEMA, scenarios: entries })? + "\n",
+    };
+    print(&text)?;
+    Ok(Exit::AsExpected)
+}
+
+fn human(entries: &[Entry], words: &str, look: Look) -> String {
+    let Some(first) = entries.first() else { return format!("No scenario mentions \"{words}\".\n") };
+    let bold = |name: &str| if look.color { format!("\x1b[1m{name}\x1b[0m") } else { name.to_owned() };
+    let mut text = String::new();
+    for folder in entries.chunk_by(|one, next| one.folder == next.folder) {
+        let _ = writeln!(text, "{}/", folder[0].folder);
+        for entry in folder {
+            let _ = writeln!(text, "  {}", bold(entry.name));
+            wrap(&mut text, entry.claim, "    ", look);
+            if let Some(mention) = &entry.mention {
+                wrap(&mut text, mention, "    > ", look);
+            }
+        }
+        text.push('\n');
+    }
+    let (count, s) = (entries.len(), if entries.len() == 1 { "" } else { "s" });
+    let _ = writeln!(text, "{count} scenario{s}. To run one: faultline run {}", first.name);
+    text
+}

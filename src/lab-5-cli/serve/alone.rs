@@ -1,0 +1,172 @@
+//! `faultline node`: one broker or controller as a process of its own. `faultline run --on serve` starts it, as it starts Kafka:
+//! with a `server.properties`, and a file that says where the machines of the run are.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use clap::Args;
+use faultline_broker::{Broker, BrokerOptions, CLUSTER_ID};
+use faultline_config::BrokerConfig;
+use faultline_controller::{Controller, ControllerConfig};
+use faultline_protocol::BrokerId;
+use faultline_protocol::observe::Observer;
+use faultline_runner::real::NODE_STARTED;
+use faultline_world::real::{Dial, RealEndpoint, RealWorld};
+use faultline_world::{HostPort, World};
+use futures_util::future::{Either, select};
+use tokio::net::TcpStream;
+
+use super::super::{Exit, complain, print};
+use super::node::Node;
+use super::{host_port, intake, process, runtime, stop_signal};
+
+/// Run one broker or controller in this process, for `faultline run --on serve`.
+#[derive(Args, Clone, Debug)]
+pub struct AloneArgs {
+    /// As Kafka's server.properties.
+    properties: PathBuf,
+    /// Addresses and names of all nodes, as in /etc/hosts.
+    hosts: PathBuf,
+}
+
+/// What the two files say.
+struct Setup {
+    is_controller: bool,
+    id: BrokerId,
+    /// Where it listens, and what the others call that.
+    listen: HostPort,
+    advertised: HostPort,
+    voters: Vec<(BrokerId, HostPort)>,
+    /// Holds the log directories.
+    directory: PathBuf,
+    log_dirs: Vec<String>,
+    rack: Option<String>,
+    config: BrokerConfig,
+    dial: Dial,
+}
+
+pub fn node(args: &AloneArgs) -> anyhow::Result<Exit> {
+    process::log_to_stderr();
+    process::end_on_panic();
+    let hosts = fs::read_to_string(&args.hosts).with_context(|| args.hosts.display().to_string())?;
+    let properties = fs::read_to_string(&args.properties).with_context(|| args.properties.display().to_string())?;
+    let setup = Setup::read(&properties, &hosts).with_context(|| args.properties.display().to_string())?;
+    runtime()?.block_on(async {
+        let name = setup.advertised.host.clone();
+        let mut node = match setup.is_controller {
+            true => Node::start(&name, async move || setup.open_controller().await).await?,
+            false => Node::start(&name, async move || setup.open_broker().await).await?,
+        };
+        print(&format!("{NODE_STARTED}\n"))?;
+        {
+            let ended = pin!(poll_fn(|context| node.poll_ended(context)));
+            if let Either::Left(_) = select(ended, pin!(stop_signal())).await {
+                complain(&format!("{name} cannot continue"));
+                return Ok(Exit::Broken);
+            }
+        }
+        node.terminate();
+        node.ended().await;
+        Ok(Exit::AsExpected)
+    })
+}
+
+impl Setup {
+    fn read(properties: &str, hosts: &str) -> anyhow::Result<Setup> {
+        let pairs = properties.lines().filter_map(|line| line.split_once('='));
+        let mut properties: BTreeMap<&str, &str> = pairs.collect();
+        let mut take = |key: &str| properties.remove(key).with_context(|| format!("`{key}` is missing"));
+        let voter = |voter: &str| {
+            let (id, address) = voter.split_once('@').context("a voter is written ID@HOST:PORT")?;
+            anyhow::Ok((BrokerId(id.parse()?), address_of(address)?))
+        };
+        let log_dirs: Vec<&Path> = take("log.dirs")?.split(',').map(Path::new).collect();
+        let name = |path: &&Path| path.file_name().map(|name| name.to_string_lossy().into_owned());
+        let mut setup = Setup {
+            is_controller: take("process.roles")? == "controller",
+            id: BrokerId(take("node.id")?.parse()?),
+            listen: address_of(take("listeners")?)?,
+            advertised: address_of(take("advertised.listeners")?)?,
+            voters: take("controller.quorum.voters")?.split(',').map(voter).collect::<anyhow::Result<_>>()?,
+            directory: log_dirs[0].parent().context("a log directory is in another one")?.to_owned(),
+            log_dirs: log_dirs.iter().filter_map(name).collect(),
+            rack: take("broker.rack").ok().map(str::to_owned),
+            config: BrokerConfig::default(),
+            dial: dial(hosts),
+        };
+        // There is one listener for everybody.
+        let _ = (take("controller.listener.names"), take("listener.security.protocol.map"));
+        properties.into_iter().try_for_each(|(key, value)| setup.config.set(key, value))?;
+        Ok(setup)
+    }
+
+    async fn endpoint(&self) -> anyhow::Result<RealEndpoint> {
+        let endpoint = RealEndpoint::bind(&self.listen, intake::configured(&self.config)?).await;
+        Ok(endpoint.with_context(|| format!("cannot listen on {}", self.listen))?.dialing(self.dial.clone()))
+    }
+
+    fn world(&self) -> anyhow::Result<World> {
+        let world = || Ok::<_, std::io::Error>(World::Real(RealWorld::new(self.directory.clone())?.lock()?));
+        world().with_context(|| self.directory.display().to_string())
+    }
+
+    async fn open_controller(self) -> anyhow::Result<(Controller, RealEndpoint)> {
+        let (world, net) = (self.world()?, self.endpoint().await?);
+        let config = ControllerConfig {
+            node_id: self.id,
+            listen: self.advertised,
+            controllers: self.voters,
+            cluster_id: CLUSTER_ID.to_owned(),
+            is_address_temporary: false,
+            broker: self.config,
+            log_dir: self.log_dirs[0].clone(),
+            are_brokers_dead: false,
+        };
+        Ok((Controller::open(world, config, nobody()).context("the controller does not start")?, net))
+    }
+
+    async fn open_broker(self) -> anyhow::Result<(Broker, RealEndpoint)> {
+        let (world, net) = (self.world()?, self.endpoint().await?);
+        let options = BrokerOptions {
+            cluster_id: CLUSTER_ID.to_owned(),
+            id: self.id,
+            listen: self.advertised,
+            controllers: self.voters,
+            config: self.config,
+            log_dirs: self.log_dirs,
+            rack: self.rack,
+        };
+        Ok((Broker::open(world, options, nobody()).context("the broker does not start")?, net))
+    }
+}
+
+/// `PLAINTEXT://broker-1:9092`, or without the name of a listener.
+fn address_of(text: &str) -> anyhow::Result<HostPort> {
+    let address = text.split_once("://").map_or(text, |(_, address)| address);
+    host_port(address).map_err(anyhow::Error::msg)
+}
+
+/// Listens to nothing that a process states about itself.
+fn nobody() -> Observer {
+    std::rc::Rc::new(|_, _, _| {})
+}
+
+/// Connects by the names of the file.
+fn dial(hosts: &str) -> Dial {
+    let lines = hosts.lines().filter_map(|line| line.split_once(' '));
+    let hosts: BTreeMap<String, IpAddr> =
+        lines.filter_map(|(address, name)| Some((name.to_owned(), address.parse().ok()?))).collect();
+    Arc::new(move |to| {
+        let address = hosts.get(&to.host).copied();
+        Box::pin(async move {
+            let address = address.ok_or_else(|| std::io::Error::other(format!("no address for {to}")))?;
+            TcpStream::connect((address, to.port)).await
+        })
+    })
+}

@@ -1,0 +1,610 @@
+//! The brokers and controllers of one server. The broker of a combined node leads its controller through every start and stop.
+
+use std::future::poll_fn;
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, bail};
+use faultline_broker::{Broker, BrokerOptions};
+use faultline_config::MetadataVersion;
+use faultline_controller::{Controller, ControllerConfig};
+use faultline_protocol::BrokerId;
+use faultline_protocol::observe::{Observation, Observer, QuorumEvent};
+use faultline_server::metadata::MetadataImage;
+use faultline_world::real::{FaultyDisk, RealEndpoint, RealWorld, RequestLimits};
+use faultline_world::{HostPort, World};
+
+use super::super::complain;
+use super::control::{NodeName, Order, Reply, Verb};
+use super::layout::{Layout, path_of};
+use super::network::{CLIENTS, Network, NetworkFaults};
+use super::node::Node;
+use super::readiness::Readiness;
+use super::verdict::{self, Ledger};
+use super::{ServeArgs, intake};
+
+/// How long clients wait for a broker that does not start.
+const START_MAX: Duration = Duration::from_secs(10);
+
+pub struct Cluster {
+    /// The controllers come first, because brokers need them.
+    members: Vec<Member>,
+    pub ledger: Ledger,
+    pub network: Arc<Network>,
+    elected: Elected,
+    readiness: Readiness,
+    /// Each holds the lock of a directory.
+    _locks: Vec<RealWorld>,
+}
+
+/// A node at one moment.
+#[derive(Clone, serde::Serialize)]
+pub struct NodeStatus {
+    pub name: String,
+    /// `running`, `paused`, `stopping`, `no power` or `down`.
+    pub process: &'static str,
+    /// Of a broker that responds to clients.
+    #[serde(skip)]
+    pub address: Option<HostPort>,
+}
+
+/// The number of the controller that was elected last.
+type Elected = Arc<AtomicI32>;
+
+/// A broker or a controller, running or not.
+struct Member {
+    name: NodeName,
+    id: BrokerId,
+    /// Its name in the network. The controller of a combined node has that of its broker.
+    machine: NodeName,
+    medium: Arc<FaultyDisk>,
+    network: Arc<Network>,
+    ledger: Ledger,
+    role: Role,
+    node: Option<Node>,
+    /// The node while its machine has no power. It is frozen, because such a machine does not close its connections.
+    dark: Option<Node>,
+    stop: Option<OrderlyStop>,
+}
+
+#[derive(Clone)]
+enum Role {
+    Controller { config: ControllerConfig, intake: RequestLimits, elected: Elected },
+    Broker { options: BrokerOptions, intake: RequestLimits, readiness: Readiness, is_quiet: bool },
+}
+
+/// A stop that is under way. It takes a while, and other orders are served meanwhile.
+struct OrderlyStop {
+    reply: Reply,
+    /// It is to start again afterwards.
+    start: Option<Reply>,
+}
+
+impl Cluster {
+    /// Starts everything. Clients wait for [`Cluster::admit_clients`]. The error names what cannot be had: a port, a directory.
+    pub async fn start(args: &ServeArgs, network: Arc<Network>, files_max: i32) -> anyhow::Result<Cluster> {
+        let layout = Layout::of(args)?;
+        let (config, root) = (super::broker_config(args, &layout), &args.data_dir);
+        let version = layout.image.as_ref().map_or(config.metadata_version, MetadataImage::metadata_version);
+        if args.log_dirs > Some(1) && version < MetadataVersion::DIRECTORIES {
+            bail!("several --log-dirs need metadata.version 3.7-IV2 or later");
+        }
+        let lock = |(_, name): (_, &String)| {
+            let path = path_of(root, name);
+            RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
+        };
+        let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
+        let (of_brokers, of_controllers) = (intake::of_brokers(&config, files_max)?, intake::of_controllers());
+        network.faults(|faults| faults.holds_clients = true);
+        let mut cluster = Cluster {
+            members: Vec::new(),
+            ledger: Ledger::default(),
+            network,
+            elected: Elected::default(),
+            readiness: Readiness::of(layout.brokers.keys().copied()),
+            _locks: locks,
+        };
+        let first = args.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
+        let controllers: Vec<_> =
+            layout.controllers.keys().copied().zip(addresses(&first, layout.controllers.len())?).collect();
+        let configure = |(id, log_dir): (&BrokerId, &String)| ControllerConfig {
+            cluster_id: layout.cluster_id.clone(),
+            is_address_temporary: first.port == 0,
+            // They ran in the process that had locked these directories.
+            are_brokers_dead: true,
+            ..ControllerConfig::new(*id, &controllers, config.clone(), log_dir)
+        };
+        let configs: Vec<ControllerConfig> = layout.controllers.iter().map(configure).collect();
+        if layout.image.is_none() {
+            format_cluster(root, &configs)?;
+        }
+        for (number, config) in (1..).zip(configs) {
+            let (intake, elected) = (of_controllers.clone(), cluster.elected.clone());
+            let (id, role) = (config.node_id, Role::Controller { config, intake, elected });
+            cluster.add(NodeName::Controller(number), id, (root, &layout), role).await?;
+        }
+        let listens = addresses(&args.listen, layout.brokers.len())?;
+        for (index, ((id, log_dirs), listen)) in layout.brokers.clone().into_iter().zip(listens).enumerate() {
+            let known_rack = || layout.image.as_ref()?.brokers.get(&id)?.rack.clone();
+            let options = BrokerOptions {
+                cluster_id: layout.cluster_id.clone(),
+                id,
+                listen,
+                controllers: controllers.clone(),
+                config: config.clone(),
+                log_dirs,
+                rack: args.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
+            };
+            let (intake, readiness) = (of_brokers.clone(), cluster.readiness.clone());
+            let role = Role::Broker { options, intake, readiness, is_quiet: args.temporary };
+            cluster.add(NodeName::Broker(id.0), id, (root, &layout), role).await?;
+        }
+        Ok(cluster)
+    }
+
+    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a leader.
+    pub async fn admit_clients(&self) {
+        if tokio::time::timeout(START_MAX, self.readiness.complete()).await.is_err() {
+            eprintln!("note: not all brokers are ready after {} s; the others serve clients now", START_MAX.as_secs());
+        }
+        self.network.faults(|faults| faults.holds_clients = false);
+    }
+
+    /// The member with this node id. Of a combined node it is the broker, and its controller comes with it.
+    fn node(&mut self, id: BrokerId) -> (&mut Member, Option<&mut Member>) {
+        let mut members = self.members.iter_mut().rev().filter(|member| member.id == id);
+        (members.next().expect("the id of a member"), members.next())
+    }
+
+    async fn add(
+        &mut self,
+        name: NodeName,
+        id: BrokerId,
+        (root, layout): (&Path, &Layout),
+        role: Role,
+    ) -> anyhow::Result<()> {
+        let machine = if layout.brokers.contains_key(&id) { NodeName::Broker(id.0) } else { name };
+        let names = layout.brokers.get(&id).into_iter().flatten().chain(layout.controllers.get(&id));
+        let medium = match self.members.iter().find(|member| member.id == id) {
+            Some(controller) => controller.medium.clone(),
+            None => FaultyDisk::new(root.to_owned(), names.map(|name| path_of(root, name)).collect()),
+        };
+        let (network, ledger) = (self.network.clone(), self.ledger.clone());
+        let mut member =
+            Member { name, id, machine, medium, network, ledger, role, node: None, dark: None, stop: None };
+        member.start().await?;
+        self.members.push(member);
+        Ok(())
+    }
+
+    /// Returns when a node has ended: its place, for [`Cluster::see_off`].
+    pub async fn next_end(&mut self) -> usize {
+        poll_fn(|context| {
+            for (place, member) in self.members.iter_mut().enumerate() {
+                if member.node.as_mut().is_some_and(|node| node.poll_ended(context).is_ready()) {
+                    return Poll::Ready(place);
+                }
+            }
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Takes leave of a node that has ended. Returns its name if nobody wanted that.
+    pub async fn see_off(&mut self, place: usize) -> Option<NodeName> {
+        let member = &mut self.members[place];
+        member.node = None;
+        let (name, id) = (member.name, member.id);
+        if member.stop.is_none() && member.medium.has_failed() {
+            eprintln!("{name} stopped because its disk failed");
+            for node in self.members.iter_mut().filter(|other| other.id == id).filter_map(|other| other.node.take()) {
+                node.kill().await;
+            }
+            return None;
+        }
+        let Some(stop) = member.stop.take() else { return Some(name) };
+        let (member, mut controller) = self.node(id);
+        if let Some(mut node) = controller.as_mut().and_then(|controller| controller.node.take()) {
+            node.terminate();
+            node.ended().await;
+        }
+        member.finish(stop, "stopped").await;
+        if let Some(controller) = controller {
+            controller.follow(member).await;
+        }
+        None
+    }
+
+    /// Does to a node what somebody wants.
+    pub async fn obey(&mut self, Order { verb, node, reply }: Order) {
+        match self.members.iter().find(|member| member.is_called(node)).map(|member| member.id) {
+            Some(id) => {
+                let (member, controller) = self.node(id);
+                member.obey(verb, reply).await;
+                if let Some(controller) = controller {
+                    controller.follow(member).await;
+                }
+            }
+            None => {
+                let is_alike = |member: &&Member| match node {
+                    NodeName::Broker(_) => matches!(member.name, NodeName::Broker(_)),
+                    NodeName::Controller(_) => matches!(member.name, NodeName::Controller(_)),
+                };
+                let count = self.members.iter().filter(is_alike).count();
+                tell(reply, Err(anyhow!("there is no {node}: this server has {count}, from 1 on")));
+            }
+        }
+    }
+
+    /// The active controller: it was elected last, and runs.
+    pub fn active_controller(&self) -> Option<NodeName> {
+        let controllers = self.controllers();
+        let elected = self.elected.load(Ordering::Relaxed);
+        let is_elected = |member: &&Member| member.name == NodeName::Controller(elected);
+        // A single one is not elected.
+        let active = if controllers.len() == 1 { controllers.first() } else { controllers.iter().find(is_elected) };
+        active.filter(|member| member.node.is_some()).map(|member| member.name)
+    }
+
+    pub fn medium(&self, node: &str) -> Option<Arc<FaultyDisk>> {
+        self.members.iter().find(|member| member.name.to_string() == node).map(|member| member.medium.clone())
+    }
+
+    /// The machines of these nodes and clients, each once.
+    pub fn machines(&self, names: Vec<String>) -> Vec<String> {
+        let machine = |name: String| {
+            self.members
+                .iter()
+                .find(|member| member.name.to_string() == name)
+                .map_or(name, |member| member.machine.to_string())
+        };
+        names.into_iter().map(machine).collect::<indexmap::IndexSet<_>>().into_iter().collect()
+    }
+
+    pub fn nodes(&self) -> Vec<NodeStatus> {
+        self.members.iter().map(Member::status).collect()
+    }
+
+    /// Ends all faults of the network and the disks.
+    pub fn heal(&self) {
+        self.network.faults(|faults| *faults = NetworkFaults::default());
+        self.members.iter().for_each(|member| member.medium.end_all());
+    }
+
+    fn controllers(&self) -> &[Member] {
+        let count = self.members.partition_point(|member| matches!(member.name, NodeName::Controller(_)));
+        &self.members[..count]
+    }
+
+    /// Where clients find the brokers (`bootstrap.servers`).
+    pub fn addresses(&self) -> String {
+        let addresses: Vec<String> = self.members.iter().filter_map(Member::address).map(HostPort::to_string).collect();
+        addresses.join(",")
+    }
+
+    /// What the brokers saw of their clients.
+    pub async fn verdict(&self) -> String {
+        let brokers: Vec<HostPort> = self.nodes().into_iter().filter_map(|node| node.address).collect();
+        let positions = tokio::task::spawn_blocking(move || verdict::positions(&brokers)).await;
+        self.ledger.verdict(&positions.unwrap_or_default())
+    }
+
+    /// Ends everything at once.
+    pub async fn kill(self) {
+        for node in self.members.into_iter().rev().filter_map(|member| member.node.or(member.dark)) {
+            node.kill().await;
+        }
+    }
+
+    /// Stops the brokers in an orderly way, then the controllers. Brokers hand their partitions over through the active
+    /// controller, so controllers that are away come back for that.
+    pub async fn stop(mut self) {
+        for member in &mut self.members {
+            if let Err(error) = member.restore_power().await {
+                complain(&format!("{}: {error}", member.name));
+            }
+        }
+        let voters = self.controllers().len();
+        let (controllers, brokers) = self.members.split_at_mut(voters);
+        for controller in controllers.iter_mut() {
+            match &mut controller.node {
+                Some(node) => node.resume(),
+                None => {
+                    if let Err(error) = controller.start().await {
+                        complain(&format!("{}: {error:#}", controller.name));
+                    }
+                }
+            }
+        }
+        let mut brokers: Vec<&mut Node> = brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
+        brokers.iter_mut().for_each(|node| node.terminate());
+        for node in brokers {
+            node.ended().await;
+        }
+        let mut controllers: Vec<Node> = controllers.iter_mut().filter_map(|member| member.node.take()).collect();
+        // The last one of several would wait for a successor. All it knows is on its disk.
+        let last = controllers.pop_if(|_| voters > 1);
+        for mut node in controllers {
+            node.terminate();
+            node.ended().await;
+        }
+        if let Some(node) = last {
+            node.kill().await;
+        }
+    }
+}
+
+impl Member {
+    /// By its number or its node id.
+    fn is_called(&self, name: NodeName) -> bool {
+        match (&self.role, name) {
+            (Role::Controller { config, .. }, NodeName::Controller(id)) if config.node_id == BrokerId(id) => true,
+            _ => self.name == name,
+        }
+    }
+
+    /// Where a broker listens.
+    fn address(&self) -> Option<&HostPort> {
+        match &self.role {
+            Role::Broker { options, .. } => Some(&options.listen),
+            Role::Controller { .. } => None,
+        }
+    }
+
+    fn status(&self) -> NodeStatus {
+        let process = match &self.node {
+            Some(_) if self.stop.is_some() => "stopping",
+            Some(node) if node.is_paused() => "paused",
+            Some(_) => "running",
+            None if self.dark.is_some() => "no power",
+            None => "down",
+        };
+        let name = self.name.to_string();
+        let is_cut = self.network.faults(|faults| faults.is_cut(&(CLIENTS.to_owned(), name.clone())));
+        NodeStatus { name, process, address: self.address().filter(|_| process == "running" && !is_cut).cloned() }
+    }
+
+    async fn restore_power(&mut self) -> std::io::Result<()> {
+        let Some(node) = self.dark.take() else { return Ok(()) };
+        node.kill().await;
+        self.medium.lose_power()
+    }
+
+    async fn start(&mut self) -> anyhow::Result<()> {
+        self.restore_power().await?;
+        let (name, medium, ledger, network) =
+            (self.name, self.medium.clone(), self.ledger.clone(), self.network.clone());
+        let machine = self.machine.to_string();
+        self.node = Some(match self.role.clone() {
+            Role::Controller { config, intake, elected } => {
+                let open = async move || {
+                    let (process, net) =
+                        open_controller(&medium, config, intake, election_observer(name, elected, ledger.clone()))
+                            .await?;
+                    Ok((process, network.attach(machine, net, ledger)))
+                };
+                Node::start(&name.to_string(), open).await?
+            }
+            Role::Broker { options, intake, readiness, .. } => {
+                let open = async move || {
+                    let (process, net) = open_broker(&medium, options, intake, readiness, ledger.clone()).await?;
+                    Ok((process, network.attach(machine, net, ledger)))
+                };
+                Node::start(&name.to_string(), open).await?
+            }
+        });
+        match &mut self.role {
+            // When it starts again, the brokers are alive.
+            Role::Controller { config, .. } => config.are_brokers_dead = false,
+            Role::Broker { is_quiet: true, .. } => {}
+            Role::Broker { options, .. } => eprintln!("{name} listens on {}", options.listen),
+        }
+        Ok(())
+    }
+
+    /// An orderly stop takes a while, so its outcome is reported later.
+    async fn obey(&mut self, verb: Verb, reply: Reply) {
+        match (verb, &mut self.node, &mut self.stop) {
+            (Verb::Stop, Some(node), None) => {
+                node.terminate();
+                self.stop = Some(OrderlyStop { reply, start: None });
+            }
+            (Verb::Start, _, Some(OrderlyStop { start: start @ None, .. })) => *start = Some(reply),
+            _ => {
+                let outcome = self.apply(verb).await;
+                tell(reply, outcome.map(|done| format!("{} {done}", self.name)));
+                if let Some(stop) = self.stop.take_if(|_| self.node.is_none()) {
+                    self.finish(stop, "crashed before it had stopped").await;
+                }
+            }
+        }
+    }
+
+    /// Returns what happened to the node.
+    async fn apply(&mut self, verb: Verb) -> anyhow::Result<&'static str> {
+        let name = self.name.to_string();
+        let mend = |faults: &mut NetworkFaults| {
+            faults.isolated.remove(&name)
+                | faults.slow.remove(&name)
+                | faults.mend(|link| link.0 == name || link.1 == name)
+        };
+        let is_mended = verb == Verb::Resume && self.network.faults(mend);
+        match (verb, &mut self.node) {
+            (Verb::Resume | Verb::Thaw, Some(node)) if node.is_paused() => node.resume(),
+            (Verb::Resume, _) if is_mended => {}
+            (Verb::Start, None) => self.start().await?,
+            (Verb::PowerLoss, None) if self.dark.is_none() => self.medium.lose_power()?,
+            (_, None) => bail!("{name} is not running"),
+            (Verb::Crash, node) => node.take().expect("it runs").kill().await,
+            (Verb::PowerLoss, Some(node)) => {
+                node.pause();
+                self.dark = self.node.take();
+            }
+            _ if self.stop.is_some() => bail!("{name} is stopping"),
+            (Verb::Start | Verb::Stop, _) => bail!("{name} is running"),
+            (Verb::Pause, Some(node)) if node.is_paused() => bail!("{name} is paused already"),
+            (Verb::Pause, Some(node)) => node.pause(),
+            (Verb::Isolate, _) => self.network.faults(|faults| faults.isolated.extend([name])),
+            (Verb::Slow, _) => self.network.faults(|faults| faults.slow.extend([name])),
+            (Verb::Resume | Verb::Thaw, _) => bail!("{name} is neither paused nor isolated"),
+        }
+        Ok(match verb {
+            Verb::Crash => "crashed",
+            Verb::PowerLoss => "lost power",
+            Verb::Stop => "stopped",
+            Verb::Start => "started",
+            Verb::Pause => "paused",
+            Verb::Isolate => "isolated",
+            Verb::Slow => "slowed down",
+            Verb::Resume | Verb::Thaw => "resumed",
+        })
+    }
+
+    /// Brings the controller of a combined node into the state of its broker.
+    async fn follow(&mut self, broker: &Member) {
+        match (&broker.node, self.node.take()) {
+            (None, None) => {}
+            (None, Some(own)) => own.kill().await,
+            (Some(_), None) => {
+                if let Err(error) = self.start().await {
+                    complain(&format!("{}: {error:#}", self.name));
+                }
+            }
+            (Some(broker), Some(mut own)) => {
+                if broker.is_paused() && !own.is_paused() {
+                    own.pause();
+                }
+                if !broker.is_paused() {
+                    own.resume();
+                }
+                self.node = Some(own);
+            }
+        }
+    }
+
+    /// An orderly stop is over.
+    async fn finish(&mut self, stop: OrderlyStop, done: &str) {
+        let name = self.name;
+        tell(stop.reply, Ok(format!("{name} {done}")));
+        if let Some(reply) = stop.start {
+            let outcome = self.start().await;
+            tell(reply, outcome.map(|()| format!("{name} started")));
+        }
+    }
+}
+
+/// The sender of the order may be gone.
+fn tell(reply: Reply, outcome: anyhow::Result<String>) {
+    let _ = reply.send(outcome);
+}
+
+async fn open_controller(
+    medium: &Arc<FaultyDisk>,
+    config: ControllerConfig,
+    intake: RequestLimits,
+    observer: Observer,
+) -> anyhow::Result<(Controller, RealEndpoint)> {
+    let world = open_world(medium, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+    let dir = path_of(medium.root(), &config.log_dir);
+    let net = RealEndpoint::bind(&config.listen, intake).await;
+    let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
+    let controller = Controller::open(world, config, observer)
+        .with_context(|| format!("{}: the controller does not start", dir.display()))?;
+    Ok((controller, net))
+}
+
+async fn open_broker(
+    medium: &Arc<FaultyDisk>,
+    options: BrokerOptions,
+    intake: RequestLimits,
+    readiness: Readiness,
+    ledger: Ledger,
+) -> anyhow::Result<(Broker, RealEndpoint)> {
+    let dir = path_of(medium.root(), &options.log_dirs[0]);
+    let has_run = std::fs::read_dir(&dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
+    let world = open_world(medium, &options.cluster_id, options.id, &options.log_dirs)?;
+    let listen = &options.listen;
+    let net = RealEndpoint::bind(listen, intake).await;
+    let net = net.with_context(|| format!("cannot listen on {listen}"))?;
+    if has_run && !dir.join(".kafka_cleanshutdown").exists() {
+        eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
+    }
+    let (id, clients) = (options.id, ledger.clone());
+    let mut broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
+        .with_context(|| format!("{}: the broker does not start", dir.display()))?;
+    broker.client_observer = Some(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
+    broker.image_observer = Some(Box::new(move |image| readiness.note(id, image)));
+    Ok((broker, net))
+}
+
+/// Gives the controllers of a new cluster its features and voters.
+fn format_cluster(root: &Path, configs: &[ControllerConfig]) -> anyhow::Result<()> {
+    let (first, rng) = (&configs[0], RealWorld::new(root.to_owned())?.rng("initial-voters"));
+    let voters =
+        (first.broker.kraft_version > 0).then(|| faultline_controller::initial_voters(&first.controllers, rng));
+    for config in configs {
+        let world = open_world(
+            &FaultyDisk::new(root.to_owned(), Vec::new()),
+            &config.cluster_id,
+            config.node_id,
+            std::slice::from_ref(&config.log_dir),
+        )?;
+        config.format(&world, voters.clone()).with_context(|| root.display().to_string())?;
+    }
+    Ok(())
+}
+
+/// Consecutive ports, or free ones for port 0.
+fn addresses(first: &HostPort, count: usize) -> anyhow::Result<Vec<HostPort>> {
+    if first.port == 0 {
+        return free_addresses(&first.host, count);
+    }
+    let port = |index| u16::try_from(usize::from(first.port) + index).ok().context("the ports would exceed 65535");
+    (0..count).map(|index| Ok(HostPort::new(first.host.clone(), port(index)?))).collect()
+}
+
+/// Addresses that nobody uses now. A node must know its own before it listens there, because it tells others.
+fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
+    let bind = || TcpListener::bind((host, 0)).with_context(|| format!("no free port of {host}"));
+    // All are held until each is known, so that none is given out twice.
+    let held = (0..count).map(|_| bind()).collect::<anyhow::Result<Vec<TcpListener>>>()?;
+    held.iter().map(|listener| Ok(HostPort::new(host, listener.local_addr()?.port()))).collect()
+}
+
+/// Opens the data directory for a node, and formats those of its directories that are new.
+fn open_world(medium: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: &[String]) -> anyhow::Result<World> {
+    let (root, world) = (medium.root(), World::Real(RealWorld::on(medium.clone())?));
+    for name in log_dirs {
+        let path = path_of(root, name);
+        let formatted =
+            std::fs::create_dir_all(&path).and_then(|()| faultline_log::format(&world.disk(), name, cluster_id, id));
+        formatted.with_context(|| path.display().to_string())?;
+    }
+    Ok(world)
+}
+
+/// Notes what this controller decides, and when it is elected.
+fn election_observer(name: NodeName, elected: Elected, ledger: Ledger) -> Observer {
+    observer(move |observation| {
+        ledger.note(None, observation);
+        if let (Observation::Quorum(QuorumEvent::Elected { .. }), NodeName::Controller(number)) = (observation, name) {
+            elected.store(number, Ordering::Relaxed);
+        }
+    })
+}
+
+/// What a process states about itself becomes a debug log line, and is noted.
+fn observer(note: impl Fn(&Observation) + 'static) -> Observer {
+    std::rc::Rc::new(move |_, machine, observation| {
+        tracing::debug!(%machine, ?observation);
+        note(&observation);
+    })
+}

@@ -1,0 +1,213 @@
+//! Faults of the network between the nodes of a server and their clients.
+//!
+//! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut link holds frames back, as a
+//! firewall that drops packets does. Nodes say who they are when they connect, and clients are known by their `client.id`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI16, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use faultline_scenario::Link;
+use faultline_world::ConnId;
+use faultline_world::real::{self, Gate, Passing, RealEndpoint};
+use faultline_world::sim::{Direction, LinkConditions, LinkModel, LinkTiming, MessageEffect, MessageRule};
+use kafka_protocol::messages::ApiKey;
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+
+use super::super::pool::lock;
+use super::verdict::Ledger;
+
+/// The name of all clients that no fault names.
+pub const CLIENTS: &str = "clients";
+
+/// The delay of a link that is slowed down by hand, as in the playground.
+pub const SLOW: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+pub struct Network {
+    faults: Mutex<NetworkFaults>,
+    /// The node that has opened a connection from this address to this port, until its first request arrives.
+    callers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
+    /// Those that faults name: `client(billing)`.
+    clients: BTreeSet<String>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+pub struct NetworkFaults {
+    /// The server is starting, so the requests of clients wait.
+    pub holds_clients: bool,
+    /// Nodes whose links are all cut.
+    pub isolated: BTreeSet<String>,
+    /// Nodes whose links are all [`SLOW`].
+    pub slow: BTreeSet<String>,
+    /// A link is here once for each fault that cuts it.
+    pub cuts: Vec<Link>,
+    /// What each fault adds to a link, and the sum of that.
+    pub impaired: BTreeMap<Link, (BTreeMap<usize, LinkConditions>, LinkTiming)>,
+    /// By fault.
+    pub rules: BTreeMap<usize, MessageRule>,
+}
+
+impl Network {
+    pub fn new(clients: BTreeSet<String>) -> Arc<Network> {
+        Arc::new(Network { clients, ..Network::default() })
+    }
+
+    pub fn clients(&self) -> impl Iterator<Item = String> {
+        self.clients.iter().cloned().chain([CLIENTS.to_owned()])
+    }
+
+    /// Reads or changes the faults.
+    pub fn faults<T>(&self, act: impl FnOnce(&mut NetworkFaults) -> T) -> T {
+        let result = act(&mut lock(&self.faults));
+        self.changed.notify_waiters();
+        result
+    }
+
+    /// Puts the endpoint of a node into this network. The ledger learns which acknowledgements are dropped.
+    pub fn attach(self: Arc<Self>, node: String, endpoint: RealEndpoint, ledger: Ledger) -> RealEndpoint {
+        let port = endpoint.local_addr().expect("a node listens").port();
+        // The node may have ended before it served these connections, and clients may get their addresses.
+        lock(&self.callers).retain(|(_, to), _| *to != port);
+        let (network, caller) = (self.clone(), node.clone());
+        let endpoint = endpoint.dialing(Arc::new(move |to| {
+            let (network, caller) = (network.clone(), caller.clone());
+            Box::pin(async move {
+                let stream = TcpStream::connect((to.host.as_str(), to.port)).await?;
+                lock(&network.callers).insert((stream.local_addr()?, to.port), caller);
+                Ok(stream)
+            })
+        }));
+        endpoint.behind(Box::new(move |conn, from| {
+            let (network, node) = (self.clone(), node.clone());
+            Box::new(Accepted {
+                network,
+                node,
+                ledger: ledger.clone(),
+                conn,
+                ends: (from, port),
+                links: OnceLock::new(),
+                api_key: AtomicI16::new(-1),
+            })
+        }))
+    }
+}
+
+impl NetworkFaults {
+    pub fn is_cut(&self, link: &Link) -> bool {
+        let is_held = self.holds_clients && (link.0 == CLIENTS || link.0.starts_with("client("));
+        is_held || self.isolated.contains(&link.0) || self.isolated.contains(&link.1) || self.cuts.contains(link)
+    }
+
+    /// A fault adds these conditions to a link, or no longer adds any.
+    pub fn impair(&mut self, link: &Link, fault: usize, conditions: Option<LinkConditions>) {
+        let mut all = self.impaired.remove(link).map(|(all, _)| all).unwrap_or_default();
+        all.remove(&fault);
+        all.extend(conditions.map(|conditions| (fault, conditions)));
+        if let Some(sum) = all.values().copied().reduce(LinkConditions::and) {
+            let mut timing = LinkTiming::new(real::now().as_nanos(), link.clone().into(), LinkModel::default());
+            timing.set_conditions(sum);
+            self.impaired.insert(link.clone(), (all, timing));
+        }
+    }
+
+    /// Ends all faults of some links. Returns whether there was one.
+    pub fn mend(&mut self, is_meant: impl Fn(&Link) -> bool) -> bool {
+        let before = self.cuts.len() + self.impaired.len();
+        self.cuts.retain(|link| !is_meant(link));
+        self.impaired.retain(|link, _| !is_meant(link));
+        self.cuts.len() + self.impaired.len() < before
+    }
+
+    /// How long a frame takes. `None`: it is dropped.
+    fn delay(&mut self, link: &Link, message: (i16, Direction), bytes: usize) -> Option<Duration> {
+        let mut delay = if self.slow.contains(&link.0) || self.slow.contains(&link.1) { SLOW } else { Duration::ZERO };
+        if let Some((_, timing)) = self.impaired.get_mut(link) {
+            let now = real::now();
+            delay += timing.arrival(now, bytes).since(now);
+        }
+        let has = |machines: &Option<Vec<String>>, name| machines.as_ref().is_none_or(|all| all.contains(name));
+        let mut rules =
+            self.rules.values_mut().filter(|rule| (rule.kind, rule.direction) == message && rule.count != Some(0));
+        let Some(rule) = rules.find(|rule| has(&rule.from, &link.0) && has(&rule.to, &link.1)) else {
+            return Some(delay);
+        };
+        rule.count = rule.count.map(|count| count - 1);
+        match rule.effect {
+            MessageEffect::Delay(by) => Some(delay + by),
+            MessageEffect::Drop => None,
+        }
+    }
+}
+
+/// A connection that a node has accepted.
+struct Accepted {
+    network: Arc<Network>,
+    node: String,
+    ledger: Ledger,
+    conn: ConnId,
+    ends: (SocketAddr, u16),
+    /// Of requests and of responses.
+    links: OnceLock<[Link; 2]>,
+    /// Of the last request.
+    api_key: AtomicI16,
+}
+
+impl Accepted {
+    /// The name of the machine that has sent this first request.
+    fn caller(&self, frame: &[u8]) -> String {
+        let client = || {
+            // API key, version and correlation id come before the client id.
+            let (length, rest) = frame.get(8..)?.split_first_chunk()?;
+            let id = String::from_utf8_lossy(rest.get(..usize::from(u16::from_be_bytes(*length)))?);
+            self.network.clients.get(&format!("client({id})")).cloned()
+        };
+        lock(&self.network.callers).remove(&self.ends).or_else(client).unwrap_or_else(|| CLIENTS.to_owned())
+    }
+
+    fn pass<'a>(&'a self, link: &'a Link, direction: Direction, bytes: usize) -> Option<Passing<'a>> {
+        // No fault comes between the two halves of a combined node.
+        if link.0 == link.1 {
+            return None;
+        }
+        let mut faults = lock(&self.network.faults);
+        let message = (self.api_key.load(Ordering::Relaxed), direction);
+        let delay = faults.delay(link, message, bytes);
+        if message == (ApiKey::Produce as i16, Direction::Response) {
+            self.ledger.note_produce_response(self.conn, delay.is_none());
+        }
+        if delay == Some(Duration::ZERO) && !faults.is_cut(link) {
+            return None;
+        }
+        Some(Box::pin(async move {
+            tokio::time::sleep(delay.ok_or_else(|| io::Error::other("a fault dropped the frame"))?).await;
+            loop {
+                let changed = self.network.changed.notified();
+                if !lock(&self.network.faults).is_cut(link) {
+                    return Ok(());
+                }
+                changed.await;
+            }
+        }))
+    }
+}
+
+impl Gate for Accepted {
+    fn request(&self, frame: &[u8]) -> Option<Passing<'_>> {
+        self.api_key.store(i16::from_be_bytes(*frame.first_chunk()?), Ordering::Relaxed);
+        let [link, _] = self.links.get_or_init(|| {
+            let caller = self.caller(frame);
+            [(caller.clone(), self.node.clone()), (self.node.clone(), caller)]
+        });
+        self.pass(link, Direction::Request, frame.len())
+    }
+
+    fn response(&self, bytes: usize) -> Option<Passing<'_>> {
+        self.pass(&self.links.get()?[1], Direction::Response, bytes)
+    }
+}

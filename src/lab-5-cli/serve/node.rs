@@ -1,0 +1,123 @@
+//! A broker or a controller, in a thread of its own: so it can be frozen and killed as an operating system process can,
+//! and does not wait for the others.
+
+use std::pin::{Pin, pin};
+use std::sync::mpsc as blocking;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use faultline_world::real::{RealEndpoint, TerminateHandle};
+use faultline_world::{Endpoint, Process};
+use futures_util::future::{Either, select};
+use tokio::sync::{mpsc, oneshot};
+
+/// How long a node that has stopped may take to send its last responses.
+const LAST_RESPONSES: Duration = Duration::from_secs(1);
+
+enum Order {
+    /// Do nothing until the other end is gone.
+    Freeze(blocking::Receiver<()>),
+    Die,
+}
+
+/// A running node. Dropping it kills it.
+pub struct Node {
+    terminate: TerminateHandle,
+    orders: mpsc::UnboundedSender<Order>,
+    /// While it is frozen: dropping it lets the node continue.
+    thaw: Option<blocking::Sender<()>>,
+    gone: oneshot::Receiver<()>,
+}
+
+impl Node {
+    /// Starts a node. `open` runs in its thread, and makes its process and its side of the network.
+    pub async fn start<P: Process>(
+        name: &str,
+        open: impl AsyncFnOnce() -> anyhow::Result<(P, RealEndpoint)> + Send + 'static,
+    ) -> anyhow::Result<Node> {
+        let (orders, to_obey) = mpsc::unbounded_channel();
+        let (opened, is_open) = oneshot::channel();
+        let (lives, gone) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.context("the runtime does not start")?;
+        let run = move || {
+            runtime.block_on(async {
+                let error = match open().await {
+                    Ok((process, net)) => match opened.send(Ok(net.terminate_handle())) {
+                        Ok(()) => return live(process, net, to_obey).await,
+                        Err(_) => return,
+                    },
+                    Err(error) => error,
+                };
+                // Nobody waits for it any more if it cannot be sent.
+                let _ = opened.send(Err(error));
+            });
+            // Sockets close, and nothing more is written.
+            drop(runtime);
+            drop::<oneshot::Sender<()>>(lives);
+        };
+        std::thread::Builder::new().name(name.to_owned()).spawn(run).context("no thread for it")?;
+        let terminate = is_open.await.context("its thread has ended")??;
+        Ok(Node { terminate, orders, thaw: None, gone })
+    }
+
+    /// Asks for an orderly stop.
+    pub fn terminate(&mut self) {
+        self.resume();
+        self.terminate.terminate();
+    }
+
+    /// Ends it at once, frozen or not.
+    pub async fn kill(mut self) {
+        // Not sent: it has ended by itself.
+        let _ = self.orders.send(Order::Die);
+        self.thaw = None;
+        self.ended().await;
+    }
+
+    /// Returns when it has ended, and its directory is free. To be called once.
+    pub async fn ended(&mut self) {
+        // Nothing is ever sent.
+        let _ = (&mut self.gone).await;
+    }
+
+    /// As [`Node::ended`].
+    pub fn poll_ended(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        Pin::new(&mut self.gone).poll(context).map(drop)
+    }
+
+    /// Freezes it, as SIGSTOP does.
+    pub fn pause(&mut self) {
+        let (thaw, until) = blocking::channel();
+        let _ = self.orders.send(Order::Freeze(until));
+        self.thaw = Some(thaw);
+    }
+
+    /// Ends [`Node::pause`].
+    pub fn resume(&mut self) {
+        self.thaw = None;
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.thaw.is_some()
+    }
+}
+
+async fn live(mut process: impl Process, net: RealEndpoint, mut orders: mpsc::UnboundedReceiver<Order>) {
+    let conversations = net.conversations();
+    let mut net = Endpoint::Real(net);
+    let killed = pin!(async {
+        while let Some(Order::Freeze(until)) = orders.recv().await {
+            // The whole thread stands still: no timer fires, no socket is read.
+            let _ = until.recv();
+        }
+    });
+    // Orders come first: a node that is killed while it is frozen does nothing more.
+    if let Either::Left(_) = select(killed, pin!(faultline_world::run(&mut process, &mut net))).await {
+        return;
+    }
+    drop(net);
+    conversations.close();
+    let _ = tokio::time::timeout(LAST_RESPONSES, conversations.wait()).await;
+}

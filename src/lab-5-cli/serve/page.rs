@@ -1,0 +1,129 @@
+//! The live page of `faultline serve`: leaders, ISR, groups and lag, with the buttons of the playground.
+
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Context as _, anyhow};
+use clap::ValueEnum;
+use faultline_world::sim::LinkConditions;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::{mpsc, oneshot};
+
+use super::super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
+use super::super::pool::lock;
+use super::cluster::{Cluster, NodeStatus};
+use super::control::{Order, Verb};
+use super::network::{CLIENTS, Network, SLOW};
+use super::verdict::{self, INTERNAL, Ledger};
+
+/// Stands for the page among the faults of the schedule.
+const BY_HAND: usize = usize::MAX;
+
+pub struct Page {
+    addresses: String,
+    nodes: Mutex<Vec<NodeStatus>>,
+    ledger: Ledger,
+    network: Arc<Network>,
+    orders: mpsc::UnboundedSender<Order>,
+}
+
+/// A button was pressed for one node, or for the link between two machines.
+#[derive(Deserialize)]
+struct Click {
+    verb: String,
+    machines: Vec<String>,
+}
+
+impl Page {
+    pub fn new(cluster: &Cluster, orders: mpsc::UnboundedSender<Order>) -> Arc<Page> {
+        let (ledger, network) = (cluster.ledger.clone(), cluster.network.clone());
+        Arc::new(Page { addresses: cluster.addresses(), nodes: Mutex::new(cluster.nodes()), ledger, network, orders })
+    }
+
+    /// Serves it until the process ends. Returns its address.
+    pub fn serve(self: Arc<Self>, port: u16) -> anyhow::Result<String> {
+        let (listener, address) = http::listen(port)?;
+        std::thread::spawn(move || http::serve(&listener, |request| self.respond(request)));
+        Ok(address)
+    }
+
+    pub fn show(&self, nodes: Vec<NodeStatus>) {
+        *lock(&self.nodes) = nodes;
+    }
+
+    fn respond(&self, request: &HttpRequest) -> HttpResponse {
+        const STYLE: &str = concat!(
+            include_str!("../../lab-3-report/templates/palette.css"),
+            include_str!("../../lab-4-apps/playground/play.css")
+        );
+        match request.route() {
+            ("GET", "/") => ("200 OK", HTML, include_str!("page.html").to_owned()),
+            ("GET", "/page.js") => ("200 OK", "text/javascript; charset=utf-8", include_str!("page.js").to_owned()),
+            ("GET", "/play.css") => ("200 OK", "text/css", STYLE.to_owned()),
+            ("GET", "/cluster") => ("200 OK", JSON, self.cluster().to_string()),
+            ("GET", "/groups") => ("200 OK", JSON, self.groups().to_string()),
+            ("POST", "/click") => match self.click(&request.body) {
+                Ok(done) => ("200 OK", TEXT, done),
+                Err(error) => ("400 Bad Request", TEXT, format!("{error:#}")),
+            },
+            _ => ("404 Not Found", TEXT, "there is only one page".to_owned()),
+        }
+    }
+
+    fn cluster(&self) -> Value {
+        let partitions = self.ledger.partitions(|partition| !partition.topic.0.starts_with(INTERNAL));
+        let network = self.network.faults(|faults| {
+            let impaired: Vec<_> = faults.impaired.keys().collect();
+            json!({ "isolated": faults.isolated, "slow": faults.slow, "cuts": faults.cuts, "impaired": impaired })
+        });
+        json!({ "addresses": self.addresses, "nodes": *lock(&self.nodes), "network": network, "partitions": partitions })
+    }
+
+    /// This asks the coordinators, so it can take seconds.
+    fn groups(&self) -> Value {
+        let brokers: Vec<_> = lock(&self.nodes).iter().filter_map(|node| node.address.clone()).collect();
+        let positions = verdict::positions(&brokers);
+        let rows = positions.iter().flat_map(|(group, offsets)| {
+            offsets.iter().map(move |(partition, offset)| json!([group, partition.to_string(), offset]))
+        });
+        rows.collect()
+    }
+
+    fn click(&self, body: &[u8]) -> anyhow::Result<String> {
+        let Click { verb, machines } = serde_json::from_slice(body)?;
+        let verb = Verb::from_str(&verb, false).map_err(|why| anyhow!(why))?;
+        if let [one, other] = &machines[..] {
+            return self.change_link(verb, one, other);
+        }
+        let node = machines.concat().parse().map_err(|()| anyhow!("there is no such node"))?;
+        let (reply, outcome) = oneshot::channel();
+        // If this fails, so does the next line.
+        let _ = self.orders.send(Order { verb, node, reply });
+        outcome.blocking_recv().context("the server is stopping")?
+    }
+
+    fn change_link(&self, verb: Verb, one: &str, other: &str) -> anyhow::Result<String> {
+        let ends: Vec<String> = if one == CLIENTS { self.network.clients().collect() } else { vec![one.to_owned()] };
+        let links: Vec<_> =
+            ends.into_iter().flat_map(|end| [(end.clone(), other.to_owned()), (other.to_owned(), end)]).collect();
+        let done = self.network.faults(|faults| match verb {
+            Verb::Isolate => {
+                faults.cuts.extend(links);
+                Ok("is cut")
+            }
+            Verb::Slow => {
+                let slow = LinkConditions { delay: SLOW, ..LinkConditions::default() };
+                links.iter().for_each(|link| faults.impair(link, BY_HAND, Some(slow)));
+                Ok("is slow")
+            }
+            Verb::Resume => {
+                faults.mend(|link| links.contains(link));
+                Ok("works again")
+            }
+            Verb::Crash | Verb::PowerLoss | Verb::Stop | Verb::Start | Verb::Pause | Verb::Thaw => {
+                Err(anyhow!("this is for nodes only"))
+            }
+        })?;
+        Ok(format!("the connection between {one} and {other} {done}"))
+    }
+}

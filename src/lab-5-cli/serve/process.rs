@@ -1,0 +1,73 @@
+//! What `faultline serve` asks of its operating system process: nothing in it dies unnoticed, and files do not run out
+//! early.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::super::{Exit, complain};
+
+/// Files that connections must leave free: enough for the 50 partitions of `__consumer_offsets`.
+const RESERVED_FILES: i32 = 200;
+
+/// Warnings and errors of brokers and controller go to stderr.
+pub fn log_to_stderr() {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .with_max_level(tracing::Level::WARN)
+        .with_ansi(false)
+        .with_target(false)
+        .without_time()
+        .init();
+}
+
+/// A panic anywhere ends the process: what is left would accept requests and never respond.
+pub fn end_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        complain("a bug in Faultline ended the server; please report the lines above");
+        std::process::exit(Exit::Broken as i32);
+    }));
+}
+
+/// Raises the soft limit of open files to the hard one, as a JVM does. Returns how many may be open before connections
+/// are refused.
+pub fn raise_file_limit() -> i32 {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let is_raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
+    let limit = if is_raised { maximum } else { current };
+    let limit = limit.and_then(|limit| i32::try_from(limit).ok()).unwrap_or(i32::MAX);
+    limit - RESERVED_FILES.min(limit / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// The child of this test runs it again, and panics in a task.
+    #[test]
+    fn a_panic_in_a_task_ends_the_process_with_code_3() {
+        const CHILD: &str = "FAULTLINE_TEST_PANICS";
+        if std::env::var_os(CHILD).is_some() {
+            end_on_panic();
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            runtime.block_on(async {
+                tokio::spawn(async { panic!("a planted bug") });
+                std::future::pending::<()>().await;
+            });
+        }
+        let name = "serve::process::tests::a_panic_in_a_task_ends_the_process_with_code_3";
+        let output = Command::new(std::env::current_exe().unwrap())
+            .args([name, "--exact", "--nocapture"])
+            .env(CHILD, "1")
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(3), "{said}");
+        assert!(
+            said.contains("a planted bug") && said.contains("error: a bug in Faultline ended the server"),
+            "{said}"
+        );
+    }
+}

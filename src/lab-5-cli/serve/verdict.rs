@@ -1,0 +1,496 @@
+//! What the brokers saw of their clients, which `faultline serve` prints at its end.
+//!
+//! A broker knows what it acknowledged and what it sent, and how far groups have committed. It does not know what consumers
+//! did with the records, and a fetch does not name its group. It cannot recognize a record either that a producer without
+//! idempotence sends again, because that can be in another batch. But a producer only does so without an acknowledgement.
+//! A response that a fault drops is no acknowledgement.
+//!
+//! Fetches count for a group when their client id also joined that group, or committed for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use faultline_protocol::observe::{
+    ClientActivity, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
+};
+use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_world::{ConnId, HostPort};
+use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
+
+use super::super::cluster::{Cluster as Client, Connection, Trouble};
+use super::super::pool::lock;
+
+/// How long the coordinators may take to tell what groups have committed.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+const WRITTEN_TWICE: &str = "More records were written than acknowledged, so some may be there twice.\n";
+
+const PROCESSED: &str = "Only your consumers know what they processed: see `faultline check --help`.\n";
+
+/// Topics of the brokers themselves begin like this.
+pub const INTERNAL: &str = "__";
+
+/// What the threads of all brokers tell.
+#[derive(Clone, Default)]
+pub struct Ledger {
+    partitions: Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>,
+    /// The groups of each client id.
+    groups: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,
+    /// The Produce responses that have not passed the network yet.
+    unsent: Arc<Mutex<BTreeMap<ConnId, Acknowledgement>>>,
+}
+
+/// The sender of a Produce response, and the records that the response acknowledges.
+type Acknowledgement = (BrokerId, Vec<(TopicPartition, Range<Offset>)>);
+
+/// The records of one partition since the server's start.
+#[derive(Default)]
+struct Traffic {
+    written: Ranges,
+    acknowledged: Ranges,
+    sent: Ranges,
+    /// Sent to consumers more than once.
+    sent_again: u64,
+    /// By client id.
+    reads: BTreeMap<String, Reads>,
+    /// Acknowledged, and missing in the log of a later leader.
+    lost: u64,
+    high_watermark: i64,
+    leadership: Leadership,
+    /// The broker that became leader last.
+    leads: Option<BrokerId>,
+}
+
+/// The records of one partition that were sent to some clients.
+#[derive(Default)]
+struct Reads {
+    sent: Ranges,
+    again: u64,
+}
+
+impl Reads {
+    fn merge(&mut self, other: &Reads) {
+        self.again += other.again + other.sent.0.iter().map(|(from, to)| self.sent.add(*from, *to)).sum::<u64>();
+    }
+}
+
+/// What one group did with the records of one topic.
+#[derive(Default)]
+struct Consumption<'a> {
+    skipped: u64,
+    again: u64,
+    uncommitted: u64,
+    /// A client id that read the topic, and that another group also uses.
+    shared_id: Option<&'a str>,
+    /// A client id of no group read records that count as skipped. The group may own that client.
+    has_unknown_reader: bool,
+}
+
+/// What the controller has decided about a partition.
+#[derive(Clone, Default, serde::Serialize)]
+pub struct Leadership {
+    pub leader: Option<BrokerId>,
+    pub replicas: Vec<BrokerId>,
+    pub isr: Vec<BrokerId>,
+    elr: Vec<BrokerId>,
+    leader_epoch: i32,
+    partition_epoch: i32,
+}
+
+/// A partition at one moment. Records count since the server's start.
+#[derive(serde::Serialize)]
+pub struct PartitionStatus {
+    pub name: String,
+    #[serde(flatten)]
+    pub leadership: Leadership,
+    pub high_watermark: i64,
+    pub acknowledged: u64,
+    lost: u64,
+}
+
+impl Ledger {
+    /// `broker`: the one that states it, or `None` for a controller.
+    pub fn note(&self, broker: Option<BrokerId>, observation: &Observation) {
+        let Some(partition) = observation.partition() else { return };
+        if let Observation::Controller(ControllerEvent::PartitionDeleted { .. }) = observation {
+            lock(&self.partitions).remove(&partition);
+        } else if broker.is_none() || !partition.topic.0.starts_with(INTERNAL) {
+            lock(&self.partitions).entry(partition).or_default().note(broker, observation);
+        }
+    }
+
+    pub fn note_client(&self, client_id: &str, activity: ClientActivity<'_>) {
+        match activity {
+            ClientActivity::InGroup(group) => {
+                lock(&self.groups).entry(client_id.to_owned()).or_default().insert(group.to_owned());
+            }
+            ClientActivity::Fetched { partition, from, to } => {
+                if let Some(traffic) = lock(&self.partitions).get_mut(&partition) {
+                    let reads = traffic.reads.entry(client_id.to_owned()).or_default();
+                    reads.again += reads.sent.add(from.0, to.0);
+                }
+            }
+            ClientActivity::Acknowledged { broker, conn, batches } => {
+                lock(&self.unsent).insert(conn, (broker, batches));
+            }
+        }
+    }
+
+    /// The network has passed or dropped the Produce response on this connection.
+    pub fn note_produce_response(&self, conn: ConnId, is_dropped: bool) {
+        let Some((broker, batches)) = lock(&self.unsent).remove(&conn).filter(|_| is_dropped) else { return };
+        let mut all = lock(&self.partitions);
+        for (partition, offsets) in batches {
+            // A later leader has other records at the offsets of a deposed one.
+            if let Some(traffic) = all.get_mut(&partition).filter(|traffic| traffic.leads == Some(broker)) {
+                traffic.acknowledged.remove(offsets.start.0, offsets.end.0);
+            }
+        }
+    }
+
+    pub fn partitions(&self, is_wanted: impl Fn(&TopicPartition) -> bool) -> Vec<PartitionStatus> {
+        let all = lock(&self.partitions);
+        let wanted =
+            all.iter().filter(|(partition, traffic)| is_wanted(partition) && !traffic.leadership.replicas.is_empty());
+        let status = |(partition, traffic): (&TopicPartition, &Traffic)| PartitionStatus {
+            name: partition.to_string(),
+            leadership: traffic.leadership.clone(),
+            high_watermark: traffic.high_watermark,
+            acknowledged: traffic.acknowledged.above(0) + traffic.lost,
+            lost: traffic.lost,
+        };
+        wanted.map(status).collect()
+    }
+
+    /// The lines for the person who stops the server. `positions`: by group, what it has committed.
+    pub fn verdict(&self, positions: &Positions) -> String {
+        let all = lock(&self.partitions);
+        let mut traffic: BTreeMap<_, _> = all.iter().collect();
+        // Others only had a leader.
+        traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
+        let mut topics: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
+        for (partition, traffic) in traffic.iter() {
+            let sums = topics.entry(partition.topic.0.as_str()).or_default();
+            let unacknowledged = traffic.written.without(&traffic.acknowledged, i64::MAX);
+            let all = [traffic.acknowledged.above(0) + traffic.lost, unacknowledged, traffic.sent_again, traffic.lost];
+            sums.iter_mut().zip(all).for_each(|(sum, count)| *sum += count);
+        }
+        let mut text = String::new();
+        for (topic, [acknowledged, unacknowledged, sent_again, lost]) in &topics {
+            let _ = write!(text, "{topic}: {acknowledged} records acknowledged, {unacknowledged} more written");
+            let _ = writeln!(text, ", {sent_again} sent to consumers again");
+            if *lost > 0 {
+                let _ = writeln!(text, "{topic}: {lost} acknowledged records were lost");
+            }
+        }
+        for (group, offsets) in positions {
+            text += &self.group_verdict(group, offsets, &traffic);
+        }
+        if topics.values().any(|[_, unacknowledged, ..]| *unacknowledged > 0) {
+            text += WRITTEN_TWICE;
+        }
+        if !topics.is_empty() {
+            text += PROCESSED;
+        }
+        text
+    }
+
+    fn group_verdict(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, i64)],
+        traffic: &BTreeMap<&TopicPartition, &Traffic>,
+    ) -> String {
+        let groups = lock(&self.groups);
+        let mut topics: BTreeMap<&str, Consumption<'_>> = BTreeMap::new();
+        for (partition, traffic) in traffic {
+            let (mut own, mut possible, mut shared_id) = (Reads::default(), Reads::default(), None);
+            for (client_id, reads) in &traffic.reads {
+                match groups.get(client_id) {
+                    Some(groups) if groups.contains(group) => {
+                        own.merge(reads);
+                        shared_id = shared_id.or((groups.len() > 1).then_some(client_id.as_str()));
+                    }
+                    Some(_) => continue,
+                    None => {}
+                }
+                possible.merge(reads);
+            }
+            let committed = match offsets.iter().find(|(other, _)| other == *partition) {
+                Some((_, offset)) => *offset,
+                None if !own.sent.0.is_empty() && shared_id.is_none() => 0,
+                None => continue,
+            };
+            let skipped = traffic.written.without(&own.sent, committed);
+            let sums = topics.entry(partition.topic.0.as_str()).or_default();
+            sums.skipped += skipped;
+            sums.again += own.again;
+            sums.uncommitted += traffic.written.above(committed);
+            sums.shared_id = sums.shared_id.or(shared_id);
+            sums.has_unknown_reader |= traffic.written.without(&possible.sent, committed) < skipped;
+        }
+        let mut text = String::new();
+        for (topic, Consumption { skipped, again, uncommitted, shared_id, has_unknown_reader }) in topics {
+            let _ = write!(text, "group {group}, {topic}: {skipped} skipped, {again} fetched again");
+            let _ = writeln!(text, ", {uncommitted} not yet committed");
+            if let Some(id) = shared_id {
+                let _ = writeln!(text, "  Uncertain: another group also uses the client.id `{id}`.");
+            }
+            if has_unknown_reader {
+                text += "  Uncertain: a client of no known group fetched skipped records.\n";
+            }
+        }
+        text
+    }
+}
+
+impl Traffic {
+    fn note(&mut self, broker: Option<BrokerId>, observation: &Observation) {
+        let is_deposed = self.leads.is_some() && self.leads != broker;
+        match observation {
+            // A leader that is cut off still acknowledges with acks=1, and nobody will ever copy these records.
+            Observation::Response(_, ResponseEvent::Acknowledged { required_acks: 1, base_offset, last_offset })
+                if is_deposed =>
+            {
+                self.lost += (last_offset.0 + 1 - base_offset.0).unsigned_abs();
+            }
+            Observation::Log(_, LogEvent::Appended { .. }) if is_deposed => {}
+            Observation::Log(_, LogEvent::Appended { as_leader: true, batches, .. }) => {
+                for batch in batches {
+                    self.written.add(batch.base_offset.0, batch.last_offset.0 + 1);
+                }
+            }
+            // The marker that was just appended is no record.
+            Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
+            // Its log counts. What only the leader before it had is gone, and other records get those offsets.
+            Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
+                self.leads = broker;
+                self.lost += self.acknowledged.above(log_end.0);
+                self.high_watermark = self.high_watermark.min(log_end.0);
+                for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
+                    ranges.cut(log_end.0);
+                }
+                self.reads.values_mut().for_each(|reads| reads.sent.cut(log_end.0));
+            }
+            Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
+                if *required_acks != 0 =>
+            {
+                self.acknowledged.add(base_offset.0, last_offset.0 + 1);
+            }
+            Observation::Response(_, ResponseEvent::Served { from, to }) => {
+                self.sent_again += self.sent.add(from.0, to.0);
+            }
+            Observation::Replica(_, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) => {
+                self.high_watermark = offset.0
+            }
+            Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
+                self.high_watermark = self.high_watermark.max(high_watermark.0);
+            }
+            // Every controller states each change, and some do so late.
+            Observation::Controller(ControllerEvent::PartitionChanged {
+                leader,
+                leader_epoch,
+                partition_epoch,
+                isr,
+                replicas,
+                elr,
+                ..
+            }) if partition_epoch.0 >= self.leadership.partition_epoch => {
+                self.leadership = Leadership {
+                    leader: Some(*leader).filter(|leader| *leader != BrokerId::NONE),
+                    replicas: replicas.clone(),
+                    isr: isr.clone(),
+                    elr: elr.clone(),
+                    leader_epoch: leader_epoch.0,
+                    partition_epoch: partition_epoch.0,
+                };
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Offsets, as ranges that do not touch each other: from the first to before the second, ascending.
+#[derive(Default)]
+struct Ranges(Vec<(i64, i64)>);
+
+impl Ranges {
+    /// Returns how many of the offsets were there already.
+    fn add(&mut self, from: i64, to: i64) -> u64 {
+        let first = self.0.partition_point(|range| range.1 < from);
+        let end = first + self.0[first..].partition_point(|range| range.0 <= to);
+        let known = self.0[first..end].iter().map(|range| overlap(*range, (from, to))).sum();
+        let touched = self.0[first..end].iter();
+        let joined = touched.fold((from, to), |joined, range| (joined.0.min(range.0), joined.1.max(range.1)));
+        self.0.splice(first..end, [joined]);
+        known
+    }
+
+    fn remove(&mut self, from: i64, to: i64) {
+        let sides = self.0.iter().flat_map(|range| [(range.0, range.1.min(from)), (range.0.max(to), range.1)]);
+        self.0 = sides.filter(|range| range.0 < range.1).collect();
+    }
+
+    /// Removes what is not below `end`.
+    fn cut(&mut self, end: i64) {
+        self.0.truncate(self.0.partition_point(|range| range.0 < end));
+        if let Some(last) = self.0.last_mut() {
+            last.1 = last.1.min(end);
+        }
+    }
+
+    fn above(&self, offset: i64) -> u64 {
+        self.0.iter().map(|range| overlap(*range, (offset, i64::MAX))).sum()
+    }
+
+    /// How many of these below `before` are not in `others`.
+    fn without(&self, others: &Ranges, before: i64) -> u64 {
+        let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
+        let in_others = |range: (i64, i64)| {
+            let later = others.0[others.0.partition_point(|other| other.1 <= range.0)..].iter();
+            later.take_while(|other| other.0 < range.1).map(|other| overlap(*other, range)).sum::<u64>()
+        };
+        own.map(|range| (range.1 - range.0).unsigned_abs() - in_others(range)).sum()
+    }
+}
+
+fn overlap(a: (i64, i64), b: (i64, i64)) -> u64 {
+    (a.1.min(b.1) - a.0.max(b.0)).max(0).unsigned_abs()
+}
+
+/// By group: the next record of each partition that it has committed a position for.
+pub type Positions = BTreeMap<String, Vec<(TopicPartition, i64)>>;
+
+/// Asks the brokers for the positions of their groups. A broker that does not respond is left out.
+pub fn positions(brokers: &[HostPort]) -> Positions {
+    let mut positions = Positions::new();
+    for broker in brokers {
+        // What it cannot say is not said.
+        let _ = add_positions(broker, &mut positions);
+    }
+    positions
+}
+
+fn add_positions(broker: &HostPort, positions: &mut Positions) -> Result<(), Trouble> {
+    let client = Client::connect(&Connection::new(broker.clone(), PATIENCE))?;
+    for group in client.ask(None, &ListGroupsRequest::default(), 2)?.groups {
+        let name = group.group_id.to_string();
+        let request = OffsetFetchRequest::default().with_group_id(group.group_id).with_topics(None);
+        let offsets = positions.entry(name).or_default();
+        for topic in client.ask(None, &request, 5)?.topics {
+            let committed = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
+            offsets.extend(committed.map(|partition| {
+                (TopicPartition::new(&topic.name, partition.partition_index), partition.committed_offset)
+            }));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_protocol::LeaderEpoch;
+    use faultline_protocol::observe::BatchInfo;
+
+    use super::*;
+
+    fn orders() -> TopicPartition {
+        TopicPartition::new("orders", 0)
+    }
+
+    fn appended(base: i64, last: i64) -> Observation {
+        let leader_epoch = LeaderEpoch(0);
+        let batch = BatchInfo { base_offset: Offset(base), last_offset: Offset(last), leader_epoch, crc: 7 };
+        let batches = [batch].into_iter().collect();
+        Observation::Log(orders(), LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences: None })
+    }
+
+    fn acknowledged(base: i64, last: i64) -> Observation {
+        let (base_offset, last_offset) = (Offset(base), Offset(last));
+        responded(ResponseEvent::Acknowledged { required_acks: -1, base_offset, last_offset })
+    }
+
+    fn leads_from(log_end: i64) -> Observation {
+        let event =
+            ReplicaEvent::BecameLeader { leader_epoch: LeaderEpoch(1), log_end: Offset(log_end), isr: Vec::new() };
+        Observation::Replica(orders(), event)
+    }
+
+    fn responded(event: ResponseEvent) -> Observation {
+        Observation::Response(orders(), event)
+    }
+
+    fn served(from: i64, to: i64) -> Observation {
+        responded(ResponseEvent::Served { from: Offset(from), to: Offset(to) })
+    }
+
+    fn verdict(events: &[Observation], positions: &Positions) -> String {
+        let ledger = Ledger::default();
+        events.iter().for_each(|event| ledger.note(None, event));
+        ledger.verdict(positions)
+    }
+
+    /// The leader crashes when its followers have records 10 to 14, but before it has acknowledged them. They also lack the
+    /// records 15 to 19. The producer sends all ten to the next leader.
+    #[test]
+    fn records_that_a_producer_sends_again_to_the_next_leader_are_counted() {
+        let events = [
+            appended(0, 9),
+            acknowledged(0, 9),
+            appended(10, 19),
+            leads_from(15),
+            appended(15, 24),
+            acknowledged(15, 24),
+            served(0, 20),
+            served(15, 25),
+        ];
+        let counts = "orders: 20 records acknowledged, 5 more written, 5 sent to consumers again\n";
+        assert_eq!(verdict(&events, &Positions::new()), [counts, WRITTEN_TWICE, PROCESSED].concat());
+    }
+
+    #[test]
+    fn the_marker_of_a_transaction_is_no_record() {
+        let ended = LogEvent::TransactionEnded { offset: Offset(10), producer_id: 7, is_commit: true };
+        let events = [appended(0, 9), acknowledged(0, 9), appended(10, 10), Observation::Log(orders(), ended)];
+        assert!(verdict(&events, &Positions::new()).contains("10 records acknowledged, 0 more written"));
+    }
+
+    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and offsets.
+    fn billing(fetches: &[(&str, &[&str], i64, i64)]) -> Vec<String> {
+        let ledger = Ledger::default();
+        ledger.note(None, &appended(0, 99));
+        for (id, groups, from, to) in fetches {
+            groups.iter().for_each(|group| ledger.note_client(id, ClientActivity::InGroup(group)));
+            ledger
+                .note_client(id, ClientActivity::Fetched { partition: orders(), from: Offset(*from), to: Offset(*to) });
+        }
+        let verdict = ledger.verdict(&Positions::from([("billing".to_owned(), vec![(orders(), 60)])]));
+        verdict.lines().filter(|line| line.starts_with(['g', ' '])).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn only_the_fetches_of_its_members_count_for_a_group() {
+        let lines = billing(&[("a", &["billing"], 0, 20), ("b", &["billing"], 15, 30), ("c", &["audit"], 0, 100)]);
+        assert_eq!(lines, ["group billing, orders: 30 skipped, 5 fetched again, 40 not yet committed"]);
+    }
+
+    #[test]
+    fn counts_are_uncertain_when_a_client_id_does_not_name_one_group() {
+        assert!(billing(&[("rdkafka", &["billing", "audit"], 0, 60)])[1].contains("client.id `rdkafka`"));
+        assert!(billing(&[("a", &[], 0, 60)])[1].contains("no known group"));
+        assert_eq!(billing(&[("a", &[], 0, 60), ("b", &["billing"], 0, 60)]).len(), 1);
+    }
+
+    #[test]
+    fn ranges_join_where_they_touch() {
+        let mut ranges = Ranges::default();
+        assert_eq!([ranges.add(0, 5), ranges.add(10, 15), ranges.add(5, 10), ranges.add(3, 12)], [0, 0, 0, 9]);
+        assert_eq!(ranges.0, [(0, 15)]);
+        ranges.remove(5, 7);
+        ranges.remove(12, 15);
+        assert_eq!(ranges.0, [(0, 5), (7, 12)]);
+    }
+}

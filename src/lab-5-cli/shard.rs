@@ -1,0 +1,128 @@
+//! `--shard I/N`: one machine's part of a campaign, in a file that grows with every block.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context as _, bail};
+use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::pool::lock;
+use super::{Exit, print};
+
+/// The file of a shard.
+pub struct Log<P: Plan> {
+    path: PathBuf,
+    file: File,
+    state: Mutex<ShardProgress<P>>,
+    /// Set if the file cannot be written.
+    stop: &'static AtomicBool,
+}
+
+struct ShardProgress<P: Plan> {
+    kept: Kept<P>,
+    /// Blocks that were complete before the next one of the file.
+    waiting: BTreeMap<u64, Block<P::Result>>,
+    failed: Option<io::Error>,
+}
+
+impl<P: Plan> Log<P> {
+    /// Continues a file, or begins it.
+    pub fn open(plan: P, shard: Shard, directory: &Path, stop: &'static AtomicBool) -> anyhow::Result<Log<P>> {
+        let head = Head::of(plan, shard, build()?);
+        let path = directory.join(head.file_name());
+        let place = || path.display().to_string();
+        fs::create_dir_all(directory).with_context(place)?;
+        let (file, kept) = open(&path, head).with_context(place)?;
+        if !kept.blocks.is_empty() {
+            let _ =
+                writeln!(io::stderr(), "{}: {} of {} blocks are done", place(), kept.blocks.len(), kept.head.blocks());
+        }
+        let state = Mutex::new(ShardProgress { kept, waiting: BTreeMap::new(), failed: None });
+        Ok(Log { path, file, state, stop })
+    }
+
+    /// Blocks of the shard that are done.
+    pub fn done(&self) -> u64 {
+        lock(&self.state).kept.blocks.len() as u64
+    }
+
+    /// Blocks that are still to be done.
+    pub fn left(&self) -> u64 {
+        let kept = &lock(&self.state).kept;
+        kept.head.blocks() - kept.blocks.len() as u64
+    }
+
+    /// Writes a block once all before it are written.
+    pub fn add(&self, block: Block<P::Result>) {
+        let state = &mut *lock(&self.state);
+        state.waiting.insert(block.block, block);
+        while let Some(block) = state.waiting.remove(&state.kept.next()) {
+            if let Err(error) = (&self.file).write_all(line(&block).as_bytes()) {
+                state.failed.get_or_insert(error);
+                self.stop.store(true, Ordering::Relaxed);
+                return;
+            }
+            state.kept.blocks.push(block);
+        }
+    }
+
+    /// Says how far the shard is. `summary`: of its blocks, after their number.
+    pub fn finish(self, summary: impl Fn(&[Block<P::Result>]) -> String) -> anyhow::Result<Exit> {
+        let ShardProgress { kept, failed, .. } =
+            self.state.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if let Some(error) = failed {
+            return Err(error).with_context(|| self.path.display().to_string());
+        }
+        let is_complete = kept.is_complete();
+        let state = if is_complete { "is complete" } else { "was interrupted, and the same command continues it" };
+        let (shard, done, all) = (kept.head.shard, kept.blocks.len(), kept.head.blocks());
+        print(&format!("shard {shard} {state}: {done} of {all} blocks, {}\n", summary(&kept.blocks)))?;
+        Ok(if is_complete { Exit::AsExpected } else { Exit::Broken })
+    }
+}
+
+/// Which build this is: a hash of the program.
+pub fn build() -> anyhow::Result<String> {
+    let program = std::env::current_exe().and_then(fs::read).context("cannot read this program")?;
+    Ok(format!("{:016x}", xxh3_64(&program)))
+}
+
+/// Opens a shard's file behind its last whole line; a new one gets its head.
+fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> {
+    let mut file = File::options().read(true).append(true).create(true).open(path)?;
+    wait_for_others(&file);
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    let kept = Kept::<P>::parse(&String::from_utf8_lossy(&bytes)).context("this is not the file of a shard")?;
+    let Some(kept) = kept else {
+        let text = line(&head);
+        file.set_len(0)?;
+        file.write_all(text.as_bytes())?;
+        return Ok((file, Kept { head, blocks: Vec::new(), length: text.len() }));
+    };
+    if kept.head.plan.command() != head.plan.command() {
+        bail!("it belongs to another command, `{}`: use another --out", kept.head.plan.command());
+    }
+    if kept.head.build != head.build {
+        bail!("another build of Faultline began it: continue with that one, or use another --out");
+    }
+    if kept.head.plan != head.plan {
+        bail!("{} has changed since this shard began: use another --out", kept.head.plan.changed_input(&head.plan));
+    }
+    file.set_len(kept.length as u64)?;
+    Ok((file, kept))
+}
+
+/// A scheduler may start a shard again although its first process is alive on a machine that it cannot reach. Of two
+/// processes, one writes and the other waits. Some network file systems have no locks.
+fn wait_for_others(file: &File) {
+    if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        let _ = writeln!(io::stderr(), "another process runs this shard: waiting for it");
+        let _ = file.lock();
+    }
+}

@@ -1,0 +1,140 @@
+//! `faultline shrink`: a failing scenario made small.
+
+use std::fmt::Write as _;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use faultline_fuzz::found::{self, Origin};
+use faultline_fuzz::shrink::{self, Budget, Shrunk};
+use faultline_fuzz::single;
+use faultline_judge::Failure;
+use faultline_report::{SCHEMA, Verdict};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, Shipped, parse_duration};
+use serde::Serialize;
+
+use super::{Exit, HumanOrJson, print, tell_mistakes, tell_new_name};
+
+/// Make a failing scenario small.
+///
+/// The first variant that fails is shrunk: one whose loss or violation nothing excuses, or else one whose verdict is not
+/// as expected. Faults, clients, configurations and times go as long as the run fails with the same signature. The
+/// result is a scenario file that states what it shows.
+#[derive(Args, Debug)]
+#[command(after_help = format!("\
+Examples:
+  faultline shrink failing.toml                      the result on stdout
+  faultline shrink failing.toml --seed 42 --out small.toml
+
+{}", super::EXIT_CODES))]
+pub struct ShrinkArgs {
+    /// A scenario that fails: a file, or the name of a shipped one.
+    #[arg(value_name = "SCENARIO")]
+    scenario: PathBuf,
+    /// The seed that fails [default: the scenario's]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// The file to write; without it the result goes to stdout.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// How long to continue.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
+    time: Duration,
+    /// What to print on stdout; json needs --out.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+#[derive(Serialize)]
+struct Report {
+    schema: u32,
+    signature: String,
+    seed: u64,
+    scenario: String,
+    faults_before: usize,
+    faults_after: usize,
+    runs: u64,
+    shrink_ms: u64,
+    certificate: &'static str,
+}
+
+pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
+    if args.format == HumanOrJson::Json && args.out.is_none() {
+        bail!("--format json needs --out: the scenario has to go somewhere");
+    }
+    tell_new_name(&args.scenario, shipped);
+    let mut scenario = match shipped.find(&args.scenario)?.load() {
+        Ok(scenario) => scenario,
+        Err(error) => {
+            tell_mistakes(&error);
+            return Ok(Exit::Usage);
+        }
+    };
+    scenario.seed = args.seed.unwrap_or(scenario.seed);
+    let Some((single, failure, oracle)) = first_failing(&scenario) else {
+        let _ = writeln!(io::stderr(), "nothing fails under seed {}: there is nothing to shrink", scenario.seed);
+        return Ok(Exit::AsExpected);
+    };
+    let _ = writeln!(io::stderr(), "shrinking: {}", failure.signature);
+    let shrunk = shrink::shrink(&single, failure, oracle, Budget { time: args.time, ..Budget::default() });
+    let file = found::file(&shrunk, Origin::File(&args.scenario.display().to_string()));
+    let text = match &args.out {
+        None => file.text,
+        Some(out) => {
+            std::fs::write(out, &file.text).with_context(|| out.display().to_string())?;
+            tell(args.format, &shrunk, &out.display().to_string())?
+        }
+    };
+    print(&text)?;
+    Ok(match file.verdict {
+        Verdict::AsExpected | Verdict::Unexpected => Exit::Unexpected,
+        Verdict::Unfinished | Verdict::Panicked => Exit::Broken,
+    })
+}
+
+fn tell(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<String> {
+    let report = Report {
+        schema: SCHEMA,
+        signature: shrunk.failure.signature.to_string(),
+        seed: shrunk.scenario.seed,
+        scenario: out.to_owned(),
+        faults_before: shrunk.faults_before,
+        faults_after: shrunk.faults_after,
+        runs: shrunk.runs,
+        shrink_ms: shrunk.time.as_millis() as u64,
+        certificate: shrunk.certificate(),
+    };
+    if format == HumanOrJson::Json {
+        return Ok(serde_json::to_string_pretty(&report)? + "\n");
+    }
+    let mut text = String::new();
+    let Report { signature, faults_before, faults_after, runs, certificate, .. } = report;
+    let seconds = shrunk.time.as_secs_f64();
+    writeln!(text, "{signature}")?;
+    writeln!(text, "  shrunk from {faults_before} to {faults_after} faults in {runs} runs, {seconds:.1} s")?;
+    writeln!(text, "  certificate {certificate}\n  faultline run {out}")?;
+    Ok(text)
+}
+
+/// The first variant that fails, by itself, with how it is recognised.
+fn first_failing(scenario: &Scenario) -> Option<(Scenario, Failure, shrink::Oracle<'static>)> {
+    let singles: Vec<Scenario> = (0..scenario.variants.len()).filter_map(|index| single(scenario, index)).collect();
+    for (oracle, without_claims) in
+        [(&shrink::unexcused as shrink::Oracle<'static>, true), (&shrink::unexpected, false)]
+    {
+        for single in &singles {
+            let outcome = run_one(single, 0, single.seed);
+            if let Some(failure) = oracle(single, &outcome) {
+                let mut single = single.clone();
+                if without_claims {
+                    single.variants[0].expect.clear();
+                }
+                return Some((single, failure, oracle));
+            }
+        }
+    }
+    None
+}

@@ -1,0 +1,28 @@
+//! Helpers that the tests of several crates share. No production code depends on this crate.
+
+pub mod log;
+pub mod script;
+
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::{BrokerId, LeaderEpoch, PartitionEpoch, TopicPartition};
+
+/// Another state of a partition with the replicas 1, 2 and 3. `epochs`: of the leader, of the partition.
+pub fn partition_changed(
+    partition: TopicPartition,
+    leader: i32,
+    epochs: (i32, i32),
+    isr: &[i32],
+    unclean: bool,
+) -> Observation {
+    Observation::Controller(ControllerEvent::PartitionChanged {
+        partition,
+        leader: BrokerId(leader),
+        leader_epoch: LeaderEpoch(epochs.0),
+        partition_epoch: PartitionEpoch(epochs.1),
+        isr: isr.iter().copied().map(BrokerId).collect(),
+        replicas: [1, 2, 3].map(BrokerId).to_vec(),
+        elr: Vec::new(),
+        last_known_leader: None,
+        unclean,
+    })
+}
