@@ -90,3 +90,10 @@ fn file_label(run: &RunReport) -> String {
     let fit = |c: char| if c.is_ascii_alphanumeric() || "=,._-".contains(c) { c } else { '_' };
     format!("{}-{}", run.label.chars().map(fit).collect::<String>(), run.seed)
 }
+
+/// The history of a run as JSON Lines, with the settings in its first line.
+pub fn history(report: &RunReport, outcome: &RunOutcome) -> String {
+    let mut text = Vec::new();
+    history::write(&mut text, &config_of(report), &outcome.history).expect("a vector can be written to");
+    String::from_utf8(text).expect("JSON is UTF-8")
+}

@@ -101,6 +101,11 @@ impl RunReport {
         report
     }
 
+    /// The value of a metric of `[expect]`: a count, or a time in milliseconds. An anomaly that was not found is 0.
+    pub fn metric(&self, name: &str) -> u64 {
+        metric_value(name, self)
+    }
+
     /// All but the verdict, and what is said about harm.
     fn begin(
         (scenario, point): (&Scenario, &Variant),

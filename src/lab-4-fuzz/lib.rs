@@ -18,7 +18,6 @@ pub mod shard;
 pub mod shrink;
 pub mod table;
 
-use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -62,15 +61,6 @@ impl Profile {
 /// a valid scenario.
 pub fn reparsed(draft: &Scenario) -> Option<Scenario> {
     faultline_scenario::parse(&draft.name, &draft.file, &faultline_scenario::render(draft, &[])).ok()
-}
-
-/// Runs the first variant of a scenario with the scenario's seed, for a property test.
-///
-/// # Errors
-/// If the run breaks what the scenario expects, or shows a bug.
-pub fn check(scenario: &Scenario) -> Result<(), String> {
-    let failure = shrink::unexpected(scenario, &run_one(scenario, 0, scenario.seed));
-    failure.map_or(Ok(()), |failure| Err(failure.to_string()))
 }
 
 /// One variant as a scenario without a matrix: its configurations hold what the axes set.

@@ -3,7 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
-use faultline::testing::Record;
+use faultline_sim::{Record, Scenario, Test};
+use serde_json::{Value, json};
+
+fn test_of(file: &str) -> Test {
+    Test::new(Scenario::load(file).unwrap())
+}
 
 fn texts(topics: &BTreeMap<String, Vec<Record>>, topic: &str) -> BTreeSet<String> {
     let text = |record: &Record| String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).trim().to_owned();
@@ -20,7 +25,7 @@ fn every_order_has_an_invoice(topics: &BTreeMap<String, Vec<Record>>) -> Result<
 
 #[test]
 fn with_the_invoice_first_no_order_is_skipped() {
-    faultline::test("crash.toml")
+    test_of("crash.toml")
         .program("invoices", invoices::run_mended)
         .verify(every_order_has_an_invoice)
         .seeds(1..=20)
@@ -30,23 +35,28 @@ fn with_the_invoice_first_no_order_is_skipped() {
 /// `cargo test skips -- --nocapture` shows what a failing test prints.
 #[test]
 fn a_crash_skips_an_order() {
-    let test = |file: &str| faultline::test(file).program("invoices", invoices::run).verify(every_order_has_an_invoice);
+    let test = |file: &str| test_of(file).program("invoices", invoices::run).verify(every_order_has_an_invoice);
     let message: Box<String> =
         catch_unwind(|| test("crash.toml").run()).expect_err("the bug is found").downcast().unwrap();
     let (_, rest) = message.split_once(" of 3 faults, in ").expect("the schedule is shrunk");
     assert_eq!(rest.matches("crash client(invoices)").count(), 1, "one of the two crashes is enough");
     let shrunk = test(rest.split_once(":\n").unwrap().0);
-    assert!(shrunk.check().expect_err("the shrunk scenario fails too").contains("has no invoice"));
-    assert_eq!(shrunk.outcome().digest, shrunk.outcome().digest);
+    assert!(shrunk.run_once().check().expect_err("the shrunk scenario fails too").contains("has no invoice"));
+    assert_eq!(shrunk.run_once().digest(), shrunk.run_once().digest());
 }
 
 #[test]
 fn the_history_has_what_the_service_sends_reads_and_commits() {
-    let history = faultline::test("crash.toml").program("invoices", invoices::run_mended).outcome().history;
-    let commit = history.iter().rfind(|event| event.committed.is_some()).expect("the service commits");
-    assert_eq!(commit.group.as_deref(), Some("invoices"));
-    assert_eq!(commit.committed, Some([("orders-0".into(), 300)].into()));
-    let own = history.iter().filter(|event| event.process == commit.process).flat_map(|event| event.ops());
-    let partitions: BTreeSet<String> = own.flat_map(|op| op.keys()).map(|key| key.to_string()).collect();
+    let history = test_of("crash.toml").program("invoices", invoices::run_mended).run_once().history();
+    let events: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let commit = events.iter().rfind(|event| event.get("committed").is_some()).expect("the service commits");
+    assert_eq!(commit["group"], "invoices");
+    assert_eq!(commit["committed"], json!({ "orders-0": 300 }));
+    let own = events.iter().filter(|event| event["process"] == commit["process"]);
+    let mut partitions = BTreeSet::new();
+    for operation in own.filter_map(|event| event["value"].as_array()).flatten() {
+        partitions.extend(operation["key"].as_str());
+        partitions.extend(operation["records"].as_object().into_iter().flatten().map(|(key, _)| key.as_str()));
+    }
     assert_eq!(Vec::from_iter(partitions), ["invoices-0", "orders-0"]);
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline::testing::{Builder, Record, Test};
+use faultline_sim::{Builder, Record, Test};
 use rskafka::client::ClientBuilder;
 use rskafka::client::partition::UnknownTopicHandling;
 use tokio::time::timeout;
@@ -11,30 +11,30 @@ use tokio::time::timeout;
 const ORDERS: usize = 200;
 const FOREVER: Duration = Duration::from_secs(100_000);
 
-/// Sends orders one after another. It connects again if a step takes longer than `patience`.
-async fn shop(brokers: Vec<String>, patience: Duration) {
+/// Sends orders one after another. It connects again if a step takes longer than `limit`.
+async fn shop(brokers: Vec<String>, limit: Duration) {
     let connect = async || {
         let client = ClientBuilder::new(brokers.clone()).build().await?;
         client.partition_client("orders", 0, UnknownTopicHandling::Retry).await
     };
     let mut next = 0;
     while next < ORDERS {
-        let Ok(Ok(orders)) = timeout(patience, connect()).await else { continue };
-        while next < ORDERS && matches!(timeout(patience, invoices::write(&orders, next.to_string())).await, Ok(Ok(())))
+        let Ok(Ok(orders)) = timeout(limit, connect()).await else { continue };
+        while next < ORDERS && matches!(timeout(limit, invoices::write(&orders, next.to_string())).await, Ok(Ok(())))
         {
             next += 1;
         }
     }
 }
 
-fn leader_fails(how: &str, patience: Duration, duplicates: &str) -> Test {
-    Builder::new("20s")
+fn leader_fails(how: &str, limit: Duration, duplicates: &str) -> Test {
+    let scenario = Builder::new("20s")
         .topic("orders", 1)
         .application("shop", "orders")
         .fault("50ms..150ms", how, "leader(orders-0)", "15s")
         .toml(&format!("[expect]\n'*' = {{ duplicate = '{duplicates}' }}"))
-        .test(how)
-        .program("shop", move |brokers| shop(brokers, patience))
+        .build();
+    Test::new(scenario.unwrap()).program("shop", move |brokers| shop(brokers, limit))
 }
 
 fn every_order_arrives(topics: &BTreeMap<String, Vec<Record>>) -> Result<(), String> {

@@ -43,7 +43,6 @@ use topics::Recreation;
 use transactions::Transactions;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::shrink::without;
 use super::{Profile, reparsed, single};
 
 /// How quickly things go: timeouts, and with them how long faults last and how far they are apart.
@@ -183,36 +182,19 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
             let more = transactions::faults(shape.pace, id).prop_map(faults::Draft::Episode);
             drafts = (drafts, more).prop_map(|(drafts, more)| [drafts, vec![more]].concat()).boxed();
         }
-        // All stay. proptest shrinks `true` to `false`, and so removes one after the other.
-        let stays = vec(prop::bool::weighted(1.0), FAULTS_MAX);
-        (Just(own), Just(shape), drafts, stays)
+        (Just(own), Just(shape), drafts)
     });
-    let under_faults = |(mut own, shape, drafts, stays): (Scenario, Shape, Vec<faults::Draft>, Vec<bool>)| {
+    let under_faults = |(mut own, shape, drafts): (Scenario, Shape, Vec<faults::Draft>)| {
         let mut faults = faults::schedule(drafts, &shape);
         // A transactional producer waits as long as a fault lasts, so without a duration nothing would end the run.
         if own.duration.is_none() && own.variants[0].has_transactions() {
             let endless = faults.iter_mut().filter(|fault| fault.duration.is_none() && fault.action.lasts());
             endless.for_each(|fault| fault.duration = Some(Duration::from_secs(shape.pace.seconds())));
         }
-        let removed: Vec<usize> = (0..faults.len()).filter(|index| stays.get(*index) == Some(&false)).collect();
-        own.variants[0].faults = without(&faults, &removed, &[]);
+        own.variants[0].faults = faults;
         reparsed(&own)
     };
     drawn.prop_filter_map("some faults need what this cluster does not have", under_faults).boxed()
-}
-
-/// Single faults for a scenario of one's own, each at a time of its own.
-///
-/// # Panics
-/// If the scenario has no topic.
-pub fn faults(own: &Scenario, profile: Profile) -> BoxedStrategy<Fault> {
-    let variant = &own.variants[0];
-    let clients = clients(&variant.workloads);
-    let drawn = shape_of(variant, own.duration, profile).prop_flat_map(move |shape| {
-        let draft = faults::draft(&shape, &clients);
-        (Just(shape), draft)
-    });
-    drawn.prop_map(|(shape, draft)| faults::schedule(vec![draft], &shape).remove(0)).boxed()
 }
 
 /// The scenario of one's own that `seed` means, under its faults ([`schedules`]).

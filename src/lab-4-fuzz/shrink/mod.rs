@@ -8,6 +8,7 @@
 
 mod schedule;
 mod shape;
+mod strategy;
 mod triggers;
 
 use std::collections::BTreeSet;
@@ -19,7 +20,8 @@ use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Fault, Scenario, Variant};
 use faultline_trace::outcome::{FiredFault, RunOutcome};
-pub(super) use schedule::without;
+use schedule::without;
+pub use strategy::FewestFaults;
 
 use super::reparsed;
 
@@ -59,10 +61,14 @@ pub fn unexpected(scenario: &Scenario, outcome: &RunOutcome) -> Option<Failure> 
 
 /// The same of one variant.
 pub fn unexpected_in(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Failure> {
-    let report = RunReport::of(scenario, variant, outcome);
+    failure_of(&RunReport::of(scenario, variant, outcome))
+}
+
+/// The same for a run that has its report already.
+pub fn failure_of(report: &RunReport) -> Option<Failure> {
     let metrics = match report.verdict {
         Verdict::AsExpected => return None,
-        Verdict::Unexpected => wrong_metrics(&report),
+        Verdict::Unexpected => wrong_metrics(report),
         Verdict::Unfinished | Verdict::Panicked => vec![report.verdict.text().to_owned()],
     };
     let first = metrics.first()?.clone();

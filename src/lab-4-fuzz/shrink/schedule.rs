@@ -36,7 +36,7 @@ fn offer_without(search: &mut Search<'_>, indices: &[usize]) -> bool {
 /// The faults without those at `indices`. A fault that waits for one of them starts at the time at which it started in
 /// the run at hand instead, or is left out too if it never did; one that is aimed at another's machines is aimed at what
 /// the other was aimed at.
-pub(crate) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
+pub(super) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
     let mut gone = vec![false; faults.len()];
     for index in indices {
         gone[*index] = true;

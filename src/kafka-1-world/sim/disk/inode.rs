@@ -298,6 +298,7 @@ fn pages_of(start: u64, end: u64) -> std::ops::Range<u64> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use proptest::test_runner::FileFailurePersistence;
 
     use super::*;
 
@@ -410,6 +411,10 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig::with_failure_persistence(FileFailurePersistence::Direct(
+            "../../tests/regressions/inode.txt"
+        )))]
+
         #[test]
         fn behaves_like_a_cache_above_a_medium(steps in proptest::collection::vec(step(), 1..60)) {
             let mut inode = Inode::new(1, "log");

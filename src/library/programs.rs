@@ -1,16 +1,4 @@
-//! Kafka programs in a simulated cluster, for `cargo test`.
-//!
-//! ```ignore
-//! faultline::test("scenarios/leader-crash.toml")
-//!     .program("orders-service", orders_service::run)
-//!     .verify(|topics| every_order_has_one_invoice(topics))
-//!     .seeds(1..=200)
-//!     .run();
-//! ```
-//!
-//! A program takes the place of the workload of its name: faults are aimed at it as at any client, and the judge knows what it
-//! sends. It is async code, given the brokers' addresses, whose `tokio` is the crate `faultline-tokio`; the test is built with
-//! `--cfg madsim`. A run is a function of its seed. The first seed that fails is shrunk, and told with the faults that are left.
+//! Async Rust programs as clients of a simulated cluster, on madsim.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -23,90 +11,49 @@ use faultline_judge::{Failure, Signature};
 use faultline_report::{Detail, Look, RunReport, human};
 use faultline_runner::programs::Programs;
 use faultline_runner::run::run_with;
-use faultline_scenario::{Scenario, Workload, load, parse, render};
+use faultline_scenario::{Scenario, Workload, render};
 pub use faultline_trace::outcome::Content as Record;
 use faultline_trace::outcome::{Contents, RunOutcome};
 
-/// Runs this seed and no other: what a failing test says.
+use crate::Run;
+
+/// The variable that chooses one seed. A failing test prints it.
 const SEED: &str = "FAULTLINE_SEED";
 /// The rule that [`Test::verify`] checks.
 const VERIFY: &str = "verify";
 
 type Verify = dyn Fn(&Contents) -> Result<(), String> + Send + Sync;
 
-/// A test in preparation; [`Test::run`] runs it.
+/// A test of your own async code against a simulated cluster. `examples/invoices` is a whole project with such tests.
+///
+/// A program takes the place of the workload of its name. Faults are aimed at it as at any client, and the judge sees what
+/// it sends. The program gets the brokers' addresses. Its `tokio` must be the crate `faultline-tokio`, and the test must be
+/// built with `--cfg madsim`.
 pub struct Test {
     scenario: Scenario,
+    is_drawn: bool,
     programs: Programs,
     verify: Option<Arc<Verify>>,
     seeds: RangeInclusive<u64>,
 }
 
-/// Begins a test with a scenario file, as `faultline run` takes it.
-///
-/// # Panics
-/// With the mistakes of the file, if it has any.
-pub fn test(file: impl AsRef<Path>) -> Test {
-    Test::of(load(file.as_ref()).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100))))
-}
-
-/// A scenario that is written in Rust. It has three brokers, and its words are those of scenario files.
-pub struct Builder(String);
-
-impl Builder {
-    /// `duration`: how long clients run and faults happen, such as `"20s"`.
-    pub fn new(duration: &str) -> Builder {
-        Builder(format!("# The program survives these faults.\nduration = {duration:?}\n"))
-    }
-
-    /// A topic with three replicas.
-    pub fn topic(self, name: &str, partitions: u32) -> Builder {
-        self.toml(&format!("[[topic]]\nname = {name:?}\npartitions = {partitions}\nreplication-factor = 3"))
-    }
-
-    /// The machine of a program that works on this topic. [`Test::program`] supplies its code.
-    pub fn application(self, program: &str, topic: &str) -> Builder {
-        self.toml(&format!("[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"))
-    }
-
-    /// For example `("1s..3s", "crash", "leader(orders-0)", "5s")`.
-    pub fn fault(self, at: &str, action: &str, target: &str, lasts: &str) -> Builder {
-        self.toml(&format!("[[fault]]\nat = {at:?}\ndo = {action:?}\ntarget = {target:?}\nfor = {lasts:?}"))
-    }
-
-    /// Any other lines of a scenario file.
-    pub fn toml(self, lines: &str) -> Builder {
-        Builder(self.0 + lines + "\n")
-    }
-
-    /// # Panics
-    /// With the mistakes of the scenario, if it has any.
-    pub fn test(self, name: &str) -> Test {
-        Test::of(parse(name, name, &self.0).unwrap_or_else(|error| panic!("\n{}", error.render(false, 100))))
-    }
-}
-
 impl Test {
-    /// Begins a test with a scenario that a strategy has drawn (`faultline::strategy`).
-    pub fn of(scenario: Scenario) -> Test {
-        Test { scenario, programs: Programs::new(), verify: None, seeds: 1..=20 }
+    /// Begins a test with a scenario that has a workload of the kind `application`.
+    pub fn new(scenario: crate::Scenario) -> Test {
+        let crate::Scenario { inner: scenario, is_drawn } = scenario;
+        Test { scenario, is_drawn, programs: Programs::new(), verify: None, seeds: 1..=20 }
     }
 
-    /// Runs the first variant once, with the scenario's own seed. For property tests, which shrink what fails themselves.
+    /// Runs the scenario once, with its own seed. Property tests use this, because they shrink a failure themselves.
+    /// [`Run::check`] includes the check of [`Test::verify`].
     ///
-    /// # Errors
-    /// Why the run fails.
-    pub fn check(&self) -> Result<(), String> {
-        let outcome = self.outcome();
-        match self.failure(&self.scenario, 0, &outcome) {
-            Some(failure) => Err(failure.to_string()),
-            None => Ok(()),
-        }
-    }
-
-    /// The history, trace and records of the run that [`Test::check`] judges.
-    pub fn outcome(&self) -> RunOutcome {
-        run_with(&self.programs, &self.scenario, 0, self.scenario.seed)
+    /// # Panics
+    /// If the scenario has several variants.
+    pub fn run_once(&self) -> Run {
+        let scenario = crate::Scenario { inner: self.scenario.clone(), is_drawn: self.is_drawn };
+        let mut run = Run::new(&scenario, run_with(&self.programs, scenario.only_variant(), 0, self.scenario.seed));
+        run.failure = run.failure.or_else(|| self.verify.as_ref()?(&run.outcome.contents).err());
+        run
     }
 
     /// Puts a program in the place of the workload `name`. It starts again whenever its machine does.
@@ -120,18 +67,19 @@ impl Test {
     ) -> Test {
         let known: Vec<&str> =
             self.scenario.variants.iter().flat_map(|v| &v.workloads).map(|w| Workload::name(w).as_str()).collect();
-        assert!(known.contains(&name), "{} has no workload `{name}`; it has {known:?}", self.scenario.file);
+        assert!(known.contains(&name), "the scenario has no workload `{name}`; it has {known:?}");
         self.programs.insert(name.to_owned(), Arc::new(move |brokers| Box::pin(start(brokers))));
         self
     }
 
-    /// What must hold of the records in the end, when all faults are healed and every program had a minute for what was left.
+    /// Adds a check of the records of each topic, by its name. It runs when all faults are healed, and every program has had
+    /// a simulated minute to finish its work.
     pub fn verify(mut self, check: impl Fn(&Contents) -> Result<(), String> + Send + Sync + 'static) -> Test {
         self.verify = Some(Arc::new(check));
         self
     }
 
-    /// Which seeds to run: 1 to 20 if nothing is said.
+    /// Chooses the seeds of [`Test::run`]. The default is 1 to 20, and the variable `FAULTLINE_SEED` overrides both.
     pub fn seeds(mut self, seeds: RangeInclusive<u64>) -> Test {
         self.seeds = seeds;
         self
@@ -140,7 +88,8 @@ impl Test {
     /// Runs every variant with every seed.
     ///
     /// # Panics
-    /// If one does not go as the scenario expects, or does not hold what [`Test::verify`] wants.
+    /// If a run does not go as the scenario expects, or fails the check of [`Test::verify`]. The message has the first
+    /// failing seed, and the faults that the failure needs.
     pub fn run(self) {
         let seeds = match std::env::var(SEED).map(|seed| seed.parse::<u64>()) {
             Ok(Ok(seed)) => seed..=seed,
@@ -174,7 +123,7 @@ impl Test {
         }
     }
 
-    /// How a run fails, if it does.
+    /// Returns why a run fails, if it does.
     fn failure(&self, scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Failure> {
         let of_judge = unexpected_in(scenario, variant, outcome);
         of_judge.or_else(|| {
@@ -184,7 +133,7 @@ impl Test {
         })
     }
 
-    /// What a failing test says: why, with as few faults as it takes, and how to see it again.
+    /// Writes the message of a failing test: the reason, the faults that it needs, and how to run it again.
     fn account(&self, seed: u64, variant: usize) -> String {
         let scenario = Scenario { seed, ..self.scenario.clone() };
         let whole = run_with(&self.programs, &scenario, variant, seed);
@@ -194,7 +143,7 @@ impl Test {
             );
         };
         let mut text = failure.to_string();
-        text += &format!("\n\n{} fails with seed {seed}. To run it again: {SEED}={seed} cargo test\n", scenario.file);
+        text += &format!("\n\n{} fails with seed {seed}. To run it again: {SEED}={seed} cargo test\n", scenario.name);
         let Some(single) = single(&scenario, variant) else { return text };
         let run = |scenario: &Scenario, seed| run_with(&self.programs, scenario, 0, seed);
         let judge = |scenario: &Scenario, outcome: &RunOutcome| self.failure(scenario, 0, outcome);
@@ -203,7 +152,7 @@ impl Test {
         let small = reparsed(&small).unwrap_or(small);
         let report = RunReport::of(&small, 0, &run(&small, small.seed));
         let file = target_dir().join(format!("{}-{seed}.toml", small.name));
-        let comment = format!("Shrunk from {}, seed {seed}: {}", scenario.file, failure.signature);
+        let comment = format!("Shrunk from {}, seed {seed}: {}", scenario.name, failure.signature);
         let is_written = std::fs::create_dir_all(target_dir())
             .and_then(|()| std::fs::write(&file, render(&small, &[comment])))
             .is_ok();
@@ -223,7 +172,7 @@ impl Test {
     }
 }
 
-/// Where tests may write.
+/// The directory for shrunk scenarios.
 fn target_dir() -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
     target.join("faultline")
