@@ -8,7 +8,7 @@ mod environment;
 pub mod ghost;
 pub mod groups;
 mod member;
-mod nemesis;
+pub mod nemesis;
 #[cfg(feature = "programs")]
 pub mod programs;
 #[cfg(not(target_family = "wasm"))]

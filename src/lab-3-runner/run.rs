@@ -33,7 +33,7 @@ use super::environment::sim_config;
 use super::ghost::Ghost;
 use super::ghost::waiting::{Disturbers, calm_within};
 use super::member::{MemberProcess, MemberSpec};
-use super::nemesis::Nemesis;
+use super::nemesis::{Injector as _, Nemesis};
 #[cfg(feature = "programs")]
 pub(super) use super::programs::Programs;
 #[cfg(feature = "programs")]

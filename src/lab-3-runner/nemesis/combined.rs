@@ -1,16 +1,9 @@
 //! A broker and a controller in one process (`process.roles=broker,controller`). Here they are two machines: a fault hits
 //! both, no fault comes between them, and each ends when the other one does.
 
-use faultline_scenario::topology::whole_nodes;
-use faultline_scenario::{Link, Target};
-
 use super::Nemesis;
 
 impl Nemesis {
-    pub(super) fn resolve_nodes(&self, target: &Target) -> Vec<String> {
-        whole_nodes(self.resolve(target), &self.cluster.combined)
-    }
-
     pub(super) fn controller_in(&self, broker: &str) -> Option<&String> {
         self.cluster.combined.iter().find(|(known, _)| known == broker).map(|(_, controller)| controller)
     }
@@ -18,10 +11,6 @@ impl Nemesis {
     /// This controller stops and starts with its broker.
     pub(super) fn is_in_broker(&self, controller: &str) -> bool {
         self.cluster.combined.iter().any(|(_, known)| known == controller)
-    }
-
-    pub(super) fn is_within_node(&self, (from, to): &Link) -> bool {
-        self.controller_in(from) == Some(to) || self.controller_in(to) == Some(from)
     }
 
     /// In an orderly stop the controller follows the broker, which may need it (`KafkaRaftServer.shutdown`).

@@ -9,7 +9,7 @@ use faultline_world::name::Name;
 use faultline_world::sim::{DiskScope, FaultId, SimDisk, Survivors};
 
 use super::super::cluster::Cluster;
-use super::Nemesis;
+use super::{Injector, Nemesis};
 
 impl Nemesis {
     /// Does it to the disks of `machines`. Returns where, for the trace; empty if there was nothing to do it to. What
@@ -20,7 +20,6 @@ impl Nemesis {
         what: &DiskAction,
         on: &DiskScope,
         machines: &[String],
-        now: Time,
     ) -> Vec<String> {
         match what {
             DiskAction::Fault(fault) => {
@@ -38,7 +37,7 @@ impl Nemesis {
                 machines.to_vec()
             }
             DiskAction::Replace => {
-                let sim = self.cluster.simulation().clone();
+                let (sim, now) = (self.cluster.simulation().clone(), self.cluster.testbed.now());
                 for machine in machines {
                     // Without power goes what was not synced, a log's directory too.
                     let logs = logs_on(&sim.disk(machine), on);
@@ -64,7 +63,7 @@ impl Nemesis {
             let before = faults.len();
             faults.retain(|(of, fault)| of != machine || !over.contains(fault));
             if faults.is_empty() && before > 0 {
-                self.note_end(index, now);
+                self.finish(index, now);
             }
         }
     }
@@ -80,17 +79,6 @@ impl Nemesis {
                 self.cluster.recorder.state().faults.push(fired);
                 self.entries[index].idle_since = None;
             }
-        }
-    }
-
-    /// Undoes what has a duration.
-    pub(super) fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
-        self.note_strikes();
-        for (machine, fault) in std::mem::take(&mut self.entries[index].disk_faults) {
-            self.cluster.testbed.end_disk_fault(&machine, fault);
-        }
-        if *what == DiskAction::Replace {
-            machines.iter().for_each(|machine| self.boot(machine));
         }
     }
 }

@@ -6,7 +6,7 @@ use faultline_trace::outcome::FiredFault;
 use faultline_world::Time;
 use faultline_world::sim::{Direction, FrameReader, Hit, MessageEffect};
 
-use super::Nemesis;
+use super::{Injector, Nemesis};
 
 /// Kafka's request header begins with API key, API version and correlation id; a response header with the latter.
 pub const FRAME_READER: FrameReader = FrameReader {
@@ -39,7 +39,7 @@ impl Nemesis {
             self.note_hit(index, &hit);
             if hit.is_last {
                 self.rules.remove(&hit.rule);
-                self.note_end(index, hit.at);
+                self.finish(index, hit.at);
             }
         }
     }

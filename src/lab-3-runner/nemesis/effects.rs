@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use faultline_scenario::{Link, Machines, Messages, Strike};
 use faultline_world::sim::{LinkConditions, Load, MessageEffect, Survivors};
 
-use super::{EntryState, Nemesis};
+use super::{ClusterView, Injector, Nemesis};
 
 impl Machines for Nemesis {
     fn kill(&mut self, machine: &str) {
@@ -87,31 +87,20 @@ impl Machines for Nemesis {
     }
 
     fn cut(&mut self, link: &Link) {
-        let count = self.blocks.entry(link.clone()).or_default();
-        *count += 1;
-        if *count == 1 {
+        if self.links.cut(link) {
             self.cluster.testbed.block(&link.0, &link.1);
         }
     }
 
     fn mend(&mut self, link: &Link) {
-        // Healed in between: nothing to undo.
-        let Some(count) = self.blocks.get_mut(link) else { return };
-        *count -= 1;
-        if *count == 0 {
-            self.blocks.remove(link);
+        if self.links.mend(link) {
             self.cluster.testbed.unblock(&link.0, &link.1);
         }
     }
 
     fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>) {
         for link in strike.links {
-            let of_link = self.conditions.entry(link.clone()).or_default();
-            match conditions {
-                Some(conditions) => of_link.insert(strike.fault, conditions),
-                None => of_link.remove(&strike.fault),
-            };
-            let total = of_link.values().fold(LinkConditions::default(), |sum, one| sum.and(*one));
+            let total = self.links.impair(link, strike.fault, conditions);
             self.cluster.testbed.set_conditions(&link.0, &link.1, total);
         }
     }
@@ -134,12 +123,6 @@ impl Machines for Nemesis {
         let now = self.cluster.testbed.now();
         self.forget_rules();
         self.heal_links();
-        for index in 0..self.entries.len() {
-            let entry = &self.entries[index];
-            if entry.fault.action.is_of_network() && matches!(entry.state, EntryState::Started(_)) {
-                self.entries[index].turn = None;
-                self.note_end(index, now);
-            }
-        }
+        self.finish_network_faults(now);
     }
 }

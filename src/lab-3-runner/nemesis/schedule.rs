@@ -1,0 +1,232 @@
+//! Decides when each fault of a schedule begins, switches and ends. Runs of scenarios and `faultline serve` share this code.
+
+use std::time::Duration;
+
+use faultline_scenario::{Action, AdminAction, DiskAction, Fault, Link, Machines, Strike, Subject, Target, When};
+use faultline_world::sim::{DiskScope, FaultId};
+use faultline_world::{Rng, Time};
+
+use super::view::ClusterView;
+
+/// One fault of a schedule, and its progress.
+pub struct Entry {
+    pub fault: Fault,
+    /// The faults that this entry keeps active on disks, by machine.
+    pub disk_faults: Vec<(String, FaultId)>,
+    pub(super) state: EntryState,
+    /// The machines that its targets meant when it began.
+    pub(super) resolved: Vec<String>,
+    links: Vec<Link>,
+    /// Set while a fault with a cycle runs.
+    next_switch: Option<Switch>,
+    /// The start of a disk fault that has had no effect yet, in the scenario's time.
+    pub(super) idle_since: Option<Time>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum EntryState {
+    /// Its condition or time has not come.
+    Waiting,
+    /// The condition held, and the fault starts at this time.
+    Armed(Time),
+    /// The fault runs. It ends at this time if it has a duration.
+    Started(Option<Time>),
+    Ended,
+}
+
+/// The next moment at which a fault with a cycle switches on or off.
+#[derive(Clone, Copy, Debug)]
+struct Switch {
+    at: Time,
+    /// The state before the switch.
+    is_on: bool,
+    /// The number of periods that have not begun yet. `None` means that the cycle has no end.
+    periods_left: Option<u32>,
+}
+
+impl Entry {
+    /// Draws the times that the fault gives as ranges.
+    pub fn new(fault: &Fault, rng: &mut Rng) -> Entry {
+        Entry {
+            fault: fault.drawn(rng),
+            disk_faults: Vec::new(),
+            state: EntryState::Waiting,
+            resolved: Vec::new(),
+            links: Vec::new(),
+            next_switch: None,
+            idle_since: None,
+        }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.state == EntryState::Ended
+    }
+
+    /// Whether the fault will start or end without a condition, because a time or a number of periods is set.
+    pub(super) fn is_timed(&self) -> bool {
+        self.start_or_end(Time::ZERO).is_some() || self.switch().is_some_and(|switch| switch.periods_left.is_some())
+    }
+
+    fn start_or_end(&self, origin: Time) -> Option<Time> {
+        match (self.state, &self.fault.when) {
+            (EntryState::Waiting, When::At(after)) => Some(origin + *after),
+            (EntryState::Armed(at), _) => Some(at),
+            (EntryState::Started(until), _) => until,
+            (EntryState::Waiting, When::Condition(_)) | (EntryState::Ended, _) => None,
+        }
+    }
+
+    fn switch(&self) -> Option<Switch> {
+        self.next_switch.filter(|_| matches!(self.state, EntryState::Started(_)))
+    }
+}
+
+/// Injects the faults of a schedule into one kind of cluster. Faults are identified by their index in the schedule.
+pub trait Injector: Machines + ClusterView + Sized {
+    fn entries_mut(&mut self) -> &mut [Entry];
+    /// The time from which `at` counts.
+    fn origin(&self) -> Time;
+    /// Resolves a target to the machines that a fault hits, which differ from its roles in a combined node.
+    fn machines(&self, target: &Target, is_for_messages: bool) -> Vec<String>;
+    /// Returns the places that it has changed. A fault that has changed none is skipped.
+    fn begin_disk_action(
+        &mut self,
+        index: usize,
+        what: &DiskAction,
+        on: &DiskScope,
+        machines: &[String],
+    ) -> Vec<String>;
+    fn end_disk_action(&mut self, index: usize, what: &DiskAction, machines: &[String]);
+    fn administer(&mut self, index: usize, action: &AdminAction);
+    fn on_start(&mut self, index: usize, now: Time, places: &[String]);
+    fn on_end(&mut self, index: usize, now: Time);
+
+    /// Whether the link joins the two halves of a combined node. No fault affects such a link.
+    fn is_within_node(&self, (from, to): &Link) -> bool {
+        from == to
+    }
+
+    /// Starts, switches and ends every fault that is due.
+    fn advance(&mut self, now: Time) {
+        // A fault may be the condition of another one, so this repeats until nothing changes.
+        while (0..self.entries().len()).any(|index| step(self, index, now)) {}
+    }
+
+    /// The next time at which a fault starts, switches or ends by the clock.
+    fn deadline(&self) -> Option<Time> {
+        let (origin, entries) = (self.origin(), self.entries().iter());
+        let switches = entries.clone().filter_map(|entry| Some(entry.switch()?.at));
+        switches.chain(entries.filter_map(|entry| entry.start_or_end(origin))).min()
+    }
+
+    /// Marks a fault as ended. It undoes nothing.
+    fn finish(&mut self, index: usize, now: Time) {
+        self.entries_mut()[index].state = EntryState::Ended;
+        self.on_end(index, now);
+    }
+
+    /// Marks all running network faults as ended, after the network was healed.
+    fn finish_network_faults(&mut self, now: Time) {
+        for index in 0..self.entries().len() {
+            let entry = &self.entries()[index];
+            if entry.fault.action.is_of_network() && matches!(entry.state, EntryState::Started(_)) {
+                self.finish(index, now);
+            }
+        }
+    }
+}
+
+/// Returns whether the fault has changed its state.
+fn step(injector: &mut impl Injector, index: usize, now: Time) -> bool {
+    let entry = &injector.entries()[index];
+    match entry.state {
+        EntryState::Waiting => {
+            let (is_due, wait) = match &entry.fault.when {
+                When::At(after) => (injector.origin() + *after <= now, Duration::ZERO),
+                When::Condition(condition) => (injector.holds(condition), entry.fault.after),
+            };
+            if !is_due {
+                return false;
+            }
+            injector.entries_mut()[index].state = EntryState::Armed(now + wait);
+        }
+        EntryState::Armed(at) if at <= now => begin(injector, index, now),
+        EntryState::Started(Some(until)) if until <= now => end(injector, index, now),
+        EntryState::Started(_) if entry.switch().is_some_and(|switch| switch.at <= now) => switch(injector, index, now),
+        EntryState::Armed(_) | EntryState::Started(_) | EntryState::Ended => return false,
+    }
+    true
+}
+
+fn begin(injector: &mut impl Injector, index: usize, now: Time) {
+    let fault = injector.entries()[index].fault.clone();
+    let targets = fault.target.as_ref().map(|target| injector.machines(target, false)).unwrap_or_default();
+    let is_for_messages = matches!(fault.action.subject(), Subject::Messages(_));
+    let (mut links, resolved) = fault.links(&targets, &|target| injector.machines(target, is_for_messages));
+    links.retain(|link| !injector.is_within_node(link));
+    let places = match &fault.action {
+        Action::Disk { what, on } => injector.begin_disk_action(index, what, on, &targets),
+        Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => resolved.clone(),
+    };
+    let hits_nothing = match fault.action.subject() {
+        Subject::Links(_) | Subject::Groups { .. } => links.is_empty(),
+        // Such a fault fires with its first message, which may never come.
+        Subject::Messages(_) => false,
+        Subject::Target | Subject::Surroundings => fault.target.is_some() && places.is_empty(),
+    };
+    if hits_nothing {
+        // Nothing is recorded, so the verdict says that the fault never fired.
+        injector.entries_mut()[index].state = EntryState::Ended;
+        return;
+    }
+    injector.on_start(index, now, &places);
+    let entry = &mut injector.entries_mut()[index];
+    (entry.resolved, entry.links) = (resolved, links);
+    entry.state = EntryState::Started(fault.duration.map(|duration| now + duration));
+    entry.next_switch = fault.action.cycle().map(|cycle| Switch {
+        at: now + cycle.on(),
+        is_on: true,
+        periods_left: cycle.count.map(|count| count - 1),
+    });
+    if let Action::Admin(action) = &fault.action {
+        injector.administer(index, action);
+    } else {
+        set_active(injector, index, true);
+    }
+    if fault.duration.is_none() && !fault.action.lasts() {
+        injector.finish(index, now);
+    }
+}
+
+/// Switches a fault with a cycle off or on. The fault ends after its last period.
+fn switch(injector: &mut impl Injector, index: usize, now: Time) {
+    let entry = &injector.entries()[index];
+    let (Some(due), Some(cycle)) = (entry.next_switch, entry.fault.action.cycle()) else { return };
+    set_active(injector, index, !due.is_on);
+    injector.entries_mut()[index].next_switch = Some(match due.is_on {
+        true => Switch { at: now + (cycle.period - cycle.on()), is_on: false, periods_left: due.periods_left },
+        false => Switch { at: now + cycle.on(), is_on: true, periods_left: due.periods_left.map(|left| left - 1) },
+    });
+    if due.is_on && due.periods_left == Some(0) {
+        injector.finish(index, now);
+    }
+}
+
+/// Undoes a fault whose duration is over.
+fn end(injector: &mut impl Injector, index: usize, now: Time) {
+    let entry = &injector.entries()[index];
+    if let Action::Disk { what, on: _ } = &entry.fault.action {
+        let (what, machines) = (what.clone(), entry.resolved.clone());
+        injector.end_disk_action(index, &what, &machines);
+    } else if entry.next_switch.is_none_or(|switch| switch.is_on) {
+        set_active(injector, index, false);
+    }
+    injector.finish(index, now);
+}
+
+fn set_active(injector: &mut impl Injector, index: usize, is_active: bool) {
+    let entry = &injector.entries()[index];
+    let (action, machines, links) = (entry.fault.action.clone(), entry.resolved.clone(), entry.links.clone());
+    let strike = Strike { fault: index, machines: &machines, links: &links };
+    if is_active { action.begin(&strike, injector) } else { action.end(&strike, injector) }
+}
