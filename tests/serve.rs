@@ -139,15 +139,16 @@ fn ask<R: Request>(address: &str, request: &R, version: i16) -> std::io::Result<
     Ok(wire::decode_response::<R>(&Bytes::from(response), version).unwrap())
 }
 
-/// `faultline broker VERB N`: its exit code, and what it said.
+/// Runs `faultline node ACTION N`. Returns its exit code and its output.
 fn broker(data_dir: &Path, verb: &str, broker: i32) -> (i32, String) {
-    order(data_dir, ["broker", verb, &broker.to_string()])
+    node(data_dir, verb, &broker.to_string())
 }
 
 /// The same, for any node.
-fn order(data_dir: &Path, words: [&str; 3]) -> (i32, String) {
+fn node(data_dir: &Path, action: &str, name: &str) -> (i32, String) {
     let mut command = Command::new(FAULTLINE);
-    let Output { status, stdout, stderr } = command.args(words).arg("--data-dir").arg(data_dir).output().unwrap();
+    let Output { status, stdout, stderr } =
+        command.args(["node", action, name, "--data-dir"]).arg(data_dir).output().unwrap();
     (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
 }
 
@@ -266,7 +267,8 @@ fn brokers_are_crashed_stopped_paused_isolated_and_started_one_by_one() {
         assert_eq!(broker(dir.path(), "start", 2), (0, said("broker-2 started")));
         server.metadata(1);
     }
-    assert_eq!(broker(dir.path(), "crash", 4).0, 1);
+    assert_eq!(node(dir.path(), "crash", "broker-4").0, 1);
+    assert_eq!(node(dir.path(), "crash", "zookeeper-1").0, 2);
     drop(server);
     assert_eq!(broker(dir.path(), "crash", 2).0, 3);
 }
@@ -295,16 +297,16 @@ fn three_controllers_survive_the_loss_of_the_active_one_and_of_the_whole_server(
     let server = Server::run(serve("3"), 3);
     let (first, epoch) = quorum(&server);
     assert!((3001..=3003).contains(&first));
-    let (name, by_node_id) = (format!("controller-{}", first - 3000), first.to_string());
-    assert_eq!(order(dir.path(), ["controller", "crash", &by_node_id]), (0, format!("{name} crashed\n")));
+    let (name, by_node_id) = (format!("controller-{}", first - 3000), format!("controller-{first}"));
+    assert_eq!(node(dir.path(), "crash", &by_node_id), (0, format!("{name} crashed\n")));
     // If the test was too impatient for the first response, the second one is that the topic exists.
     assert!([0, 36].contains(&server.create_topic("orders", 3)));
     let (second, next_epoch) = quorum(&server);
     assert!(second != first && next_epoch > epoch);
-    assert_eq!(order(dir.path(), ["controller", "start", &by_node_id]), (0, format!("{name} started\n")));
-    assert_eq!(order(dir.path(), ["controller", "stop", &second.to_string()]).0, 0);
+    assert_eq!(node(dir.path(), "start", &by_node_id), (0, format!("{name} started\n")));
+    assert_eq!(node(dir.path(), "stop", &format!("controller-{second}")).0, 0);
     assert!([0, 36].contains(&server.create_topic("payments", 3)));
-    assert_eq!(order(dir.path(), ["controller", "start", &second.to_string()]).0, 0);
+    assert_eq!(node(dir.path(), "start", &format!("controller-{second}")).0, 0);
     let topics = |server: &Server| {
         let topics = server.metadata(0).topics.into_iter();
         topics.map(|topic| (topic.name.unwrap().to_string(), topic.topic_id)).collect::<Vec<_>>()
@@ -348,7 +350,7 @@ fn a_single_controller_is_upgraded_and_then_replaced_by_another() {
     let server = Server::run(command, 1);
     cluster(&server, &format!("add-controller 3002 127.0.0.2:{port}")).unwrap();
     cluster(&server, "remove-controller 3000").unwrap();
-    assert_eq!(order(dir.path(), ["controller", "crash", "3000"]).0, 0);
+    assert_eq!(node(dir.path(), "crash", "controller-3000").0, 0);
     let first = &cluster(&server, "quorum").unwrap()[0];
     assert_eq!((&first["node"], &first["status"]), (&json!(3002), &json!("leader")));
     assert!(
@@ -456,13 +458,13 @@ fn a_broker_that_stops_waits_for_a_controller() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), 2);
     assert_eq!(server.create_topic("orders", 2), 0);
-    assert_eq!(order(dir.path(), ["controller", "crash", "1"]).0, 0);
+    assert_eq!(node(dir.path(), "crash", "controller-1").0, 0);
     std::thread::scope(|scope| {
         let stops = scope.spawn(|| broker(dir.path(), "stop", 2));
         while broker(dir.path(), "pause", 2).1 != "error: broker-2 is stopping\n" {
             broker(dir.path(), "resume", 2);
         }
-        assert_eq!(order(dir.path(), ["controller", "start", "1"]), (0, "controller-1 started\n".to_owned()));
+        assert_eq!(node(dir.path(), "start", "controller-1"), (0, "controller-1 started\n".to_owned()));
         assert_eq!(stops.join().unwrap(), (0, "broker-2 stopped\n".to_owned()));
     });
 }
@@ -477,9 +479,9 @@ fn a_schedule_hits_the_active_controller_and_starts_the_same_one_again() {
     let server = Server::run(command, 1);
     let (first, _) = quorum(&server);
     settled(|| quorum(&server), |(leader, _)| i16::from(*leader == first));
-    let (number, name) = ((first - 3000).to_string(), format!("controller-{}", first - 3000));
+    let name = format!("controller-{}", first - 3000);
     // It is back when it can only be told that nothing is wrong with it.
-    while order(&dir.path().join("data"), ["controller", "resume", &number]).1.contains("not running") {}
+    while node(&dir.path().join("data"), "resume", &name).1.contains("not running") {}
     let said = server.kill();
     assert!(said.contains(&format!("{name} crashed, 6.0 s after the start")), "{said}");
     assert!(said.contains(&format!("{name} started, 8.0 s after the start")), "{said}");
@@ -537,6 +539,30 @@ fn a_partition_shrinks_the_isr_until_it_heals() {
     server.metadata(1);
     assert_eq!(broker(dir.path(), "resume", 2).0, 0);
     server.shows("/partitions/0/isr", json!([1, 2]));
+}
+
+/// The first condition holds for no partition, so it must wait for its topic. The others form a chain.
+#[test]
+fn faults_wait_for_their_topic_and_for_the_end_of_other_faults() {
+    let dir = tempfile::tempdir().unwrap();
+    let faults = [
+        "when = 'leader(missing-0) != 1'; do = 'crash'; target = 'controller'",
+        "at = '0s'; do = 'pause-loop'; target = 'broker(1)'; period = '200ms'; duty = '50%'; count = 2",
+        "when = 'fault(2).ended'; do = 'drop-message'; request = 'BrokerHeartbeat'; direction = 'request'; count = 1",
+        "when = 'fault(3).ended'; do = 'isolate'; target = 'broker(1)'",
+        "when = 'fault(4).started'; do = 'heal'",
+        &format!("when = 'fault(4).ended'; {MARK}"),
+    ];
+    let faults = faults.map(|keys| format!("[[fault]]\n{}\n", keys.replace("; ", "\n"))).concat();
+    std::fs::write(dir.path().join("faults.toml"), faults).unwrap();
+    let mut command = serve(dir.path(), 1);
+    command.arg("--faults").arg(dir.path().join("faults.toml"));
+    let server = Server::run(command, 1);
+    wait_for_mark(&server);
+    server.metadata(0);
+    let said = server.kill();
+    let counts = ["broker-1 paused", "broker-1 resumed", "crashed"].map(|line| said.matches(line).count());
+    assert_eq!(counts, [2, 2, 0], "{said}");
 }
 
 #[test]
@@ -715,7 +741,8 @@ fn a_temporary_server_disappears_with_its_records_when_its_input_closes() {
 
 #[test]
 fn a_test_in_rust_has_a_broker_of_its_own() {
-    let kafka = faultline_cli::Server::start(&["--config", "auto.create.topics.enable=false"]);
+    let config = vec![("auto.create.topics.enable".to_owned(), "false".to_owned())];
+    let kafka = faultline_serve::Server::start(faultline_serve::Options { config, ..Default::default() }).unwrap();
     ask(kafka.addresses(), &MetadataRequest::default(), 9).unwrap();
     let (address, data_dir) = (kafka.addresses().to_owned(), kafka.data_dir().to_owned());
     assert_eq!(broker(&data_dir, "pause", 1), (0, "broker-1 paused\n".to_owned()));

@@ -34,12 +34,6 @@ pub(super) struct Connection {
     pub format: HumanOrJson,
 }
 
-impl Connection {
-    pub fn new(bootstrap_server: HostPort, timeout: Duration) -> Connection {
-        Connection { bootstrap_server: vec![bootstrap_server], timeout: timeout.as_secs(), format: HumanOrJson::Human }
-    }
-}
-
 /// Why there is no result.
 pub(super) enum Trouble {
     Refused(String),

@@ -12,7 +12,6 @@ mod explain;
 mod export;
 mod fuzz;
 mod help;
-mod http;
 mod learn;
 mod merge;
 mod play;
@@ -40,8 +39,6 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use faultline_fuzz::shard::Shard;
 use faultline_report::{Look, RunReport, Verdict, files};
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
-
-pub use self::serve::Server;
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -86,14 +83,9 @@ enum Command {
     Export(export::ExportArgs),
     Defects(DefectsArgs),
     Serve(serve::ServeArgs),
-    /// Crash, stop, pause, isolate or start one broker of a running `faultline serve`.
-    #[command(after_help = serve::node_help("broker"))]
-    Broker(serve::NodeArgs),
-    /// Crash, stop, pause, isolate or start one controller of a running `faultline serve`.
-    #[command(after_help = serve::node_help("controller"))]
-    Controller(serve::NodeArgs),
+    Node(serve::NodeArgs),
     #[command(hide = true)]
-    Node(serve::AloneArgs),
+    ServeNode(serve::ServeNodeArgs),
     Cluster(admin::ClusterArgs),
     Topics(topics::TopicsArgs),
     Transactions(transactions::TransactionsArgs),
@@ -354,7 +346,7 @@ pub fn main(keep_memory: fn()) -> ExitCode {
     let shipped = SHIPPED;
     let command = Cli::parse().command;
     // A server gives back what it does not need.
-    if !matches!(command, Command::Serve(_) | Command::Node(_)) {
+    if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
         keep_memory();
     }
     let result = match command {
@@ -374,9 +366,8 @@ pub fn main(keep_memory: fn()) -> ExitCode {
         Command::Export(args) => export::export(&args, shipped),
         Command::Defects(args) => defects::defects(&args),
         Command::Serve(args) => serve::serve(&args),
-        Command::Broker(args) => serve::broker(&args),
-        Command::Controller(args) => serve::controller(&args),
         Command::Node(args) => serve::node(&args),
+        Command::ServeNode(args) => serve::serve_node(&args),
         Command::Cluster(args) => admin::cluster(&args),
         Command::Topics(args) => topics::topics(&args),
         Command::Transactions(args) => transactions::transactions(&args),

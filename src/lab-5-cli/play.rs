@@ -8,8 +8,8 @@ use clap::Args;
 use faultline_apps::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 use faultline_scenario::{Shipped, Source};
 
-use super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 use super::{Exit, open_page, tell_mistakes, tell_new_name};
+use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// Break a running cluster with the mouse, and see what becomes of its records.
 ///

@@ -53,7 +53,7 @@ use super::recorder::Recorder;
 use super::run::{Facts, Programs, blank_state, run_in_thread, supervise};
 use super::testbed::{Boot, Testbed};
 
-/// What `faultline node` prints when it begins its work.
+/// What `faultline serve-node` prints when it begins its work.
 pub const NODE_STARTED: &str = "the node has started";
 
 /// How often somebody looks at the disks and the processes. Conditions hold so much later at most.

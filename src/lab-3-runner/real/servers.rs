@@ -27,7 +27,7 @@ use super::network::Network;
 pub enum Software {
     /// Apache Kafka: the folder with its jars, and its version.
     Kafka { libs: PathBuf, version: String },
-    /// `faultline node`: this program.
+    /// `faultline serve-node`: this program.
     Faultline(PathBuf),
 }
 
@@ -239,7 +239,7 @@ impl Servers {
             }
             Software::Faultline(program) => {
                 let mut command = Command::new(program);
-                command.arg("node").args([&properties, &hosts]);
+                command.arg("serve-node").args([&properties, &hosts]);
                 command
             }
         };

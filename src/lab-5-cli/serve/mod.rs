@@ -1,42 +1,22 @@
-//! `faultline serve`: the same brokers on real sockets and a real directory.
+//! The arguments, signals and output of `faultline serve` and `faultline node`. The server is in `faultline-serve`.
 
-mod alone;
-mod cluster;
-mod control;
-mod intake;
-mod layout;
-mod network;
-mod node;
-mod page;
 mod process;
-mod readiness;
-mod schedule;
-mod server;
-mod verdict;
 
 use std::path::PathBuf;
 use std::pin::pin;
-use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use clap::Args;
-use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
-use faultline_config::reference::SEGMENT_BYTES_MIN;
-use faultline_config::{BrokerConfig, MetadataVersion};
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use faultline_runner::real::NODE_STARTED;
+use faultline_scenario::ScenarioError;
+use faultline_serve::control::{self, NodeName};
+pub(super) use faultline_serve::host_port;
+use faultline_serve::{Ending, Options, Settings};
 use faultline_world::HostPort;
 use futures_util::future::{Either, select};
-use tokio::runtime::Runtime;
-use tokio::time::Instant;
+use tokio::sync::oneshot;
 
-pub use self::alone::{AloneArgs, node};
-use self::cluster::Cluster;
-use self::control::{Control, NodeName, Order};
-pub use self::control::{NodeArgs, broker, controller, node_help};
-use self::layout::Layout;
-use self::network::Network;
-use self::page::Page;
-use self::schedule::Schedule;
-pub use self::server::Server;
 use super::{Exit, complain, print, tell_mistakes};
 
 /// Serve real Kafka clients on this machine: the brokers that are simulated elsewhere, on real sockets and files.
@@ -45,248 +25,191 @@ use super::{Exit, complain, print, tell_mistakes};
     after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\nCtrl-C ends the server. It then prints what the brokers saw: how many records they acknowledged, wrote and sent,\nand how far groups have committed."
 )]
 pub struct ServeArgs {
-    /// How many brokers to run; they listen on consecutive ports [default: those of the directory, or 1]
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
-    pub brokers: Option<u16>,
-    /// How many controllers to run. The cluster works as long as more than half of them do. A directory keeps the number that
-    /// it began with, unless it has kraft.version=1: then further ones start as observers [default: those of the directory, or 1]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=5))]
-    pub controllers: Option<u16>,
+    /// How many brokers to run, at most 64; they listen on consecutive ports [default: those of the directory, or 1]
+    #[arg(long)]
+    brokers: Option<u16>,
+    /// How many controllers to run, at most 5. The cluster needs a majority of them. A directory keeps the number that it
+    /// began with, unless it has kraft.version=1: then further ones start as observers
+    /// [default: those of the directory, or 1]
+    #[arg(long, value_name = "N")]
+    controllers: Option<u16>,
     /// Run each controller in a broker (process.roles=broker,controller). They share a node id and a directory, and fail together.
     #[arg(long)]
-    pub combined: bool,
+    combined: bool,
     /// Where the first controller listens; the others have the next ports. With kraft.version=1 the metadata log gets these
     /// addresses [default: free ports]
     #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
-    pub controller_listen: Option<HostPort>,
+    controller_listen: Option<HostPort>,
     /// Where the first broker listens. Clients must be able to reach this very address: it is what brokers advertise.
     /// Port 0 is any free one, for each broker.
     #[arg(
         long, value_name = "HOST:PORT", value_parser = host_port,
         default_value = "127.0.0.1:9092", default_value_if("temporary", "true", "127.0.0.1:0"),
     )]
-    pub listen: HostPort,
+    listen: HostPort,
     /// Where logs are kept, in Kafka's file layout. Made if it does not exist; what is there is served again.
     /// It may also be the log directory of a stopped Apache Kafka, or contain those of all its nodes.
     #[arg(long, value_name = "DIR", default_value = "faultline-data")]
-    pub data_dir: PathBuf,
-    /// How many log directories each broker has (log.dirs), for `faultline cluster move-replica`. A broker keeps those that it
-    /// has already [default: those of the directory, or 1]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=16))]
-    pub log_dirs: Option<u16>,
+    data_dir: PathBuf,
+    /// How many log directories each broker has (log.dirs), at most 16. A broker keeps those that it already has
+    /// [default: those of the directory, or 1]
+    #[arg(long, value_name = "N")]
+    log_dirs: Option<u16>,
     /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are spread
     /// over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
     /// read in the rack of their client.rack.
     #[arg(long, value_name = "RACK,…", value_delimiter = ',', value_parser = rack)]
-    pub racks: Vec<String>,
+    racks: Vec<String>,
     /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given several times.
     /// Unless set here, offsets.topic.replication.factor and transaction.state.log.replication.factor are the number of
     /// brokers, at most 3, transaction.state.log.min.isr is 1 with fewer than 3 brokers, and
     /// group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka comes with.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
-    pub config: Vec<(String, String)>,
+    config: Vec<(String, String)>,
     /// Break brokers and controllers as the [[fault]] entries of this file say; `at` counts from the start of the server.
     /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: all
     /// faults, such as partition, delay, delay-message and drop-message. Disks: disk-full, disk-throttle,
     /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie.
     #[arg(long, value_name = "FILE")]
-    pub faults: Option<PathBuf>,
+    faults: Option<PathBuf>,
     /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the cluster [default: a free
     /// one; no page with --temporary]
     #[arg(long, value_name = "PORT")]
-    pub page: Option<u16>,
+    page: Option<u16>,
     /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and end when standard input
     /// closes, as it does when the program ends that started this one. Then the directory is deleted.
     #[arg(long, conflicts_with = "data_dir")]
-    pub temporary: bool,
+    temporary: bool,
 }
 
-fn rack(text: &str) -> Result<String, String> {
-    match text.trim() {
-        "" => Err("a rack needs a name".to_owned()),
-        name => Ok(name.to_owned()),
-    }
+/// Crash, stop, pause, isolate or start one broker or controller of a running `faultline serve`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline serve --brokers 3 --controllers 3 &
+  faultline node crash broker-2
+  faultline node start broker-2
+  faultline node isolate controller-1
+
+Exit codes:
+  0  done
+  1  the node does not exist, or its state does not allow the action
+  2  wrong usage
+  3  no server uses the directory")]
+pub struct NodeArgs {
+    /// What to do to the node.
+    #[arg(value_parser = PossibleValuesParser::new(
+        control::ACTIONS.map(|(_, name, help)| PossibleValue::new(name).help(help))
+    ))]
+    action: String,
+    /// The node, such as broker-2 or controller-1. A bare number means a broker. A controller also has Kafka's node id:
+    /// controller-3002 is the second of several.
+    node: NodeName,
+    /// The --data-dir of the server.
+    #[arg(long, value_name = "DIR", default_value = "faultline-data")]
+    data_dir: PathBuf,
 }
 
-fn property(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
-    let (key, value) = (key.trim().to_owned(), value.trim().to_owned());
-    BrokerConfig::default().set(&key, &value).map_err(|error| error.to_string())?;
-    // They become the `segment.bytes` of an internal topic, which the controller would refuse to create.
-    let is_of_topic = ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"].contains(&key.as_str());
-    if is_of_topic && value.parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
-        return Err(format!("`{key}` must be at least {SEGMENT_BYTES_MIN}"));
-    }
-    Ok((key, value))
+/// Run one broker or controller in this process, for `faultline run --on serve`.
+#[derive(Args, Clone, Debug)]
+pub struct ServeNodeArgs {
+    /// A file like Kafka's server.properties.
+    properties: PathBuf,
+    /// Addresses and names of all nodes, as in /etc/hosts.
+    hosts: PathBuf,
 }
 
-/// The brokers' configuration: Kafka's defaults but for what one machine cannot have or does not want.
-fn broker_config(args: &ServeArgs, layout: &Layout) -> BrokerConfig {
-    let mut config = BrokerConfig {
-        metadata_version: MetadataVersion::NEWEST,
-        allows_small_segments: false,
-        ..BrokerConfig::default()
-    };
-    if let Some(image) = &layout.image {
-        // With other numbers, coordinators would look for groups and transactions in the wrong partitions.
-        let (offsets, transactions) =
-            (&mut config.groups.offsets_topic_num_partitions, &mut config.transactions.topic_num_partitions);
-        for (topic, partitions) in [
-            (faultline_protocol::coordinators::OFFSETS_TOPIC, offsets),
-            (faultline_protocol::coordinators::TRANSACTION_TOPIC, transactions),
-        ] {
-            *partitions = image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
+fn rack(text: &str) -> anyhow::Result<String> {
+    Ok(text.trim().to_owned())
+}
+
+fn property(text: &str) -> anyhow::Result<(String, String)> {
+    let (key, value) = text.split_once('=').with_context(|| format!("expected KEY=VALUE, not `{text}`"))?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+impl ServeArgs {
+    fn settings(self) -> Settings {
+        let ServeArgs { brokers, controllers, combined, log_dirs, racks, config, faults, .. } = self;
+        let ServeArgs { listen, controller_listen, data_dir, page, temporary, .. } = self;
+        let options = Options { brokers, controllers, combined, log_dirs, racks, config, faults };
+        match temporary {
+            true => Settings { listen, controller_listen, page, ..Settings::temporary(options) },
+            false => {
+                Settings { options, listen, controller_listen, data_dir, page: page.or(Some(0)), is_temporary: false }
+            }
         }
     }
-    config.groups.offsets_topic_replication_factor = i16::try_from(layout.brokers.len()).unwrap_or(i16::MAX).min(3);
-    config.transactions.topic_replication_factor = config.groups.offsets_topic_replication_factor;
-    config.transactions.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
-    config.groups.initial_rebalance_delay = Duration::ZERO;
-    for (key, value) in &args.config {
-        config.set(key, value).expect("checked when it was parsed");
-    }
-    if let Some(image) = &layout.image {
-        // A formatted cluster has its features in the metadata. Those that are not there have level 0.
-        let level = |feature| image.features.get(feature).copied().unwrap_or(0);
-        config.group_version = level(GROUP_VERSION);
-        config.transactions.transaction_version = level(TRANSACTION_VERSION);
-        config.kraft_version = layout.is_dynamic().into();
-    }
-    config
 }
 
-pub(super) fn host_port(text: &str) -> Result<HostPort, String> {
-    let wrong = || format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`");
-    let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-    let port = port.parse::<u16>().map_err(|_| wrong())?;
-    if host.is_empty() {
-        return Err(wrong());
-    }
-    Ok(HostPort::new(host, port))
-}
-
-/// Runs until Ctrl-C or SIGTERM; brokers then shut down in an orderly way. The error is for the person who
-/// started it: an address in use, a directory that cannot be written.
+/// Runs a server until Ctrl-C or SIGTERM.
 pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
-    let schedule = match Schedule::load(args)? {
-        Ok(schedule) => schedule,
-        Err(error) => {
-            tell_mistakes(&error);
-            return Ok(Exit::Usage);
-        }
-    };
     process::log_to_stderr();
     process::end_on_panic();
-    if args.temporary {
-        return server::serve_temporarily(args, schedule);
-    }
-    let started = |_: &Cluster| eprintln!("data in {}; stop with Ctrl-C", args.data_dir.display());
-    runtime()?.block_on(async {
-        let Some(cluster) = run(args, schedule, started, stop_signal()).await? else { return Ok(Exit::Broken) };
-        eprintln!("stopping");
-        let end = async {
-            cluster.heal();
-            let verdict = cluster.verdict().await;
-            cluster.stop().await;
-            verdict
-        };
-        match select(pin!(end), pin!(stop_signal())).await {
-            Either::Left((verdict, _)) => {
-                print(&verdict)?;
-                Ok(Exit::AsExpected)
-            }
-            Either::Right(_) => {
-                complain("stopped at once; the logs are recovered at the next start");
-                Ok(Exit::Broken)
-            }
-        }
-    })
-}
-
-fn runtime() -> anyhow::Result<Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")
-}
-
-/// Runs a cluster until `stop`, and returns it. None if a node has ended by itself.
-async fn run(
-    args: &ServeArgs,
-    schedule: Schedule,
-    started: impl FnOnce(&Cluster),
-    stop: impl Future<Output = std::io::Result<()>>,
-) -> anyhow::Result<Option<Cluster>> {
-    let cluster = Cluster::start(args, Network::new(schedule.clients.clone()), process::raise_file_limit()).await;
-    let mut cluster = cluster.map_err(|error| match is_locked(&error) {
-        true => anyhow!(
-            "a server is already running in {}; stop it, or choose another directory with --data-dir",
-            args.data_dir.display()
-        ),
-        false => error,
-    })?;
-    let mut control = Control::listen(&args.data_dir);
-    let page = Page::new(&cluster, control.sender.clone());
-    let has_page = args.page.is_some() || !args.temporary;
-    let address = has_page.then(|| page.clone().serve(args.page.unwrap_or(0))).transpose()?;
-    let serve = async {
-        cluster.admit_clients().await;
-        if let Some(address) = address {
-            eprintln!("note: watch and break the cluster at {address}");
-        }
-        started(&cluster);
-        supervise(&mut cluster, &mut control, &page, schedule).await
+    let settings = args.clone().settings();
+    let ending = if settings.is_temporary {
+        // If nobody reads the addresses, standard input closes soon.
+        faultline_serve::serve(&settings, |addresses| drop(print(&format!("{addresses}\n"))), signal_or_end_of_input)
+    } else {
+        let started = |_: &str| eprintln!("data in {}; stop with Ctrl-C", settings.data_dir.display());
+        faultline_serve::serve(&settings, started, stop_signal)
     };
-    match select(pin!(stop), pin!(serve)).await {
-        Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
-        Either::Right((name, _)) => {
-            complain(&format!("{name} cannot continue, so the server stops"));
-            return Ok(None);
+    match ending {
+        Ok(ending) => report(ending),
+        Err(error) => {
+            tell_mistakes(&error.downcast::<ScenarioError>()?);
+            Ok(Exit::Usage)
         }
     }
-    Ok(Some(cluster))
 }
 
-/// What the supervisor waits for.
-enum News {
-    /// The node at this place has ended.
-    Ended(usize),
-    Order(Order),
-    /// The schedule may have something to do.
-    Due,
+pub fn serve_node(args: &ServeNodeArgs) -> anyhow::Result<Exit> {
+    process::log_to_stderr();
+    process::end_on_panic();
+    let started = || print(&format!("{NODE_STARTED}\n"));
+    report(faultline_serve::serve_node(&args.properties, &args.hosts, started, stop_signal())?)
 }
 
-/// Whether another process has locked the directory.
-fn is_locked(error: &anyhow::Error) -> bool {
-    let io_errors = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
-    io_errors.map(std::io::Error::kind).any(|kind| kind == std::io::ErrorKind::ResourceBusy)
-}
-
-/// Does what the schedule says and what operators ask for, until a node ends by itself: its name.
-async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, mut schedule: Schedule) -> NodeName {
-    let started = Instant::now();
-    loop {
-        page.show(cluster.nodes());
-        let is_over = schedule.is_over();
-        let due =
-            async { if is_over { std::future::pending().await } else { tokio::time::sleep(schedule::TICK).await } };
-        let (next, due) = (pin!(control.next()), pin!(due));
-        let asked = select(next, due);
-        let news = match select(pin!(cluster.next_end()), asked).await {
-            Either::Left((place, _)) => News::Ended(place),
-            Either::Right((Either::Left((order, _)), _)) => News::Order(order),
-            Either::Right((Either::Right(_), _)) => News::Due,
-        };
-        match news {
-            News::Ended(place) => {
-                if let Some(name) = cluster.see_off(place).await {
-                    return name;
-                }
-            }
-            News::Order(order) => cluster.obey(order).await,
-            News::Due => {
-                for order in schedule.advance(started.elapsed(), cluster) {
-                    cluster.obey(order).await;
-                }
-            }
+pub fn node(args: &NodeArgs) -> anyhow::Result<Exit> {
+    match control::request(&args.data_dir, &args.action, args.node) {
+        Ok(Ok(done)) => {
+            print(&format!("{done}\n"))?;
+            Ok(Exit::AsExpected)
         }
+        Ok(Err(reason)) => {
+            complain(&reason);
+            Ok(Exit::Unexpected)
+        }
+        Err(error) => {
+            complain(&format!("{}: no server responds there: {error}", args.data_dir.display()));
+            Ok(Exit::Broken)
+        }
+    }
+}
+
+fn report(ending: Ending) -> anyhow::Result<Exit> {
+    match ending {
+        Ending::Stopped { summary } => {
+            print(&summary)?;
+            Ok(Exit::AsExpected)
+        }
+        Ending::Aborted { reason } => {
+            complain(&reason);
+            Ok(Exit::Broken)
+        }
+    }
+}
+
+async fn signal_or_end_of_input() -> std::io::Result<()> {
+    let (closed, input) = oneshot::channel::<()>();
+    std::thread::spawn(move || {
+        // An error also ends the input.
+        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        drop(closed);
+    });
+    match select(pin!(stop_signal()), input).await {
+        Either::Left((signal, _)) => signal,
+        Either::Right(_) => Ok(()),
     }
 }
 
@@ -297,26 +220,4 @@ pub(super) async fn stop_signal() -> std::io::Result<()> {
     let terminate = pin!(terminate.recv());
     select(interrupt, terminate).await;
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::FromArgMatches as _;
-    use faultline_server::metadata::MetadataImage;
-
-    use super::*;
-
-    /// `kafka-storage format --release-version 3.9` writes no record for them.
-    #[test]
-    fn features_that_a_directory_lacks_have_level_0() {
-        let matches = ServeArgs::augment_args(clap::Command::new("serve")).get_matches_from(["serve", "--temporary"]);
-        let args = ServeArgs::from_arg_matches(&matches).unwrap();
-        let image = MetadataImage::default();
-        let levels = |layout: &Layout| {
-            [GROUP_VERSION, TRANSACTION_VERSION].map(|feature| image.level_of(feature, &broker_config(&args, layout)))
-        };
-        let new = Layout::of(&args).unwrap();
-        assert_eq!(levels(&new), [1, 2]);
-        assert_eq!(levels(&Layout { image: Some(MetadataImage::default()), ..new }), [0, 0]);
-    }
 }

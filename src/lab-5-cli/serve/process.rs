@@ -1,12 +1,7 @@
 //! What `faultline serve` asks of its operating system process: nothing in it dies unnoticed, and files do not run out
 //! early.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
 use super::super::{Exit, complain};
-
-/// Files that connections must leave free: enough for the 50 partitions of `__consumer_offsets`.
-const RESERVED_FILES: i32 = 200;
 
 /// Warnings and errors of brokers and controller go to stderr.
 pub fn log_to_stderr() {
@@ -27,16 +22,6 @@ pub fn end_on_panic() {
         complain("a bug in Faultline ended the server; please report the lines above");
         std::process::exit(Exit::Broken as i32);
     }));
-}
-
-/// Raises the soft limit of open files to the hard one, as a JVM does. Returns how many may be open before connections
-/// are refused.
-pub fn raise_file_limit() -> i32 {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let is_raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
-    let limit = if is_raised { maximum } else { current };
-    let limit = limit.and_then(|limit| i32::try_from(limit).ok()).unwrap_or(i32::MAX);
-    limit - RESERVED_FILES.min(limit / 4)
 }
 
 #[cfg(test)]

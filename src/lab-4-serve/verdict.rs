@@ -9,6 +9,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,15 +18,15 @@ use std::time::Duration;
 use faultline_protocol::observe::{
     ClientActivity, ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent,
 };
-use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_protocol::{BrokerId, Offset, TopicPartition, wire};
 use faultline_world::{ConnId, HostPort};
 use kafka_protocol::messages::{ListGroupsRequest, OffsetFetchRequest};
+use kafka_protocol::protocol::Request;
 
-use super::super::cluster::{Cluster as Client, Connection, Trouble};
-use super::super::pool::lock;
+use super::lock;
 
 /// How long the coordinators may take to tell what groups have committed.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 const WRITTEN_TWICE: &str = "More records were written than acknowledged, so some may be there twice.\n";
 
@@ -374,13 +376,14 @@ pub fn positions(brokers: &[HostPort]) -> Positions {
     positions
 }
 
-fn add_positions(broker: &HostPort, positions: &mut Positions) -> Result<(), Trouble> {
-    let client = Client::connect(&Connection::new(broker.clone(), PATIENCE))?;
-    for group in client.ask(None, &ListGroupsRequest::default(), 2)?.groups {
+fn add_positions(broker: &HostPort, positions: &mut Positions) -> anyhow::Result<()> {
+    let mut stream = TcpStream::connect((broker.host.as_str(), broker.port))?;
+    stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
+    for group in call(&mut stream, &ListGroupsRequest::default(), 2)?.groups {
         let name = group.group_id.to_string();
         let request = OffsetFetchRequest::default().with_group_id(group.group_id).with_topics(None);
         let offsets = positions.entry(name).or_default();
-        for topic in client.ask(None, &request, 5)?.topics {
+        for topic in call(&mut stream, &request, 5)?.topics {
             let committed = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
             offsets.extend(committed.map(|partition| {
                 (TopicPartition::new(&topic.name, partition.partition_index), partition.committed_offset)
@@ -388,6 +391,16 @@ fn add_positions(broker: &HostPort, positions: &mut Positions) -> Result<(), Tro
         }
     }
     Ok(())
+}
+
+fn call<R: Request>(stream: &mut TcpStream, request: &R, version: i16) -> anyhow::Result<R::Response> {
+    let frame = wire::encode_request(request, version, 0, &"faultline".into());
+    stream.write_all(&[&(frame.len() as u32).to_be_bytes(), &frame[..]].concat())?;
+    let mut length = [0; 4];
+    stream.read_exact(&mut length)?;
+    let mut response = vec![0; u32::from_be_bytes(length) as usize];
+    stream.read_exact(&mut response)?;
+    Ok(wire::decode_response::<R>(&response.into(), version)?)
 }
 
 #[cfg(test)]

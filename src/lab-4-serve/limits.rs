@@ -3,6 +3,10 @@
 use anyhow::ensure;
 use faultline_config::BrokerConfig;
 use faultline_world::real::RequestLimits;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Files that connections must leave free: enough for the 50 partitions of `__consumer_offsets`.
+const RESERVED_FILES: i32 = 200;
 
 /// Requests without records are no longer than this. In memory they take up to thirty times as much, and somebody has to
 /// work through them while others wait.
@@ -18,12 +22,23 @@ pub fn configured(config: &BrokerConfig) -> anyhow::Result<RequestLimits> {
 }
 
 /// For all brokers of a server together.
-pub fn of_brokers(config: &BrokerConfig, files_max: i32) -> anyhow::Result<RequestLimits> {
+pub fn of_brokers(config: &BrokerConfig) -> anyhow::Result<RequestLimits> {
     const PRODUCE: [u8; 2] = [0, 0];
+    let files_max = raise_file_limit();
     Ok(configured(config)?.limited(|first| if first == PRODUCE { usize::MAX } else { REQUEST_BYTES_MAX }, files_max))
 }
 
 /// For all controllers together. They need memory of their own, because a broker keeps a request while it forwards a copy.
 pub fn of_controllers() -> RequestLimits {
     RequestLimits::new(REQUEST_BYTES_MAX, 32 << 20)
+}
+
+/// Raises the soft limit of open files to the hard one, as a JVM does. Returns how many may be open before connections
+/// are refused.
+fn raise_file_limit() -> i32 {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let is_raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
+    let limit = if is_raised { maximum } else { current };
+    let limit = limit.and_then(|limit| i32::try_from(limit).ok()).unwrap_or(i32::MAX);
+    limit - RESERVED_FILES.min(limit / 4)
 }

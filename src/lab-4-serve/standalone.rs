@@ -10,30 +10,18 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use clap::Args;
 use faultline_broker::{Broker, BrokerOptions, CLUSTER_ID};
 use faultline_config::BrokerConfig;
 use faultline_controller::{Controller, ControllerConfig};
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::Observer;
-use faultline_runner::real::NODE_STARTED;
 use faultline_world::real::{Dial, RealEndpoint, RealWorld};
 use faultline_world::{HostPort, World};
 use futures_util::future::{Either, select};
 use tokio::net::TcpStream;
 
-use super::super::{Exit, complain, print};
 use super::node::Node;
-use super::{host_port, intake, process, runtime, stop_signal};
-
-/// Run one broker or controller in this process, for `faultline run --on serve`.
-#[derive(Args, Clone, Debug)]
-pub struct AloneArgs {
-    /// As Kafka's server.properties.
-    properties: PathBuf,
-    /// Addresses and names of all nodes, as in /etc/hosts.
-    hosts: PathBuf,
-}
+use super::{Ending, host_port, limits, runtime};
 
 /// What the two files say.
 struct Setup {
@@ -51,29 +39,33 @@ struct Setup {
     dial: Dial,
 }
 
-pub fn node(args: &AloneArgs) -> anyhow::Result<Exit> {
-    process::log_to_stderr();
-    process::end_on_panic();
-    let hosts = fs::read_to_string(&args.hosts).with_context(|| args.hosts.display().to_string())?;
-    let properties = fs::read_to_string(&args.properties).with_context(|| args.properties.display().to_string())?;
-    let setup = Setup::read(&properties, &hosts).with_context(|| args.properties.display().to_string())?;
+/// Runs one node until `stop` resolves, and calls `started` when the node has opened its logs.
+///
+/// `properties` is a file like Kafka's `server.properties`, and `hosts` lists all nodes in the format of `/etc/hosts`.
+pub fn serve_node(
+    properties: &Path,
+    hosts: &Path,
+    started: impl FnOnce() -> std::io::Result<()>,
+    stop: impl Future<Output = std::io::Result<()>>,
+) -> anyhow::Result<Ending> {
+    let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
+    let setup = Setup::read(&read(properties)?, &read(hosts)?).with_context(|| properties.display().to_string())?;
     runtime()?.block_on(async {
         let name = setup.advertised.host.clone();
         let mut node = match setup.is_controller {
             true => Node::start(&name, async move || setup.open_controller().await).await?,
             false => Node::start(&name, async move || setup.open_broker().await).await?,
         };
-        print(&format!("{NODE_STARTED}\n"))?;
+        started()?;
         {
             let ended = pin!(poll_fn(|context| node.poll_ended(context)));
-            if let Either::Left(_) = select(ended, pin!(stop_signal())).await {
-                complain(&format!("{name} cannot continue"));
-                return Ok(Exit::Broken);
+            if let Either::Left(_) = select(ended, pin!(stop)).await {
+                return Ok(Ending::Aborted { reason: format!("{name} cannot continue") });
             }
         }
         node.terminate();
         node.ended().await;
-        Ok(Exit::AsExpected)
+        Ok(Ending::Stopped { summary: String::new() })
     })
 }
 
@@ -107,7 +99,7 @@ impl Setup {
     }
 
     async fn endpoint(&self) -> anyhow::Result<RealEndpoint> {
-        let endpoint = RealEndpoint::bind(&self.listen, intake::configured(&self.config)?).await;
+        let endpoint = RealEndpoint::bind(&self.listen, limits::configured(&self.config)?).await;
         Ok(endpoint.with_context(|| format!("cannot listen on {}", self.listen))?.dialing(self.dial.clone()))
     }
 
@@ -128,7 +120,7 @@ impl Setup {
             log_dir: self.log_dirs[0].clone(),
             are_brokers_dead: false,
         };
-        Ok((Controller::open(world, config, nobody()).context("the controller does not start")?, net))
+        Ok((Controller::open(world, config, no_observer()).context("the controller does not start")?, net))
     }
 
     async fn open_broker(self) -> anyhow::Result<(Broker, RealEndpoint)> {
@@ -142,18 +134,18 @@ impl Setup {
             log_dirs: self.log_dirs,
             rack: self.rack,
         };
-        Ok((Broker::open(world, options, nobody()).context("the broker does not start")?, net))
+        Ok((Broker::open(world, options, no_observer()).context("the broker does not start")?, net))
     }
 }
 
 /// `PLAINTEXT://broker-1:9092`, or without the name of a listener.
 fn address_of(text: &str) -> anyhow::Result<HostPort> {
     let address = text.split_once("://").map_or(text, |(_, address)| address);
-    host_port(address).map_err(anyhow::Error::msg)
+    host_port(address)
 }
 
 /// Listens to nothing that a process states about itself.
-fn nobody() -> Observer {
+fn no_observer() -> Observer {
     std::rc::Rc::new(|_, _, _| {})
 }
 

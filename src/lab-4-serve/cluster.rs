@@ -18,17 +18,18 @@ use faultline_server::metadata::MetadataImage;
 use faultline_world::real::{FaultyDisk, RealEndpoint, RealWorld, RequestLimits};
 use faultline_world::{HostPort, World};
 
-use super::super::complain;
-use super::control::{NodeName, Order, Reply, Verb};
+use super::complain;
+use super::control::{Command, NodeAction, NodeName, Reply};
 use super::layout::{Layout, path_of};
+use super::limits;
 use super::network::{CLIENTS, Network, NetworkFaults};
 use super::node::Node;
+use super::options::{Settings, broker_config};
 use super::readiness::Readiness;
 use super::verdict::{self, Ledger};
-use super::{ServeArgs, intake};
 
 /// How long clients wait for a broker that does not start.
-const START_MAX: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Cluster {
     /// The controllers come first, because brokers need them.
@@ -61,24 +62,24 @@ struct Member {
     id: BrokerId,
     /// Its name in the network. The controller of a combined node has that of its broker.
     machine: NodeName,
-    medium: Arc<FaultyDisk>,
+    disk: Arc<FaultyDisk>,
     network: Arc<Network>,
     ledger: Ledger,
     role: Role,
     node: Option<Node>,
     /// The node while its machine has no power. It is frozen, because such a machine does not close its connections.
-    dark: Option<Node>,
-    stop: Option<OrderlyStop>,
+    unpowered: Option<Node>,
+    stop: Option<Shutdown>,
 }
 
 #[derive(Clone)]
 enum Role {
-    Controller { config: ControllerConfig, intake: RequestLimits, elected: Elected },
-    Broker { options: BrokerOptions, intake: RequestLimits, readiness: Readiness, is_quiet: bool },
+    Controller { config: ControllerConfig, limits: RequestLimits, elected: Elected },
+    Broker { options: BrokerOptions, limits: RequestLimits, readiness: Readiness, is_quiet: bool },
 }
 
-/// A stop that is under way. It takes a while, and other orders are served meanwhile.
-struct OrderlyStop {
+/// A stop that is under way. It takes a while, and other commands are served meanwhile.
+struct Shutdown {
     reply: Reply,
     /// It is to start again afterwards.
     start: Option<Reply>,
@@ -86,11 +87,11 @@ struct OrderlyStop {
 
 impl Cluster {
     /// Starts everything. Clients wait for [`Cluster::admit_clients`]. The error names what cannot be had: a port, a directory.
-    pub async fn start(args: &ServeArgs, network: Arc<Network>, files_max: i32) -> anyhow::Result<Cluster> {
-        let layout = Layout::of(args)?;
-        let (config, root) = (super::broker_config(args, &layout), &args.data_dir);
+    pub async fn start(settings: &Settings, network: Arc<Network>) -> anyhow::Result<Cluster> {
+        let layout = Layout::of(settings)?;
+        let (config, root) = (broker_config(&settings.options, &layout), &settings.data_dir);
         let version = layout.image.as_ref().map_or(config.metadata_version, MetadataImage::metadata_version);
-        if args.log_dirs > Some(1) && version < MetadataVersion::DIRECTORIES {
+        if settings.options.log_dirs > Some(1) && version < MetadataVersion::DIRECTORIES {
             bail!("several --log-dirs need metadata.version 3.7-IV2 or later");
         }
         let lock = |(_, name): (_, &String)| {
@@ -98,7 +99,7 @@ impl Cluster {
             RealWorld::new(path.clone()).and_then(RealWorld::lock).with_context(|| path.display().to_string())
         };
         let locks = layout.directories().map(lock).collect::<anyhow::Result<_>>()?;
-        let (of_brokers, of_controllers) = (intake::of_brokers(&config, files_max)?, intake::of_controllers());
+        let (of_brokers, of_controllers) = (limits::of_brokers(&config)?, limits::of_controllers());
         network.faults(|faults| faults.holds_clients = true);
         let mut cluster = Cluster {
             members: Vec::new(),
@@ -108,7 +109,7 @@ impl Cluster {
             readiness: Readiness::of(layout.brokers.keys().copied()),
             _locks: locks,
         };
-        let first = args.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
+        let first = settings.controller_listen.clone().unwrap_or(HostPort::new("127.0.0.1", 0));
         let controllers: Vec<_> =
             layout.controllers.keys().copied().zip(addresses(&first, layout.controllers.len())?).collect();
         let configure = |(id, log_dir): (&BrokerId, &String)| ControllerConfig {
@@ -123,11 +124,11 @@ impl Cluster {
             format_cluster(root, &configs)?;
         }
         for (number, config) in (1..).zip(configs) {
-            let (intake, elected) = (of_controllers.clone(), cluster.elected.clone());
-            let (id, role) = (config.node_id, Role::Controller { config, intake, elected });
-            cluster.add(NodeName::Controller(number), id, (root, &layout), role).await?;
+            let (limits, elected) = (of_controllers.clone(), cluster.elected.clone());
+            let (id, role) = (config.node_id, Role::Controller { config, limits, elected });
+            cluster.add(NodeName::Controller(number), id, root, &layout, role).await?;
         }
-        let listens = addresses(&args.listen, layout.brokers.len())?;
+        let listens = addresses(&settings.listen, layout.brokers.len())?;
         for (index, ((id, log_dirs), listen)) in layout.brokers.clone().into_iter().zip(listens).enumerate() {
             let known_rack = || layout.image.as_ref()?.brokers.get(&id)?.rack.clone();
             let options = BrokerOptions {
@@ -137,19 +138,22 @@ impl Cluster {
                 controllers: controllers.clone(),
                 config: config.clone(),
                 log_dirs,
-                rack: args.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
+                rack: settings.options.racks.iter().cycle().nth(index).cloned().or_else(known_rack),
             };
-            let (intake, readiness) = (of_brokers.clone(), cluster.readiness.clone());
-            let role = Role::Broker { options, intake, readiness, is_quiet: args.temporary };
-            cluster.add(NodeName::Broker(id.0), id, (root, &layout), role).await?;
+            let (limits, readiness) = (of_brokers.clone(), cluster.readiness.clone());
+            let role = Role::Broker { options, limits, readiness, is_quiet: settings.is_temporary };
+            cluster.add(NodeName::Broker(id.0), id, root, &layout, role).await?;
         }
         Ok(cluster)
     }
 
     /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a leader.
     pub async fn admit_clients(&self) {
-        if tokio::time::timeout(START_MAX, self.readiness.complete()).await.is_err() {
-            eprintln!("note: not all brokers are ready after {} s; the others serve clients now", START_MAX.as_secs());
+        if tokio::time::timeout(START_TIMEOUT, self.readiness.complete()).await.is_err() {
+            eprintln!(
+                "note: not all brokers are ready after {} s; the others serve clients now",
+                START_TIMEOUT.as_secs()
+            );
         }
         self.network.faults(|faults| faults.holds_clients = false);
     }
@@ -164,29 +168,30 @@ impl Cluster {
         &mut self,
         name: NodeName,
         id: BrokerId,
-        (root, layout): (&Path, &Layout),
+        root: &Path,
+        layout: &Layout,
         role: Role,
     ) -> anyhow::Result<()> {
         let machine = if layout.brokers.contains_key(&id) { NodeName::Broker(id.0) } else { name };
         let names = layout.brokers.get(&id).into_iter().flatten().chain(layout.controllers.get(&id));
-        let medium = match self.members.iter().find(|member| member.id == id) {
-            Some(controller) => controller.medium.clone(),
+        let disk = match self.members.iter().find(|member| member.id == id) {
+            Some(controller) => controller.disk.clone(),
             None => FaultyDisk::new(root.to_owned(), names.map(|name| path_of(root, name)).collect()),
         };
         let (network, ledger) = (self.network.clone(), self.ledger.clone());
         let mut member =
-            Member { name, id, machine, medium, network, ledger, role, node: None, dark: None, stop: None };
+            Member { name, id, machine, disk, network, ledger, role, node: None, unpowered: None, stop: None };
         member.start().await?;
         self.members.push(member);
         Ok(())
     }
 
-    /// Returns when a node has ended: its place, for [`Cluster::see_off`].
+    /// Returns when a node has ended: its index, for [`Cluster::on_node_ended`].
     pub async fn next_end(&mut self) -> usize {
         poll_fn(|context| {
-            for (place, member) in self.members.iter_mut().enumerate() {
+            for (index, member) in self.members.iter_mut().enumerate() {
                 if member.node.as_mut().is_some_and(|node| node.poll_ended(context).is_ready()) {
-                    return Poll::Ready(place);
+                    return Poll::Ready(index);
                 }
             }
             Poll::Pending
@@ -195,11 +200,11 @@ impl Cluster {
     }
 
     /// Takes leave of a node that has ended. Returns its name if nobody wanted that.
-    pub async fn see_off(&mut self, place: usize) -> Option<NodeName> {
-        let member = &mut self.members[place];
+    pub async fn on_node_ended(&mut self, index: usize) -> Option<NodeName> {
+        let member = &mut self.members[index];
         member.node = None;
         let (name, id) = (member.name, member.id);
-        if member.stop.is_none() && member.medium.has_failed() {
+        if member.stop.is_none() && member.disk.has_failed() {
             eprintln!("{name} stopped because its disk failed");
             for node in self.members.iter_mut().filter(|other| other.id == id).filter_map(|other| other.node.take()) {
                 node.kill().await;
@@ -220,11 +225,11 @@ impl Cluster {
     }
 
     /// Does to a node what somebody wants.
-    pub async fn obey(&mut self, Order { verb, node, reply }: Order) {
+    pub async fn execute(&mut self, Command { action, node, reply }: Command) {
         match self.members.iter().find(|member| member.is_called(node)).map(|member| member.id) {
             Some(id) => {
                 let (member, controller) = self.node(id);
-                member.obey(verb, reply).await;
+                member.execute(action, reply).await;
                 if let Some(controller) = controller {
                     controller.follow(member).await;
                 }
@@ -235,7 +240,7 @@ impl Cluster {
                     NodeName::Controller(_) => matches!(member.name, NodeName::Controller(_)),
                 };
                 let count = self.members.iter().filter(is_alike).count();
-                tell(reply, Err(anyhow!("there is no {node}: this server has {count}, from 1 on")));
+                respond(reply, Err(anyhow!("there is no {node}: this server has {count}, from 1 on")));
             }
         }
     }
@@ -250,8 +255,8 @@ impl Cluster {
         active.filter(|member| member.node.is_some()).map(|member| member.name)
     }
 
-    pub fn medium(&self, node: &str) -> Option<Arc<FaultyDisk>> {
-        self.members.iter().find(|member| member.name.to_string() == node).map(|member| member.medium.clone())
+    pub fn disk(&self, node: &str) -> Option<Arc<FaultyDisk>> {
+        self.members.iter().find(|member| member.name.to_string() == node).map(|member| member.disk.clone())
     }
 
     /// The machines of these nodes and clients, each once.
@@ -265,6 +270,11 @@ impl Cluster {
         names.into_iter().map(machine).collect::<indexmap::IndexSet<_>>().into_iter().collect()
     }
 
+    /// The names of all nodes of a role, which is `broker` or `controller`.
+    pub fn names(&self, role: &str) -> Vec<String> {
+        self.members.iter().map(|member| member.name.to_string()).filter(|name| name.starts_with(role)).collect()
+    }
+
     pub fn nodes(&self) -> Vec<NodeStatus> {
         self.members.iter().map(Member::status).collect()
     }
@@ -272,7 +282,7 @@ impl Cluster {
     /// Ends all faults of the network and the disks.
     pub fn heal(&self) {
         self.network.faults(|faults| *faults = NetworkFaults::default());
-        self.members.iter().for_each(|member| member.medium.end_all());
+        self.members.iter().for_each(|member| member.disk.end_all());
     }
 
     fn controllers(&self) -> &[Member] {
@@ -295,7 +305,7 @@ impl Cluster {
 
     /// Ends everything at once.
     pub async fn kill(self) {
-        for node in self.members.into_iter().rev().filter_map(|member| member.node.or(member.dark)) {
+        for node in self.members.into_iter().rev().filter_map(|member| member.node.or(member.unpowered)) {
             node.kill().await;
         }
     }
@@ -360,7 +370,7 @@ impl Member {
             Some(_) if self.stop.is_some() => "stopping",
             Some(node) if node.is_paused() => "paused",
             Some(_) => "running",
-            None if self.dark.is_some() => "no power",
+            None if self.unpowered.is_some() => "no power",
             None => "down",
         };
         let name = self.name.to_string();
@@ -369,29 +379,28 @@ impl Member {
     }
 
     async fn restore_power(&mut self) -> std::io::Result<()> {
-        let Some(node) = self.dark.take() else { return Ok(()) };
+        let Some(node) = self.unpowered.take() else { return Ok(()) };
         node.kill().await;
-        self.medium.lose_power()
+        self.disk.lose_power()
     }
 
     async fn start(&mut self) -> anyhow::Result<()> {
         self.restore_power().await?;
-        let (name, medium, ledger, network) =
-            (self.name, self.medium.clone(), self.ledger.clone(), self.network.clone());
+        let (name, disk, ledger, network) = (self.name, self.disk.clone(), self.ledger.clone(), self.network.clone());
         let machine = self.machine.to_string();
         self.node = Some(match self.role.clone() {
-            Role::Controller { config, intake, elected } => {
+            Role::Controller { config, limits, elected } => {
                 let open = async move || {
                     let (process, net) =
-                        open_controller(&medium, config, intake, election_observer(name, elected, ledger.clone()))
+                        open_controller(&disk, config, limits, election_observer(name, elected, ledger.clone()))
                             .await?;
                     Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
             }
-            Role::Broker { options, intake, readiness, .. } => {
+            Role::Broker { options, limits, readiness, .. } => {
                 let open = async move || {
-                    let (process, net) = open_broker(&medium, options, intake, readiness, ledger.clone()).await?;
+                    let (process, net) = open_broker(&disk, options, limits, readiness, ledger.clone()).await?;
                     Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
@@ -407,16 +416,16 @@ impl Member {
     }
 
     /// An orderly stop takes a while, so its outcome is reported later.
-    async fn obey(&mut self, verb: Verb, reply: Reply) {
-        match (verb, &mut self.node, &mut self.stop) {
-            (Verb::Stop, Some(node), None) => {
+    async fn execute(&mut self, action: NodeAction, reply: Reply) {
+        match (action, &mut self.node, &mut self.stop) {
+            (NodeAction::Stop, Some(node), None) => {
                 node.terminate();
-                self.stop = Some(OrderlyStop { reply, start: None });
+                self.stop = Some(Shutdown { reply, start: None });
             }
-            (Verb::Start, _, Some(OrderlyStop { start: start @ None, .. })) => *start = Some(reply),
+            (NodeAction::Start, _, Some(Shutdown { start: start @ None, .. })) => *start = Some(reply),
             _ => {
-                let outcome = self.apply(verb).await;
-                tell(reply, outcome.map(|done| format!("{} {done}", self.name)));
+                let outcome = self.apply(action).await;
+                respond(reply, outcome.map(|done| format!("{} {done}", self.name)));
                 if let Some(stop) = self.stop.take_if(|_| self.node.is_none()) {
                     self.finish(stop, "crashed before it had stopped").await;
                 }
@@ -425,42 +434,42 @@ impl Member {
     }
 
     /// Returns what happened to the node.
-    async fn apply(&mut self, verb: Verb) -> anyhow::Result<&'static str> {
+    async fn apply(&mut self, action: NodeAction) -> anyhow::Result<&'static str> {
         let name = self.name.to_string();
         let mend = |faults: &mut NetworkFaults| {
             faults.isolated.remove(&name)
                 | faults.slow.remove(&name)
-                | faults.mend(|link| link.0 == name || link.1 == name)
+                | faults.heal(|link| link.0 == name || link.1 == name)
         };
-        let is_mended = verb == Verb::Resume && self.network.faults(mend);
-        match (verb, &mut self.node) {
-            (Verb::Resume | Verb::Thaw, Some(node)) if node.is_paused() => node.resume(),
-            (Verb::Resume, _) if is_mended => {}
-            (Verb::Start, None) => self.start().await?,
-            (Verb::PowerLoss, None) if self.dark.is_none() => self.medium.lose_power()?,
+        let is_mended = action == NodeAction::Resume && self.network.faults(mend);
+        match (action, &mut self.node) {
+            (NodeAction::Resume | NodeAction::Unpause, Some(node)) if node.is_paused() => node.resume(),
+            (NodeAction::Resume, _) if is_mended => {}
+            (NodeAction::Start, None) => self.start().await?,
+            (NodeAction::PowerLoss, None) if self.unpowered.is_none() => self.disk.lose_power()?,
             (_, None) => bail!("{name} is not running"),
-            (Verb::Crash, node) => node.take().expect("it runs").kill().await,
-            (Verb::PowerLoss, Some(node)) => {
+            (NodeAction::Crash, node) => node.take().expect("it runs").kill().await,
+            (NodeAction::PowerLoss, Some(node)) => {
                 node.pause();
-                self.dark = self.node.take();
+                self.unpowered = self.node.take();
             }
             _ if self.stop.is_some() => bail!("{name} is stopping"),
-            (Verb::Start | Verb::Stop, _) => bail!("{name} is running"),
-            (Verb::Pause, Some(node)) if node.is_paused() => bail!("{name} is paused already"),
-            (Verb::Pause, Some(node)) => node.pause(),
-            (Verb::Isolate, _) => self.network.faults(|faults| faults.isolated.extend([name])),
-            (Verb::Slow, _) => self.network.faults(|faults| faults.slow.extend([name])),
-            (Verb::Resume | Verb::Thaw, _) => bail!("{name} is neither paused nor isolated"),
+            (NodeAction::Start | NodeAction::Stop, _) => bail!("{name} is running"),
+            (NodeAction::Pause, Some(node)) if node.is_paused() => bail!("{name} is paused already"),
+            (NodeAction::Pause, Some(node)) => node.pause(),
+            (NodeAction::Isolate, _) => self.network.faults(|faults| faults.isolated.extend([name])),
+            (NodeAction::Slow, _) => self.network.faults(|faults| faults.slow.extend([name])),
+            (NodeAction::Resume | NodeAction::Unpause, _) => bail!("{name} is neither paused nor isolated"),
         }
-        Ok(match verb {
-            Verb::Crash => "crashed",
-            Verb::PowerLoss => "lost power",
-            Verb::Stop => "stopped",
-            Verb::Start => "started",
-            Verb::Pause => "paused",
-            Verb::Isolate => "isolated",
-            Verb::Slow => "slowed down",
-            Verb::Resume | Verb::Thaw => "resumed",
+        Ok(match action {
+            NodeAction::Crash => "crashed",
+            NodeAction::PowerLoss => "lost power",
+            NodeAction::Stop => "stopped",
+            NodeAction::Start => "started",
+            NodeAction::Pause => "paused",
+            NodeAction::Isolate => "isolated",
+            NodeAction::Slow => "slowed down",
+            NodeAction::Resume | NodeAction::Unpause => "resumed",
         })
     }
 
@@ -487,30 +496,30 @@ impl Member {
     }
 
     /// An orderly stop is over.
-    async fn finish(&mut self, stop: OrderlyStop, done: &str) {
+    async fn finish(&mut self, stop: Shutdown, done: &str) {
         let name = self.name;
-        tell(stop.reply, Ok(format!("{name} {done}")));
+        respond(stop.reply, Ok(format!("{name} {done}")));
         if let Some(reply) = stop.start {
             let outcome = self.start().await;
-            tell(reply, outcome.map(|()| format!("{name} started")));
+            respond(reply, outcome.map(|()| format!("{name} started")));
         }
     }
 }
 
 /// The sender of the order may be gone.
-fn tell(reply: Reply, outcome: anyhow::Result<String>) {
+fn respond(reply: Reply, outcome: anyhow::Result<String>) {
     let _ = reply.send(outcome);
 }
 
 async fn open_controller(
-    medium: &Arc<FaultyDisk>,
+    disk: &Arc<FaultyDisk>,
     config: ControllerConfig,
-    intake: RequestLimits,
+    limits: RequestLimits,
     observer: Observer,
 ) -> anyhow::Result<(Controller, RealEndpoint)> {
-    let world = open_world(medium, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
-    let dir = path_of(medium.root(), &config.log_dir);
-    let net = RealEndpoint::bind(&config.listen, intake).await;
+    let world = open_world(disk, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
+    let dir = path_of(disk.root(), &config.log_dir);
+    let net = RealEndpoint::bind(&config.listen, limits).await;
     let net = net.with_context(|| format!("a controller cannot listen on {}", config.listen))?;
     let controller = Controller::open(world, config, observer)
         .with_context(|| format!("{}: the controller does not start", dir.display()))?;
@@ -518,21 +527,21 @@ async fn open_controller(
 }
 
 async fn open_broker(
-    medium: &Arc<FaultyDisk>,
+    disk: &Arc<FaultyDisk>,
     options: BrokerOptions,
-    intake: RequestLimits,
+    limits: RequestLimits,
     readiness: Readiness,
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
-    let dir = path_of(medium.root(), &options.log_dirs[0]);
+    let dir = path_of(disk.root(), &options.log_dirs[0]);
     let has_run = std::fs::read_dir(&dir)
         .into_iter()
         .flatten()
         .flatten()
         .any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
-    let world = open_world(medium, &options.cluster_id, options.id, &options.log_dirs)?;
+    let world = open_world(disk, &options.cluster_id, options.id, &options.log_dirs)?;
     let listen = &options.listen;
-    let net = RealEndpoint::bind(listen, intake).await;
+    let net = RealEndpoint::bind(listen, limits).await;
     let net = net.with_context(|| format!("cannot listen on {listen}"))?;
     if has_run && !dir.join(".kafka_cleanshutdown").exists() {
         eprintln!("broker-{} was not stopped in an orderly way, and recovers its logs", options.id);
@@ -580,8 +589,8 @@ fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
 }
 
 /// Opens the data directory for a node, and formats those of its directories that are new.
-fn open_world(medium: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: &[String]) -> anyhow::Result<World> {
-    let (root, world) = (medium.root(), World::Real(RealWorld::on(medium.clone())?));
+fn open_world(disk: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: &[String]) -> anyhow::Result<World> {
+    let (root, world) = (disk.root(), World::Real(RealWorld::on(disk.clone())?));
     for name in log_dirs {
         let path = path_of(root, name);
         let formatted =

@@ -34,7 +34,7 @@ pub fn listen(port: u16) -> anyhow::Result<(TcpListener, String)> {
 
 /// Serves until the process ends.
 pub fn serve(listener: &TcpListener, handle: impl Fn(&HttpRequest) -> HttpResponse + Sync) {
-    let converse = &|mut connection: TcpStream| -> io::Result<()> {
+    let serve_connection = &|mut connection: TcpStream| -> io::Result<()> {
         connection.set_read_timeout(Some(Duration::from_secs(10)))?;
         let (status, kind, body) = respond(&connection, listener.local_addr()?.port(), &handle)?;
         write!(
@@ -47,7 +47,7 @@ pub fn serve(listener: &TcpListener, handle: impl Fn(&HttpRequest) -> HttpRespon
     std::thread::scope(|scope| {
         for connection in listener.incoming().flatten() {
             // A browser that went away is no error, and one that gets no thread tries again.
-            let _ = std::thread::Builder::new().spawn_scoped(scope, move || converse(connection));
+            let _ = std::thread::Builder::new().spawn_scoped(scope, move || serve_connection(connection));
         }
     });
 }

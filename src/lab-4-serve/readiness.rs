@@ -7,7 +7,7 @@ use faultline_protocol::{BrokerEpoch, BrokerId};
 use faultline_server::metadata::MetadataImage;
 use tokio::sync::Notify;
 
-const NO_PANIC: &str = "a panic ends the server";
+use super::lock;
 
 /// The unfenced brokers in the metadata of one broker.
 type View = BTreeMap<BrokerId, BrokerEpoch>;
@@ -28,13 +28,13 @@ impl Readiness {
     /// The broker has acted on this image.
     pub fn note(&self, broker: BrokerId, image: &MetadataImage) {
         let view = image.brokers.values().filter(|other| !other.fenced).map(|other| (other.id, other.epoch)).collect();
-        self.views.lock().expect(NO_PANIC).insert(broker, view);
+        lock(&self.views).insert(broker, view);
         self.changed.notify_one();
     }
 
     /// Returns when every broker knows all brokers as unfenced.
     pub async fn complete(&self) {
-        while !is_complete(&self.views.lock().expect(NO_PANIC)) {
+        while !is_complete(&lock(&self.views)) {
             self.changed.notified().await;
         }
     }

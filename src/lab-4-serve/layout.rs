@@ -14,7 +14,7 @@ use faultline_world::World;
 use faultline_world::real::RealWorld;
 use uuid::Uuid;
 
-use super::ServeArgs;
+use super::Settings;
 
 /// Directories are named from the data directory. A combined node is among both the controllers and the brokers.
 pub struct Layout {
@@ -34,19 +34,19 @@ struct Found {
 
 impl Layout {
     /// The nodes that are there, and those that the options add. It writes nothing.
-    pub fn of(args: &ServeArgs) -> anyhow::Result<Layout> {
+    pub fn of(settings: &Settings) -> anyhow::Result<Layout> {
         let mut layout = Layout {
             cluster_id: CLUSTER_ID.to_owned(),
             controllers: BTreeMap::new(),
             brokers: BTreeMap::new(),
             image: None,
         };
-        if !args.temporary && args.data_dir.is_dir() {
-            layout.read(args)?;
+        if !settings.is_temporary && settings.data_dir.is_dir() {
+            layout.read(settings)?;
         }
-        layout.add_controllers(args)?;
-        let wanted = args.brokers.map_or(layout.brokers.len().max(1), usize::from);
-        if args.combined && wanted < layout.controllers.len() {
+        layout.add_controllers(settings)?;
+        let wanted = settings.options.brokers.map_or(layout.brokers.len().max(1), usize::from);
+        if settings.options.combined && wanted < layout.controllers.len() {
             bail!("each combined controller needs a broker: add --brokers {}", layout.controllers.len());
         }
         while layout.brokers.len() < wanted {
@@ -54,11 +54,11 @@ impl Layout {
             layout.brokers.insert(id, vec![format!("broker-{id}")]);
         }
         layout.brokers = layout.brokers.into_iter().take(wanted).collect();
-        layout.add_log_dirs(args.log_dirs.map_or(1, usize::from));
+        layout.add_log_dirs(settings.options.log_dirs.map_or(1, usize::from));
         if layout.directories().any(|(_, name)| name == ".") && layout.directories().any(|(_, name)| name != ".") {
             bail!(
                 "{} belongs to a single node: put it into a directory of its own, and serve that",
-                args.data_dir.display()
+                settings.data_dir.display()
             );
         }
         Ok(layout)
@@ -74,8 +74,8 @@ impl Layout {
         self.image.as_ref().is_some_and(|image| image.voters.is_some())
     }
 
-    fn read(&mut self, args: &ServeArgs) -> anyhow::Result<()> {
-        let root = &args.data_dir;
+    fn read(&mut self, settings: &Settings) -> anyhow::Result<()> {
+        let root = &settings.data_dir;
         let disk = World::Real(RealWorld::new(root.clone())?).disk();
         let (mut nodes, mut voters) = (BTreeMap::<BrokerId, Vec<Found>>::new(), Vec::new());
         for name in candidates(root).with_context(|| root.display().to_string())? {
@@ -101,7 +101,7 @@ impl Layout {
             bail!("{} has metadata.version {level}, and only those of Kafka 3.3 to 4.4 are supported", root.display());
         }
         for (id, found) in nodes {
-            self.add_found(id, found, &voters, args.combined);
+            self.add_found(id, found, &voters, settings.options.combined);
         }
         // Without their disks, the others could elect a leader that lacks committed metadata.
         let missing: Vec<BrokerId> = voters.iter().copied().filter(|id| !self.controllers.contains_key(id)).collect();
@@ -138,17 +138,20 @@ impl Layout {
         }
     }
 
-    fn add_controllers(&mut self, args: &ServeArgs) -> anyhow::Result<()> {
+    fn add_controllers(&mut self, settings: &Settings) -> anyhow::Result<()> {
         let known = self.controllers.len();
-        let wanted = args.controllers.map_or(known.max(1), usize::from);
+        let wanted = settings.options.controllers.map_or(known.max(1), usize::from);
         // Other configured voters could elect a leader that lacks committed metadata.
         if known > wanted || known > 0 && known < wanted && !self.is_dynamic() {
-            bail!("{} began with another number of controllers: add --controllers {known}", args.data_dir.display());
+            bail!(
+                "{} began with another number of controllers: add --controllers {known}",
+                settings.data_dir.display()
+            );
         }
         for (id, name) in faultline_protocol::controller_nodes(wanted as u32).into_iter().skip(known) {
-            let free = self.free_id(if args.combined { 1 } else { id.0 });
+            let free = self.free_id(if settings.options.combined { 1 } else { id.0 });
             let name = if free == id { name } else { format!("node-{free}") };
-            self.brokers.extend(args.combined.then(|| (free, vec![name.clone()])));
+            self.brokers.extend(settings.options.combined.then(|| (free, vec![name.clone()])));
             self.controllers.insert(free, name);
         }
         Ok(())

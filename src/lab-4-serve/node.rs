@@ -13,9 +13,9 @@ use futures_util::future::{Either, select};
 use tokio::sync::{mpsc, oneshot};
 
 /// How long a node that has stopped may take to send its last responses.
-const LAST_RESPONSES: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-enum Order {
+enum Signal {
     /// Do nothing until the other end is gone.
     Freeze(blocking::Receiver<()>),
     Die,
@@ -24,7 +24,7 @@ enum Order {
 /// A running node. Dropping it kills it.
 pub struct Node {
     terminate: TerminateHandle,
-    orders: mpsc::UnboundedSender<Order>,
+    signals: mpsc::UnboundedSender<Signal>,
     /// While it is frozen: dropping it lets the node continue.
     thaw: Option<blocking::Sender<()>>,
     gone: oneshot::Receiver<()>,
@@ -36,16 +36,15 @@ impl Node {
         name: &str,
         open: impl AsyncFnOnce() -> anyhow::Result<(P, RealEndpoint)> + Send + 'static,
     ) -> anyhow::Result<Node> {
-        let (orders, to_obey) = mpsc::unbounded_channel();
+        let (signals, received) = mpsc::unbounded_channel();
         let (opened, is_open) = oneshot::channel();
-        let (lives, gone) = oneshot::channel();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.context("the runtime does not start")?;
+        let (alive, gone) = oneshot::channel();
+        let runtime = super::runtime()?;
         let run = move || {
             runtime.block_on(async {
                 let error = match open().await {
                     Ok((process, net)) => match opened.send(Ok(net.terminate_handle())) {
-                        Ok(()) => return live(process, net, to_obey).await,
+                        Ok(()) => return run_process(process, net, received).await,
                         Err(_) => return,
                     },
                     Err(error) => error,
@@ -55,11 +54,11 @@ impl Node {
             });
             // Sockets close, and nothing more is written.
             drop(runtime);
-            drop::<oneshot::Sender<()>>(lives);
+            drop::<oneshot::Sender<()>>(alive);
         };
         std::thread::Builder::new().name(name.to_owned()).spawn(run).context("no thread for it")?;
         let terminate = is_open.await.context("its thread has ended")??;
-        Ok(Node { terminate, orders, thaw: None, gone })
+        Ok(Node { terminate, signals, thaw: None, gone })
     }
 
     /// Asks for an orderly stop.
@@ -71,7 +70,7 @@ impl Node {
     /// Ends it at once, frozen or not.
     pub async fn kill(mut self) {
         // Not sent: it has ended by itself.
-        let _ = self.orders.send(Order::Die);
+        let _ = self.signals.send(Signal::Die);
         self.thaw = None;
         self.ended().await;
     }
@@ -90,7 +89,7 @@ impl Node {
     /// Freezes it, as SIGSTOP does.
     pub fn pause(&mut self) {
         let (thaw, until) = blocking::channel();
-        let _ = self.orders.send(Order::Freeze(until));
+        let _ = self.signals.send(Signal::Freeze(until));
         self.thaw = Some(thaw);
     }
 
@@ -104,20 +103,20 @@ impl Node {
     }
 }
 
-async fn live(mut process: impl Process, net: RealEndpoint, mut orders: mpsc::UnboundedReceiver<Order>) {
+async fn run_process(mut process: impl Process, net: RealEndpoint, mut signals: mpsc::UnboundedReceiver<Signal>) {
     let conversations = net.conversations();
     let mut net = Endpoint::Real(net);
     let killed = pin!(async {
-        while let Some(Order::Freeze(until)) = orders.recv().await {
+        while let Some(Signal::Freeze(until)) = signals.recv().await {
             // The whole thread stands still: no timer fires, no socket is read.
             let _ = until.recv();
         }
     });
-    // Orders come first: a node that is killed while it is frozen does nothing more.
+    // Signals come first: a node that is killed while it is frozen does nothing more.
     if let Either::Left(_) = select(killed, pin!(faultline_world::run(&mut process, &mut net))).await {
         return;
     }
     drop(net);
     conversations.close();
-    let _ = tokio::time::timeout(LAST_RESPONSES, conversations.wait()).await;
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, conversations.wait()).await;
 }

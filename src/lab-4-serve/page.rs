@@ -3,41 +3,41 @@
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, anyhow};
-use clap::ValueEnum;
 use faultline_world::sim::LinkConditions;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 
-use super::super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
-use super::super::pool::lock;
 use super::cluster::{Cluster, NodeStatus};
-use super::control::{Order, Verb};
+use super::control::{Command, NodeAction};
+use super::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
+use super::lock;
 use super::network::{CLIENTS, Network, SLOW};
 use super::verdict::{self, INTERNAL, Ledger};
 
 /// Stands for the page among the faults of the schedule.
-const BY_HAND: usize = usize::MAX;
+const MANUAL_FAULT: usize = usize::MAX;
 
 pub struct Page {
     addresses: String,
     nodes: Mutex<Vec<NodeStatus>>,
     ledger: Ledger,
     network: Arc<Network>,
-    orders: mpsc::UnboundedSender<Order>,
+    commands: mpsc::UnboundedSender<Command>,
 }
 
 /// A button was pressed for one node, or for the link between two machines.
 #[derive(Deserialize)]
 struct Click {
-    verb: String,
+    #[serde(rename = "verb")]
+    action: String,
     machines: Vec<String>,
 }
 
 impl Page {
-    pub fn new(cluster: &Cluster, orders: mpsc::UnboundedSender<Order>) -> Arc<Page> {
+    pub fn new(cluster: &Cluster, commands: mpsc::UnboundedSender<Command>) -> Arc<Page> {
         let (ledger, network) = (cluster.ledger.clone(), cluster.network.clone());
-        Arc::new(Page { addresses: cluster.addresses(), nodes: Mutex::new(cluster.nodes()), ledger, network, orders })
+        Arc::new(Page { addresses: cluster.addresses(), nodes: Mutex::new(cluster.nodes()), ledger, network, commands })
     }
 
     /// Serves it until the process ends. Returns its address.
@@ -53,8 +53,8 @@ impl Page {
 
     fn respond(&self, request: &HttpRequest) -> HttpResponse {
         const STYLE: &str = concat!(
-            include_str!("../../lab-3-report/templates/palette.css"),
-            include_str!("../../lab-4-apps/playground/play.css")
+            include_str!("../lab-3-report/templates/palette.css"),
+            include_str!("../lab-4-apps/playground/play.css")
         );
         match request.route() {
             ("GET", "/") => ("200 OK", HTML, include_str!("page.html").to_owned()),
@@ -73,8 +73,9 @@ impl Page {
     fn cluster(&self) -> Value {
         let partitions = self.ledger.partitions(|partition| !partition.topic.0.starts_with(INTERNAL));
         let network = self.network.faults(|faults| {
-            let impaired: Vec<_> = faults.impaired.keys().collect();
-            json!({ "isolated": faults.isolated, "slow": faults.slow, "cuts": faults.cuts, "impaired": impaired })
+            let (cuts, impaired) =
+                (Vec::from_iter(faults.links.cuts.keys()), Vec::from_iter(faults.links.conditions.keys()));
+            json!({ "isolated": faults.isolated, "slow": faults.slow, "cuts": cuts, "impaired": impaired })
         });
         json!({ "addresses": self.addresses, "nodes": *lock(&self.nodes), "network": network, "partitions": partitions })
     }
@@ -90,39 +91,44 @@ impl Page {
     }
 
     fn click(&self, body: &[u8]) -> anyhow::Result<String> {
-        let Click { verb, machines } = serde_json::from_slice(body)?;
-        let verb = Verb::from_str(&verb, false).map_err(|why| anyhow!(why))?;
+        let Click { action, machines } = serde_json::from_slice(body)?;
+        let action = action.parse()?;
         if let [one, other] = &machines[..] {
-            return self.change_link(verb, one, other);
+            return self.change_link(action, one, other);
         }
-        let node = machines.concat().parse().map_err(|()| anyhow!("there is no such node"))?;
+        let node = machines.concat().parse()?;
         let (reply, outcome) = oneshot::channel();
         // If this fails, so does the next line.
-        let _ = self.orders.send(Order { verb, node, reply });
+        let _ = self.commands.send(Command { action, node, reply });
         outcome.blocking_recv().context("the server is stopping")?
     }
 
-    fn change_link(&self, verb: Verb, one: &str, other: &str) -> anyhow::Result<String> {
+    fn change_link(&self, action: NodeAction, one: &str, other: &str) -> anyhow::Result<String> {
         let ends: Vec<String> = if one == CLIENTS { self.network.clients().collect() } else { vec![one.to_owned()] };
         let links: Vec<_> =
             ends.into_iter().flat_map(|end| [(end.clone(), other.to_owned()), (other.to_owned(), end)]).collect();
-        let done = self.network.faults(|faults| match verb {
-            Verb::Isolate => {
-                faults.cuts.extend(links);
+        let done = self.network.faults(|faults| match action {
+            NodeAction::Isolate => {
+                for link in &links {
+                    faults.links.cut(link);
+                }
                 Ok("is cut")
             }
-            Verb::Slow => {
+            NodeAction::Slow => {
                 let slow = LinkConditions { delay: SLOW, ..LinkConditions::default() };
-                links.iter().for_each(|link| faults.impair(link, BY_HAND, Some(slow)));
+                links.iter().for_each(|link| faults.impair(link, MANUAL_FAULT, Some(slow)));
                 Ok("is slow")
             }
-            Verb::Resume => {
-                faults.mend(|link| links.contains(link));
+            NodeAction::Resume => {
+                faults.heal(|link| links.contains(link));
                 Ok("works again")
             }
-            Verb::Crash | Verb::PowerLoss | Verb::Stop | Verb::Start | Verb::Pause | Verb::Thaw => {
-                Err(anyhow!("this is for nodes only"))
-            }
+            NodeAction::Crash
+            | NodeAction::PowerLoss
+            | NodeAction::Stop
+            | NodeAction::Start
+            | NodeAction::Pause
+            | NodeAction::Unpause => Err(anyhow!("this is for nodes only")),
         })?;
         Ok(format!("the connection between {one} and {other} {done}"))
     }

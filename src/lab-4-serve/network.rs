@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicI16, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use faultline_runner::nemesis::LinkFaults;
 use faultline_scenario::Link;
 use faultline_world::ConnId;
 use faultline_world::real::{self, Gate, Passing, RealEndpoint};
@@ -18,7 +19,7 @@ use kafka_protocol::messages::ApiKey;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
-use super::super::pool::lock;
+use super::lock;
 use super::verdict::Ledger;
 
 /// The name of all clients that no fault names.
@@ -45,11 +46,10 @@ pub struct NetworkFaults {
     pub isolated: BTreeSet<String>,
     /// Nodes whose links are all [`SLOW`].
     pub slow: BTreeSet<String>,
-    /// A link is here once for each fault that cuts it.
-    pub cuts: Vec<Link>,
-    /// What each fault adds to a link, and the sum of that.
-    pub impaired: BTreeMap<Link, (BTreeMap<usize, LinkConditions>, LinkTiming)>,
-    /// By fault.
+    pub links: LinkFaults,
+    /// The queue of each link that has conditions.
+    timings: BTreeMap<Link, LinkTiming>,
+    /// The rules for messages, by the index of their fault.
     pub rules: BTreeMap<usize, MessageRule>,
 }
 
@@ -101,33 +101,41 @@ impl Network {
 impl NetworkFaults {
     pub fn is_cut(&self, link: &Link) -> bool {
         let is_held = self.holds_clients && (link.0 == CLIENTS || link.0.starts_with("client("));
-        is_held || self.isolated.contains(&link.0) || self.isolated.contains(&link.1) || self.cuts.contains(link)
+        is_held
+            || self.isolated.contains(&link.0)
+            || self.isolated.contains(&link.1)
+            || self.links.cuts.contains_key(link)
     }
 
     /// A fault adds these conditions to a link, or no longer adds any.
     pub fn impair(&mut self, link: &Link, fault: usize, conditions: Option<LinkConditions>) {
-        let mut all = self.impaired.remove(link).map(|(all, _)| all).unwrap_or_default();
-        all.remove(&fault);
-        all.extend(conditions.map(|conditions| (fault, conditions)));
-        if let Some(sum) = all.values().copied().reduce(LinkConditions::and) {
+        let total = self.links.impair(link, fault, conditions);
+        self.timings.remove(link);
+        if self.links.conditions.contains_key(link) {
             let mut timing = LinkTiming::new(real::now().as_nanos(), link.clone().into(), LinkModel::default());
-            timing.set_conditions(sum);
-            self.impaired.insert(link.clone(), (all, timing));
+            timing.set_conditions(total);
+            self.timings.insert(link.clone(), timing);
         }
     }
 
     /// Ends all faults of some links. Returns whether there was one.
-    pub fn mend(&mut self, is_meant: impl Fn(&Link) -> bool) -> bool {
-        let before = self.cuts.len() + self.impaired.len();
-        self.cuts.retain(|link| !is_meant(link));
-        self.impaired.retain(|link, _| !is_meant(link));
-        self.cuts.len() + self.impaired.len() < before
+    pub fn heal(&mut self, is_meant: impl Fn(&Link) -> bool) -> bool {
+        let before = self.links.cuts.len() + self.timings.len();
+        self.links.cuts.retain(|link, _| !is_meant(link));
+        self.links.conditions.retain(|link, _| !is_meant(link));
+        self.timings.retain(|link, _| !is_meant(link));
+        self.links.cuts.len() + self.timings.len() < before
+    }
+
+    /// Removes the rules that have hit as many messages as they count. Returns the indexes of their faults.
+    pub fn take_spent_rules(&mut self) -> Vec<usize> {
+        self.rules.extract_if(.., |_, rule| rule.count == Some(0)).map(|(fault, _)| fault).collect()
     }
 
     /// How long a frame takes. `None`: it is dropped.
     fn delay(&mut self, link: &Link, message: (i16, Direction), bytes: usize) -> Option<Duration> {
         let mut delay = if self.slow.contains(&link.0) || self.slow.contains(&link.1) { SLOW } else { Duration::ZERO };
-        if let Some((_, timing)) = self.impaired.get_mut(link) {
+        if let Some(timing) = self.timings.get_mut(link) {
             let now = real::now();
             delay += timing.arrival(now, bytes).since(now);
         }

@@ -1,0 +1,170 @@
+//! Runs the brokers and controllers of the simulation on real sockets and a real directory.
+//!
+//! [`Server`] is for tests in Rust, and [`serve`] is for `faultline serve`. A supervisor starts each node in a thread of its
+//! own, and executes the commands of operators, of the live page and of the fault schedule. It reports its progress on
+//! stderr. This crate parses no arguments and handles no signals, because users link it into their own programs.
+
+mod cluster;
+pub mod control;
+mod faults;
+pub mod http;
+mod layout;
+mod limits;
+mod network;
+mod node;
+mod options;
+mod page;
+mod readiness;
+mod server;
+mod standalone;
+mod verdict;
+
+use std::io::{self, Write as _};
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context as _, anyhow};
+use futures_util::future::{Either, select};
+use tokio::runtime::Runtime;
+
+use self::cluster::Cluster;
+use self::control::{Control, NodeName};
+use self::faults::Schedule;
+use self::network::Network;
+pub use self::options::{Options, Settings, host_port};
+use self::page::Page;
+pub use self::server::Server;
+pub use self::standalone::serve_node;
+
+/// The way in which a server has ended after it had started.
+pub enum Ending {
+    /// It stopped as requested. The summary says what its brokers saw, and is empty for a temporary server.
+    Stopped { summary: String },
+    /// A node failed, or the shutdown was interrupted.
+    Aborted { reason: String },
+}
+
+/// Runs a server until `stop` resolves, and calls `started` with its `bootstrap.servers` as soon as it is ready.
+///
+/// `stop` is called a second time during the controlled shutdown, and interrupts the shutdown if it resolves again.
+///
+/// # Errors
+/// An option is invalid, an address is in use, or the directory cannot be used. Mistakes in the file of faults are a
+/// [`ScenarioError`](faultline_scenario::ScenarioError).
+pub fn serve(
+    settings: &Settings,
+    started: impl FnOnce(&str),
+    stop: impl AsyncFnMut() -> io::Result<()>,
+) -> anyhow::Result<Ending> {
+    settings.options.validate()?;
+    let schedule = Schedule::load(settings)?;
+    let ending = runtime()?.block_on(run(settings, schedule, started, stop));
+    if settings.is_temporary {
+        // The directory may not have been created.
+        let _ = std::fs::remove_dir_all(&settings.data_dir);
+    }
+    ending
+}
+
+async fn run(
+    settings: &Settings,
+    schedule: Schedule,
+    started: impl FnOnce(&str),
+    mut stop: impl AsyncFnMut() -> io::Result<()>,
+) -> anyhow::Result<Ending> {
+    let cluster = Cluster::start(settings, Network::new(schedule.clients.clone())).await;
+    let mut cluster = cluster.map_err(|error| match is_locked(&error) {
+        true => anyhow!(
+            "a server is already running in {}; stop it, or choose another directory with --data-dir",
+            settings.data_dir.display()
+        ),
+        false => error,
+    })?;
+    let mut control = Control::listen(&settings.data_dir);
+    let page = Page::new(&cluster, control.sender.clone());
+    let address = settings.page.map(|port| page.clone().serve(port)).transpose()?;
+    let serve = async {
+        cluster.admit_clients().await;
+        if let Some(address) = address {
+            eprintln!("note: watch and break the cluster at {address}");
+        }
+        started(&cluster.addresses());
+        supervise(&mut cluster, &mut control, &page, schedule).await
+    };
+    match select(pin!(stop()), pin!(serve)).await {
+        Either::Left((stopped, _)) => stopped.context("the signal to stop cannot be awaited")?,
+        Either::Right((name, _)) => {
+            return Ok(Ending::Aborted { reason: format!("{name} cannot continue, so the server stops") });
+        }
+    }
+    // Commands that arrive from now on fail, instead of waiting for a supervisor.
+    drop(control);
+    if settings.is_temporary {
+        cluster.kill().await;
+        return Ok(Ending::Stopped { summary: String::new() });
+    }
+    eprintln!("stopping");
+    let shut_down = async {
+        cluster.heal();
+        let summary = cluster.verdict().await;
+        cluster.stop().await;
+        summary
+    };
+    Ok(match select(pin!(shut_down), pin!(stop())).await {
+        Either::Left((summary, _)) => Ending::Stopped { summary },
+        Either::Right(_) => {
+            Ending::Aborted { reason: "stopped at once; the logs are recovered at the next start".to_owned() }
+        }
+    })
+}
+
+/// Executes commands and scheduled faults until a node ends unexpectedly. Returns the name of that node.
+async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, mut schedule: Schedule) -> NodeName {
+    enum Event {
+        NodeEnded(usize),
+        Command(control::Command),
+        Tick,
+    }
+    let started_at = faultline_world::real::now();
+    loop {
+        page.show(cluster.nodes());
+        let event = match select(pin!(cluster.next_end()), select(pin!(control.next()), pin!(schedule.tick()))).await {
+            Either::Left((index, _)) => Event::NodeEnded(index),
+            Either::Right((Either::Left((command, _)), _)) => Event::Command(command),
+            Either::Right((Either::Right(_), _)) => Event::Tick,
+        };
+        match event {
+            Event::NodeEnded(index) => {
+                if let Some(name) = cluster.on_node_ended(index).await {
+                    return name;
+                }
+            }
+            Event::Command(command) => cluster.execute(command).await,
+            Event::Tick => {
+                for command in schedule.advance(started_at, cluster) {
+                    cluster.execute(command).await;
+                }
+            }
+        }
+    }
+}
+
+/// Whether another process has locked the directory.
+fn is_locked(error: &anyhow::Error) -> bool {
+    let io_errors = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    io_errors.map(io::Error::kind).any(|kind| kind == io::ErrorKind::ResourceBusy)
+}
+
+fn runtime() -> anyhow::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")
+}
+
+/// Prints an error that does not end the server. A closed stderr is ignored.
+fn complain(message: &str) {
+    let _ = writeln!(io::stderr(), "error: {message}");
+}
+
+/// Locks a mutex even if a node has panicked while it held the lock, so that the supervisor can still stop the others.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,142 @@
+//! The settings of a server, and the broker configuration that follows from them.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
+use faultline_config::reference::SEGMENT_BYTES_MIN;
+use faultline_config::{BrokerConfig, MetadataVersion};
+use faultline_world::HostPort;
+
+use super::layout::Layout;
+
+/// The cluster that a server runs. The default is one broker and one controller, without faults.
+#[derive(Clone, Default, Debug)]
+pub struct Options {
+    /// The number of brokers, from 1 to 64.
+    pub brokers: Option<u16>,
+    /// The number of controllers, from 1 to 5.
+    pub controllers: Option<u16>,
+    /// Whether each controller runs in a broker (`process.roles=broker,controller`).
+    pub combined: bool,
+    /// The number of log directories of each broker, from 1 to 16.
+    pub log_dirs: Option<u16>,
+    /// The racks (`broker.rack`), which are assigned to the brokers round-robin.
+    pub racks: Vec<String>,
+    /// Kafka's broker properties, such as `("auto.create.topics.enable", "false")`.
+    pub config: Vec<(String, String)>,
+    /// A TOML file with `[[fault]]` entries. Their times count from the start of the server.
+    pub faults: Option<PathBuf>,
+}
+
+/// The options of a server, with its addresses and its directory.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub options: Options,
+    /// The address of the first broker. The others use the next ports, or any free ones if this port is 0.
+    pub listen: HostPort,
+    /// The address of the first controller. `None` means free ports on 127.0.0.1.
+    pub controller_listen: Option<HostPort>,
+    pub data_dir: PathBuf,
+    /// The port of the live page, or 0 for any free one. `None` means that there is no page.
+    pub page: Option<u16>,
+    /// A temporary server starts empty, stops without a controlled shutdown, and then deletes `data_dir`.
+    pub is_temporary: bool,
+}
+
+impl Options {
+    pub(crate) fn validate(&self) -> anyhow::Result<()> {
+        for (what, count, max) in [
+            ("brokers", self.brokers, 64),
+            ("controllers", self.controllers, 5),
+            ("log directories", self.log_dirs, 16),
+        ] {
+            ensure!((1..=max).contains(&count.unwrap_or(1)), "the number of {what} must be from 1 to {max}");
+        }
+        ensure!(self.racks.iter().all(|rack| !rack.trim().is_empty()), "a rack needs a name");
+        for (key, value) in &self.config {
+            BrokerConfig::default().set(key, value)?;
+            // These become the `segment.bytes` of an internal topic, which the controller would refuse to create.
+            let is_of_topic = ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"].contains(&&**key);
+            let is_too_small = is_of_topic && value.parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN);
+            ensure!(!is_too_small, "`{key}` must be at least {SEGMENT_BYTES_MIN}");
+        }
+        Ok(())
+    }
+}
+
+impl Settings {
+    /// Chooses free ports on 127.0.0.1, and a new name in the system's temporary directory.
+    pub fn temporary(options: Options) -> Settings {
+        static SERVERS: AtomicU32 = AtomicU32::new(0);
+        let (process, number) = (std::process::id(), SERVERS.fetch_add(1, Ordering::Relaxed));
+        let data_dir = std::env::temp_dir().join(format!("faultline-{process}-{number}"));
+        let listen = HostPort::new("127.0.0.1", 0);
+        Settings { options, listen, controller_listen: None, data_dir, page: None, is_temporary: true }
+    }
+}
+
+/// Parses `HOST:PORT`.
+pub fn host_port(text: &str) -> anyhow::Result<HostPort> {
+    let parts = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
+    let address = parts.and_then(|(host, port)| Some(HostPort::new(host, port.parse().ok()?)));
+    address.with_context(|| format!("expected HOST:PORT, for example 127.0.0.1:9092, not `{text}`"))
+}
+
+/// Kafka's defaults, adapted to a small cluster on one machine, and then the properties of the options.
+pub(crate) fn broker_config(options: &Options, layout: &Layout) -> BrokerConfig {
+    let mut config = BrokerConfig {
+        metadata_version: MetadataVersion::NEWEST,
+        allows_small_segments: false,
+        ..BrokerConfig::default()
+    };
+    if let Some(image) = &layout.image {
+        // With other numbers, coordinators would look for groups and transactions in the wrong partitions.
+        let (offsets, transactions) =
+            (&mut config.groups.offsets_topic_num_partitions, &mut config.transactions.topic_num_partitions);
+        for (topic, partitions) in [
+            (faultline_protocol::coordinators::OFFSETS_TOPIC, offsets),
+            (faultline_protocol::coordinators::TRANSACTION_TOPIC, transactions),
+        ] {
+            *partitions = image.topic(topic).map_or(*partitions, |topic| topic.partitions.len() as i32);
+        }
+    }
+    config.groups.offsets_topic_replication_factor = i16::try_from(layout.brokers.len()).unwrap_or(i16::MAX).min(3);
+    config.transactions.topic_replication_factor = config.groups.offsets_topic_replication_factor;
+    config.transactions.topic_min_isr = if layout.brokers.len() >= 3 { 2 } else { 1 };
+    config.groups.initial_rebalance_delay = Duration::ZERO;
+    for (key, value) in &options.config {
+        config.set(key, value).expect("the options were validated");
+    }
+    if let Some(image) = &layout.image {
+        // A formatted cluster has its features in the metadata. Those that are not there have level 0.
+        let level = |feature| image.features.get(feature).copied().unwrap_or(0);
+        config.group_version = level(GROUP_VERSION);
+        config.transactions.transaction_version = level(TRANSACTION_VERSION);
+        config.kraft_version = layout.is_dynamic().into();
+    }
+    config
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_server::metadata::MetadataImage;
+
+    use super::*;
+
+    /// `kafka-storage format --release-version 3.9` writes no record for them.
+    #[test]
+    fn features_that_a_directory_lacks_have_level_0() {
+        let settings = Settings::temporary(Options::default());
+        let image = MetadataImage::default();
+        let levels = |layout: &Layout| {
+            let config = broker_config(&settings.options, layout);
+            [GROUP_VERSION, TRANSACTION_VERSION].map(|feature| image.level_of(feature, &config))
+        };
+        let new = Layout::of(&settings).unwrap();
+        assert_eq!(levels(&new), [1, 2]);
+        assert_eq!(levels(&Layout { image: Some(MetadataImage::default()), ..new }), [0, 0]);
+    }
+}
