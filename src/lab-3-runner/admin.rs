@@ -10,10 +10,10 @@ use faultline_world::{Endpoint, HostPort, Time};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
-/// What the names and numbers of an action stand for in a run.
+/// The objects that the names and numbers of an action refer to in a run.
 #[derive(Clone, Debug)]
 pub struct AdminContext {
-    /// Those of [`AdminAction::partitions_of`] as they are now.
+    /// The current partitions of [`AdminAction::partitions_of`].
     pub partitions: Vec<TopicPartition>,
     pub topics: Vec<Topic>,
     pub brokers: Vec<HostPort>,

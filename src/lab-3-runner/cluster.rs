@@ -26,13 +26,13 @@ use super::testbed::Testbed;
 const CONTROLLER_PORT: u16 = 9093;
 const BROKER_PORT: u16 = 9092;
 
-/// Names and addresses of one run's machines, and how to start them.
+/// The names and addresses of one run's machines, and the means to start them.
 #[derive(Clone)]
 pub struct Cluster {
     pub testbed: Rc<dyn Testbed>,
     pub recorder: Recorder,
     pub brokers: u32,
-    /// Their machines.
+    /// The machine names of the controllers.
     pub controllers: Vec<String>,
     /// The broker and the controller of each combined node. They are two machines that suffer the same faults.
     pub combined: Vec<(String, String)>,
@@ -70,7 +70,7 @@ impl Configs {
 }
 
 impl Cluster {
-    /// The cluster of a variant, whose servers somebody else starts with `configs`.
+    /// Describes the cluster of a variant. The caller starts its servers with `configs`.
     pub(super) fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
         let (brokers, racks) = (variant.cluster.brokers, variant.cluster.racks.clone());
         let controllers = controllers(variant.cluster.controllers);
@@ -137,7 +137,7 @@ impl Cluster {
         Cluster::new(Rc::new(sim.clone()), recorder, variant, configs)
     }
 
-    /// For faults that only simulated machines suffer.
+    /// Returns the simulation, for faults that real processes cannot have.
     pub fn simulation(&self) -> &Simulation {
         self.testbed.simulation().expect("`real::missing` refuses scenarios that need one")
     }
@@ -155,7 +155,7 @@ impl Cluster {
         brokers.filter(|(_, rack)| *rack == name).map(|(broker, _)| broker).collect()
     }
 
-    /// What clients call `bootstrap.servers`: names, which lead to the brokers whatever address these have.
+    /// The value of `bootstrap.servers`. It has host names, which stay valid when a broker changes its address.
     pub fn bootstrap(&self) -> Vec<HostPort> {
         self.broker_machines().into_iter().map(|m| HostPort::new(m, BROKER_PORT)).collect()
     }
@@ -185,8 +185,8 @@ impl Cluster {
         AdminContext { partitions, topics, brokers: self.bootstrap(), controllers }
     }
 
-    /// Sends one administrative request from a machine of its own; the result appears in `admin_done` under
-    /// the machine's name, which is returned.
+    /// Sends one administrative request from a new machine, and returns that machine's name. The result appears in
+    /// `admin_done` under this name.
     pub fn administer(&self, request: AdminRequest) -> String {
         self.admins.set(self.admins.get() + 1);
         let name = format!("admin-{}", self.admins.get());
@@ -207,8 +207,8 @@ pub(super) fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> 
     nodes.map(|(id, machine)| (id, HostPort::new(machine, port))).collect()
 }
 
-/// What a machine runs: the process that `open` yields, if any, until it finishes. A single future, because it is polled for
-/// every event.
+/// Runs the process that `open` returns, if any, until it finishes. This is a single future without nested ones,
+/// because it is polled for every event.
 pub fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Option<P> + 'static) -> ProcessFuture {
     if let Endpoint::Real(_) = net {
         return Box::pin(async move {
@@ -249,7 +249,7 @@ pub fn program_from<P: Process + 'static>(
     })
 }
 
-/// What an administrative client is asked to do.
+/// The task of an administrative client.
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
     CreateTopics(Vec<NewTopic>),

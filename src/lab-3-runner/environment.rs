@@ -1,4 +1,4 @@
-//! From a variant to the parameters of its simulated world: links, clocks, and whether messages are distinguished.
+//! Derives the parameters of a simulated world from a variant: its links, its clocks and its frame reader.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use faultline_world::sim::{LinkModel, SimConfig};
 
 use super::nemesis::{FRAME_READER, needs_frame_reader};
 
-/// What a variant's world is like before anything happens in it.
+/// The configuration of a variant's world before any fault.
 pub fn sim_config(variant: &Variant) -> SimConfig {
     let changes_address = |action: &Action| *action == Action::Process(ProcessAction::ChangeAddress);
     SimConfig {
@@ -42,7 +42,7 @@ fn links(variant: &Variant) -> BTreeMap<(String, String), LinkModel> {
             model.forgets_idle = forgets_idle.or(model.forgets_idle);
         }
     }
-    // What the scenario says of the network does not hold within a machine.
+    // The scenario's network settings do not apply within a machine.
     for (broker, controller) in nodes {
         models.insert((broker.clone(), controller.clone()), LinkModel::default());
         models.insert((controller, broker), LinkModel::default());

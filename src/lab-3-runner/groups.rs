@@ -1,6 +1,5 @@
-//! What a consumer group did with its records, kept while it does it: who owned which partition, what was processed, how
-//! far the group has committed. An observer beside the history, which cannot tell a record that was handed out from one
-//! that was processed.
+//! Tracks which member of a consumer group owned each partition, and which records the group processed and committed.
+//! The history cannot do this, because it does not distinguish a polled record from a processed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -21,21 +20,21 @@ use super::ghost::{Ghost, Reign};
 #[derive(Default)]
 struct Owners {
     members: BTreeMap<String, i32>,
-    /// Who was the last, if it keeps its place while it is away.
+    /// The last owner, if that is a static member with cooperative rebalancing.
     last: Option<String>,
-    /// Since when there has been none.
+    /// The time since which the partition has had no owner.
     unowned_since: Option<Time>,
     unowned: Duration,
-    /// Since when members have been there that could own it, and do not.
+    /// The time since which the partition has had no owner although members were running.
     awaited_since: Option<Time>,
-    /// When it was added to its topic. Until `metadata.max.age.ms` later, a member that leads may not know of it.
+    /// The time at which the partition was added. A group leader may not know of it until `metadata.max.age.ms` later.
     added_at: Option<Time>,
 }
 
 /// The generation of a member that was in a group that was deleted.
 const EARLIER: i32 = -1;
 
-/// Two members that own a partition in a generation of one number.
+/// Two members that own a partition under the same generation id.
 struct Suspicion {
     members: [String; 2],
     generation: i32,
@@ -43,7 +42,7 @@ struct Suspicion {
 }
 
 impl Owners {
-    /// A member owns it in that generation. Any other owner is suspicious.
+    /// Records an owner in a generation. Any other owner in that generation becomes a suspicion.
     fn own(&mut self, partition: &TopicPartition, member: &str, generation: i32, suspicions: &mut Vec<Suspicion>) {
         self.members.insert(member.to_owned(), generation);
         let is_same = |of: i32| of == generation && of != EARLIER;
@@ -56,50 +55,51 @@ impl Owners {
     }
 }
 
-/// What a member has joined.
+/// The generation that a member has joined.
 struct Joined {
-    /// Of its membership.
+    /// The id of the membership.
     id: String,
     generation: i32,
-    /// Who coordinated then.
+    /// The coordinator and its leader epoch at the time of the join.
     reign: Option<Reign>,
 }
 
-/// What the applications of a group can be held to.
+/// The guarantees that follow from the settings of a group's applications.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DeliveryGuarantee {
-    /// A poll's records are processed before `max.poll.interval.ms` is over: the group settles.
+    /// The records of a poll are processed within `max.poll.interval.ms`, so the group becomes stable.
     pub keeps_up: bool,
-    /// Everything from the beginning on is read, and nothing committed before it was processed.
+    /// The group reads from the beginning, and commits no record before processing it.
     pub is_at_least_once: bool,
     /// Its members reach the end of every partition, wherever they begin.
     pub reaches_end: bool,
-    /// How long a rebalance lasts: the session of a member that may have fallen silent, and the time that the others need to join.
-    pub patience: Duration,
-    /// `max.poll.interval.ms`: how long it waits at most for one that does not come.
+    /// The longest normal rebalance: the session of a member that may have died, plus the time for the others to join.
+    pub rebalance_max: Duration,
+    /// The longest wait for a member that does not rejoin (`max.poll.interval.ms`).
     pub longest_join: Duration,
-    /// How old the metadata may be by which partitions are assigned: `metadata.max.age.ms`, zero if the coordinator assigns.
+    /// The greatest age of the metadata behind an assignment: `metadata.max.age.ms`, or zero if the coordinator
+    /// assigns.
     pub metadata_age: Duration,
 }
 
-/// How far a partition's commits have come, and how far back its next owner may have to begin.
+/// The committed offset of a partition, and the lowest offset at which its next owner may begin.
 ///
-/// The last acknowledged commit counts, unless an earlier one of the same generation was tried more than once, or ended
-/// without a response: a copy of it may still arrive. Once another generation has begun, the coordinator refuses it.
+/// The last acknowledged commit counts, unless an earlier one of the same generation was retried or got no response. A
+/// copy of that one may still arrive. The coordinator rejects it once another generation has begun.
 #[derive(Default)]
 struct Progress {
     generation: i32,
-    /// Nobody begins below it.
+    /// No owner may begin below this offset.
     floor: i64,
     acknowledged: Option<i64>,
-    /// The lowest offset of those that may arrive late.
+    /// The lowest offset among the commits that may arrive late.
     late: Option<i64>,
-    /// Who was in the group, and subscribed to the topic, at the last acknowledged commit; and when that was.
+    /// The members that subscribed to the topic at the last acknowledged commit.
     witnesses: MemberIds,
     committed_at: Time,
 }
 
-/// Memberships have names that are never given twice: a member that has the one that it had was in the group all the time.
+/// Membership ids are never reused, so a member that still has its id was in the group without a break.
 type MemberIds = Arc<BTreeSet<String>>;
 
 impl Progress {
@@ -108,9 +108,9 @@ impl Progress {
         self.floor.max(self.late.map_or(acknowledged, |late| late.min(acknowledged)))
     }
 
-    /// The bound before it, if this owner begins below it.
+    /// Notes that an owner begins at `offset`. Returns the previous bound if the offset is below it.
     fn begin(&mut self, generation: i32, offset: i64) -> Option<i64> {
-        // It has not heard yet that others own the partition, and what it commits is refused.
+        // This member does not know yet that it has lost the partition, and its commits are rejected.
         if generation < self.generation {
             return None;
         }
@@ -125,37 +125,39 @@ impl Progress {
 
 #[derive(Default)]
 struct Group {
-    /// The members that run, with what they subscribe to.
+    /// The running members, with their subscriptions.
     present: BTreeMap<String, Vec<TopicPartition>>,
-    /// What they have joined, and their member ids by topic.
+    /// The generation that each member has joined.
     joined: BTreeMap<String, Joined>,
     ids_by_topic: BTreeMap<TopicName, MemberIds>,
-    /// What all of its members promise.
-    promise: Option<DeliveryGuarantee>,
-    /// Static members that rebalance cooperatively; and into which generation those came back that were away.
+    /// The guarantees that all members give.
+    guarantee: Option<DeliveryGuarantee>,
+    /// The static members that rebalance cooperatively.
     keep_places: BTreeSet<String>,
     came_back: BTreeMap<String, i32>,
     progress: BTreeMap<TopicPartition, Progress>,
     /// The highest commit that a coordinator removed as expired.
     expired: BTreeMap<TopicPartition, i64>,
-    /// The next offset that nobody was handed.
-    handed: BTreeMap<TopicPartition, i64>,
+    /// The first offset that no poll has returned yet.
+    polled: BTreeMap<TopicPartition, i64>,
     owners: BTreeMap<TopicPartition, Owners>,
     suspicions: Vec<Suspicion>,
     /// By member, the generation whose assignment it has.
     stored: BTreeMap<String, i32>,
-    /// Every partition has had an owner: the group has begun.
+    /// Every partition has had an owner.
     has_begun: bool,
-    /// When partitions had no owner for longer than the group's patience.
+    /// The periods in which a partition had no owner for longer than a normal rebalance.
     long_unowned: Vec<(TopicPartition, Time, Time)>,
-    /// How often the group was deleted, and the generations in which somebody was assigned something.
+    /// The number of times that the group was deleted.
     deletions: u32,
     deleted_at: Option<Time>,
     generations: BTreeSet<(u32, i32)>,
-    /// How often, by offset and value: after an unclean election another record may have the offset.
+    /// The number of times that each record was processed. The key includes the value, because an unclean election can
+    /// reuse an offset.
     processed: BTreeMap<TopicPartition, BTreeMap<(i64, Option<u64>), u32>>,
     committed: BTreeMap<TopicPartition, i64>,
-    /// By member, what it was handed last and still works on. Nothing of one that is away and will be back.
+    /// The last polled records that each member still works on. The list is empty for a member that is down and will
+    /// restart.
     at_work: BTreeMap<String, Vec<Batch>>,
     windows: u64,
     broken_windows: u64,
@@ -164,25 +166,26 @@ struct Group {
 /// Records of one partition that a poll returned.
 pub type Batch = (TopicPartition, RangeInclusive<i64>);
 
-/// All groups of a run. Members own partitions by name, whatever topic has that name; what they process and commit is of one
-/// topic.
+/// All groups of a run. Ownership goes by the name of a partition, even if its topic is recreated. Processed records
+/// and commits belong to one incarnation of the topic.
 #[derive(Default)]
 pub struct Groups {
     groups: BTreeMap<String, Group>,
-    /// Partitions of topics that were deleted, and have not been created again: nobody has to own them.
+    /// The partitions of topics that were deleted and not recreated. They need no owner.
     deleted: BTreeSet<TopicPartition>,
     has_ended: bool,
-    /// `offsets.retention.minutes`: a group without members keeps its offsets so long, unless wall clocks go wrong.
+    /// A group without members keeps its offsets this long (`offsets.retention.minutes`), unless wall clocks are wrong.
     pub offsets_retention: Duration,
 }
 
 impl Groups {
-    /// A member will read these partitions with others. `keeps_place`: it is static, and rebalances cooperatively.
-    pub fn announce(
+    /// Notes that a member subscribes to these partitions. `keeps_place` means that it is static and rebalances
+    /// cooperatively.
+    pub fn add_member(
         &mut self,
         (group, member): (&str, &str),
         partitions: &[TopicPartition],
-        promise: DeliveryGuarantee,
+        guarantee: DeliveryGuarantee,
         keeps_place: bool,
     ) {
         let group = self.groups.entry(group.to_owned()).or_default();
@@ -196,14 +199,14 @@ impl Groups {
             group.owners.entry(*partition).or_default();
         }
         group.present.insert(member.to_owned(), partitions.to_vec());
-        let others = group.promise.unwrap_or(promise);
-        group.promise = Some(DeliveryGuarantee {
-            keeps_up: others.keeps_up && promise.keeps_up,
-            is_at_least_once: others.is_at_least_once && promise.is_at_least_once,
-            reaches_end: others.reaches_end && promise.reaches_end,
-            patience: others.patience.max(promise.patience),
-            longest_join: others.longest_join.max(promise.longest_join),
-            metadata_age: others.metadata_age.max(promise.metadata_age),
+        let others = group.guarantee.unwrap_or(guarantee);
+        group.guarantee = Some(DeliveryGuarantee {
+            keeps_up: others.keeps_up && guarantee.keeps_up,
+            is_at_least_once: others.is_at_least_once && guarantee.is_at_least_once,
+            reaches_end: others.reaches_end && guarantee.reaches_end,
+            rebalance_max: others.rebalance_max.max(guarantee.rebalance_max),
+            longest_join: others.longest_join.max(guarantee.longest_join),
+            metadata_age: others.metadata_age.max(guarantee.metadata_age),
         });
     }
 
@@ -227,7 +230,7 @@ impl Groups {
         }
     }
 
-    /// Its topic was deleted: nobody misses an owner.
+    /// Notes that the partition's topic was deleted, so the partition needs no owner.
     pub fn partition_deleted(&mut self, at: Time, partition: &TopicPartition) {
         self.deleted.insert(*partition);
         for owners in self.groups.values_mut().filter_map(|group| group.owners.get_mut(partition)) {
@@ -238,8 +241,8 @@ impl Groups {
         }
     }
 
-    /// A member does not run any more.
-    pub fn gone(&mut self, at: Time, (group, member): (&str, &str)) {
+    /// Notes that a member has stopped running.
+    pub fn remove_member(&mut self, at: Time, (group, member): (&str, &str)) {
         self.released(at, (group, member), None);
         if let Some(group) = self.groups.get_mut(group) {
             group.present.remove(member);
@@ -252,8 +255,8 @@ impl Groups {
         }
     }
 
-    /// A member was handed its first record of a partition since it was assigned it. To begin below what the group has
-    /// committed is a violation of `offset-rewind`.
+    /// Notes the first record that a member polled after it was assigned the partition. An offset below the group's
+    /// commit violates `offset-rewind`.
     pub fn began(
         &mut self,
         at: Time,
@@ -281,15 +284,15 @@ impl Groups {
         }
     }
 
-    /// A coordinator removed a commit that it takes to have expired.
+    /// Notes that a coordinator removed a commit as expired.
     pub fn expired(&mut self, group: &str, partition: &TopicPartition, offset: Offset) {
         let Some(group) = self.groups.get_mut(group) else { return };
         let expired = group.expired.entry(*partition).or_insert(offset.0);
         *expired = offset.0.max(*expired);
     }
 
-    /// Its coordinator deleted a group that nobody was in: generations begin again. A member that still thinks that it is in it shares
-    /// no generation with a new member.
+    /// Notes that the coordinator deleted an empty group, so generation ids start again. A member that has not noticed
+    /// this shares no generation with a new member.
     pub fn deleted(&mut self, at: Time, group: &str) {
         let Some(group) = self.groups.get_mut(group) else { return };
         group.deletions += 1;
@@ -304,13 +307,14 @@ impl Groups {
         }
     }
 
-    /// A member has joined a generation; `id` names its membership, as long as it is in the group without a break. What it
-    /// owns already it owns in that generation too. It asked for that at `asked_at`: if the group was deleted
-    /// since, it may be the group before that it has joined.
+    /// Notes that a member has joined a generation, and keeps its partitions in it. `id` stays the same while the
+    /// member is in the group without a break. If the group was deleted after `asked_at`, the member may have joined
+    /// the old group.
     pub fn joined(
         &mut self,
         (group_id, member): (&str, &str),
-        (generation, id): (i32, &str),
+        generation: i32,
+        id: &str,
         reign: Option<Reign>,
         asked_at: Time,
     ) {
@@ -330,61 +334,61 @@ impl Groups {
         }
     }
 
-    /// The coordinator has stored the assignment of a member's generation (-1: it is in none). Before that another
-    /// coordinator may form a generation of the same number, with others in it. So two owners in one generation are a
-    /// violation of `owned-twice` if both joined it under one coordinator, or once both have been assigned something.
+    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1 if it is in none.
+    /// Until then, another coordinator may form a different generation with the same id. So two owners violate
+    /// `owned-twice` only if both joined under one coordinator, or once both have an assignment.
     pub fn stored(&mut self, at: Time, (group_id, member): (&str, &str), generation: i32, ghost: &mut Ghost) {
         let Some(group) = self.groups.get_mut(group_id) else { return };
         let before = group.stored.insert(member.to_owned(), generation);
-        // It has left the generation that it was in.
+        // The member has left its generation.
         if generation < 0 && before.is_some_and(|before| before >= 0) {
             group.forget_suspicions(member);
         }
         group.judge_suspicions(at, group_id, ghost);
     }
 
-    /// Everything below `next` was handed to somebody, or need not be. True if that is further than before.
-    pub fn handed(&mut self, group: &str, partition: &TopicPartition, next: Offset) -> bool {
+    /// Notes that every record below `next` was polled or need not be. Returns whether the position has advanced.
+    pub fn polled(&mut self, group: &str, partition: &TopicPartition, next: Offset) -> bool {
         let Some(group) = self.groups.get_mut(group) else { return false };
-        let handed = group.handed.entry(*partition).or_default();
-        let is_further = *handed < next.0;
-        *handed = next.0.max(*handed);
+        let polled = group.polled.entry(*partition).or_default();
+        let is_further = *polled < next.0;
+        *polled = next.0.max(*polled);
         is_further
     }
 
-    /// A member works on what it was handed. Without any, it is away and will be back.
-    pub fn works(&mut self, (group, member): (&str, &str), batches: Vec<Batch>) {
+    /// Notes that a member works on these polled records. An empty list means that it is down and will restart.
+    pub fn began_work(&mut self, (group, member): (&str, &str), batches: Vec<Batch>) {
         if let Some(group) = self.groups.get_mut(group) {
             group.at_work.insert(member.to_owned(), batches);
         }
     }
 
-    /// A member is done with what it was handed, or drops it.
-    pub fn rests(&mut self, (group, member): (&str, &str)) {
+    /// Notes that a member has finished or dropped its polled records.
+    pub fn finished_work(&mut self, (group, member): (&str, &str)) {
         if let Some(group) = self.groups.get_mut(group) {
             group.at_work.remove(member);
         }
     }
 
-    /// Whether no member works on anything, and none will be back.
+    /// Whether no member is working, and none is about to restart.
     pub fn are_idle(&self) -> bool {
         self.groups.values().all(|group| group.at_work.is_empty())
     }
 
-    /// What members still work on.
+    /// The records that members still work on.
     pub fn unfinished(&self) -> Vec<(String, Batch)> {
         let of_members = self.groups.values().flat_map(|group| &group.at_work);
         of_members.flat_map(|(member, all)| all.iter().map(|batch| (member.clone(), batch.clone()))).collect()
     }
 
-    /// A member ended before it was done with the records from there on. The next owner is handed them again, unless they are
-    /// committed after all.
-    pub fn undone(&mut self, group: &str, partition: &TopicPartition, from: Offset) {
-        let handed = self.groups.get_mut(group).and_then(|group| group.handed.get_mut(partition));
-        handed.into_iter().for_each(|handed| *handed = from.0.min(*handed));
+    /// Notes that a member ended before it finished the records from this offset on. The next owner polls them again,
+    /// unless they were committed.
+    pub fn dropped_work(&mut self, group: &str, partition: &TopicPartition, from: Offset) {
+        let polled = self.groups.get_mut(group).and_then(|group| group.polled.get_mut(partition));
+        polled.into_iter().for_each(|polled| *polled = from.0.min(*polled));
     }
 
-    /// The application moved its position back: from now on anything may be read again.
+    /// Notes that the application moved its position back, so later records may be read again.
     pub fn sought_back(&mut self, group: &str, partition: &TopicPartition, to: Offset) {
         let Some(group) = self.groups.get_mut(group) else { return };
         let progress = group.progress.entry(*partition).or_default();
@@ -392,19 +396,19 @@ impl Groups {
         progress.late = Some(progress.late.map_or(to.0, |late| late.min(to.0)));
     }
 
-    /// A commit failed, or was tried more than once: a copy of it may arrive late.
+    /// Notes that a commit failed or was retried, so a copy of it may arrive late.
     pub fn maybe_committed(&mut self, group: &str, partition: &TopicPartition, offset: Offset) {
         let Some(group) = self.groups.get_mut(group) else { return };
         let progress = group.progress.entry(*partition).or_default();
         progress.late = Some(progress.late.map_or(offset.0, |late| late.min(offset.0)));
     }
 
-    /// A full group turned a member away (`group.max.size`), which will come again and again. A group that turns the last
-    /// one away it waited for waits on, until the rebalance timeout: it does not settle
+    /// Notes that a full group rejected a member (`group.max.size`), which will keep retrying. Such a group need not
+    /// become stable: if it rejects the last awaited member, it waits until the rebalance timeout
     /// (`GroupMetadataManager.classicGroupJoinToClassicGroup`).
-    pub fn turned_away(&mut self, group: &str) {
-        if let Some(promise) = self.groups.get_mut(group).and_then(|group| group.promise.as_mut()) {
-            promise.keeps_up = false;
+    pub fn rejected_member(&mut self, group: &str) {
+        if let Some(guarantee) = self.groups.get_mut(group).and_then(|group| group.guarantee.as_mut()) {
+            guarantee.keeps_up = false;
         }
     }
 
@@ -413,10 +417,10 @@ impl Groups {
         self.has_ended
     }
 
-    /// Groups that have not settled: each partition that a member subscribes to has one owner then, no more.
+    /// Finds the subscribed partitions that do not have exactly one owner.
     pub fn unsettled(&self) -> Vec<(TopicPartition, Breach)> {
         let mut unsettled = Vec::new();
-        for (id, group) in self.resting() {
+        for (id, group) in self.stable_groups() {
             for partition in group.subscribed() {
                 let owners = group.owners.get(partition).map(|owners| &owners.members);
                 let is_owned_once = owners.is_some_and(|owners| owners.len() == 1);
@@ -432,49 +436,48 @@ impl Groups {
 
     /// Whether the members of a group reach the end of every partition.
     pub fn reaches_end(&self, group: &str) -> bool {
-        self.groups.get(group).and_then(|group| group.promise).is_some_and(|promise| promise.reaches_end)
+        self.groups.get(group).and_then(|group| group.guarantee).is_some_and(|guarantee| guarantee.reaches_end)
     }
 
-    /// Partitions that groups have not read to their ends: the partition, the number of its offsets that are left to be
-    /// handed out, and where the group stands.
+    /// Finds the partitions that groups have not read to the end, each with the number of offsets that are left.
     pub fn behind(&self, ghost: &Ghost) -> Vec<(TopicPartition, u64, Breach)> {
         let mut behind = Vec::new();
-        for (id, group) in self.resting() {
+        for (id, group) in self.stable_groups() {
             for partition in group.subscribed() {
                 let Some(existing) = ghost.existing(partition) else { continue };
-                let handed = group.handed.get(&existing).copied().unwrap_or(0);
+                let polled = group.polled.get(&existing).copied().unwrap_or(0);
                 let end = ghost.readable_end(&existing).0;
-                let is_read = handed >= end || ghost.has_nothing_from(&existing, Offset(handed));
+                let is_read = polled >= end || ghost.has_nothing_from(&existing, Offset(polled));
                 if !is_read && !group.is_forgotten(partition) {
-                    let breach = Breach::GroupBehind { group: id.clone(), position: Offset(handed), end: Offset(end) };
-                    behind.push((existing, handed.abs_diff(end), breach));
+                    let breach = Breach::GroupBehind { group: id.clone(), position: Offset(polled), end: Offset(end) };
+                    behind.push((existing, polled.abs_diff(end), breach));
                 }
             }
         }
         behind
     }
 
-    /// The sum of all committed offsets. It grows while members work on what was handed out before.
+    /// The sum of all committed offsets. It grows while members work on records that they polled earlier.
     pub fn committed_sum(&self) -> i64 {
         self.groups.values().flat_map(|group| group.committed.values()).sum()
     }
 
-    fn resting(&self) -> impl Iterator<Item = (&String, &Group)> {
-        self.groups.iter().filter(|(_, group)| group.promise.is_some_and(|promise| promise.keeps_up))
+    fn stable_groups(&self) -> impl Iterator<Item = (&String, &Group)> {
+        self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|guarantee| guarantee.keeps_up))
     }
 
-    /// Partitions that nobody owned for longer than a rebalance may take, while members were there: the session of one that
-    /// died, and the time to join. Only for one whose messages went astray the others wait until `max.poll.interval.ms`.
+    /// Reports partitions that had no owner for longer than a normal rebalance while members were running. If a
+    /// member's messages were disturbed, the others may also wait for `max.poll.interval.ms`.
     pub fn judge_waiting(&self, at: Time, trace: &[TraceEvent], ghost: &mut Ghost) {
         for (id, group) in &self.groups {
-            let Some(DeliveryGuarantee { patience, longest_join, keeps_up: true, .. }) = group.promise else {
+            let Some(DeliveryGuarantee { rebalance_max, longest_join, keeps_up: true, .. }) = group.guarantee else {
                 continue;
             };
             let aftermath = longest_join + Duration::from_secs(30);
             for (partition, from, to) in &group.long_unowned {
                 let calm = |by| to.since(*from).saturating_sub(disturbed_within(trace, (*from, *to), by, aftermath));
                 let (without_any, without_servers) = (calm(Disturbers::All), calm(Disturbers::Servers));
-                if without_any > patience || without_servers > patience + longest_join {
+                if without_any > rebalance_max || without_servers > rebalance_max + longest_join {
                     let seconds = to.since(*from).as_secs();
                     ghost.violate_in_group(at, partition, Breach::UnownedTooLong { group: id.clone(), seconds });
                 }
@@ -482,15 +485,15 @@ impl Groups {
         }
     }
 
-    /// Acknowledged records that a group has passed without anybody having processed them, though it promises to: a
-    /// violation of `skipped-record` per partition.
+    /// Reports `skipped-record` for each partition where an at-least-once group committed past acknowledged records
+    /// that no member processed.
     pub fn judge(&self, at: Time, history: &[HistoryEvent], ghost: &mut Ghost) {
         if self.groups.is_empty() {
             return;
         }
         let acknowledged = acknowledged(history);
         for (id, group) in &self.groups {
-            if !group.promise.is_some_and(|promise| promise.is_at_least_once) {
+            if !group.guarantee.is_some_and(|guarantee| guarantee.is_at_least_once) {
                 continue;
             }
             for (partition, passed) in group.passed(&acknowledged) {
@@ -519,8 +522,9 @@ impl Groups {
     ) {
         let has_ended = self.has_ended;
         let Some(group) = self.groups.get_mut(group_id) else { return };
-        let (patience, metadata_age) =
-            group.promise.map_or((Duration::MAX, Duration::ZERO), |promise| (promise.patience, promise.metadata_age));
+        let (rebalance_max, metadata_age) = group
+            .guarantee
+            .map_or((Duration::MAX, Duration::ZERO), |guarantee| (guarantee.rebalance_max, guarantee.metadata_age));
         let generation = if group.is_of_earlier_group(member) {
             EARLIER
         } else {
@@ -538,7 +542,7 @@ impl Groups {
             }
             let is_known_since = owners.added_at.map_or(Time::ZERO, |added| added + metadata_age);
             let awaited = owners.awaited_since.take().map(|since| since.max(is_known_since));
-            if let Some(since) = awaited.filter(|since| at.since(*since) > patience) {
+            if let Some(since) = awaited.filter(|since| at.since(*since) > rebalance_max) {
                 group.long_unowned.push((*partition, since, at));
             }
         }
@@ -548,7 +552,7 @@ impl Groups {
         group.has_begun |= has_all;
     }
 
-    /// A member gave partitions up, lost them, or is gone.
+    /// Notes that a member revoked or lost these partitions. `None` means all of them.
     pub fn released(&mut self, at: Time, (group, member): (&str, &str), partitions: Option<&[TopicPartition]>) {
         let (has_ended, deleted) = (self.has_ended, &self.deleted);
         let Some(group) = self.groups.get_mut(group) else { return };
@@ -568,7 +572,8 @@ impl Groups {
         *group.processed.entry(*partition).or_default().entry((offset.0, value)).or_default() += 1;
     }
 
-    /// A member printed average and maximum of these records, each with whether its value was the one that was sent.
+    /// Notes that a member printed the average and maximum of these records. The flag says whether a value was the one
+    /// sent.
     pub fn printed(&mut self, group: &str, records: &[(TopicPartition, Offset, bool)]) {
         let Some(group) = self.groups.get_mut(group) else { return };
         let follows = |pair: &[(TopicPartition, Offset, bool)]| pair[0].0 == pair[1].0 && pair[0].1 + 1 == pair[1].1;
@@ -582,7 +587,7 @@ impl Groups {
         group.committed.insert(*partition, offset.0);
         let progress = group.progress.entry(*partition).or_default();
         progress.acknowledged = Some(offset.0);
-        // A member that has yet to be handed a record there commits where it will begin: that renews nothing that is beyond.
+        // A member that has polled no record yet commits its starting position. That does not renew a higher commit.
         if offset.0 >= progress.floor {
             progress.witnesses = group.ids_by_topic.get(&partition.topic).cloned().unwrap_or_default();
             progress.committed_at = at;
@@ -599,7 +604,7 @@ impl Groups {
         }
     }
 
-    /// The figures of all groups; none without groups.
+    /// The figures of all groups, or `None` if the run has no group.
     pub fn figures(&self, history: &[HistoryEvent]) -> Option<GroupFigures> {
         if self.groups.is_empty() {
             return None;
@@ -614,7 +619,7 @@ impl Groups {
 }
 
 impl Group {
-    /// Whether all that a member has joined is a group that was deleted since. It may not know yet.
+    /// Whether the group that a member joined was deleted since. The member may not know that yet.
     fn is_of_earlier_group(&self, member: &str) -> bool {
         self.joined.get(member).is_some_and(|joined| joined.generation == EARLIER)
     }
@@ -640,8 +645,8 @@ impl Group {
         self.suspicions.retain(|suspicion| suspicion.members.iter().all(|of| of != member));
     }
 
-    /// Those become violations whose members both have an assignment of that generation; they are dropped when a member is
-    /// in another one.
+    /// A suspicion becomes a violation when both members have an assignment of its generation, or joined under one
+    /// coordinator. It is dropped when a member is in another generation.
     fn judge_suspicions(&mut self, at: Time, group_id: &str, ghost: &mut Ghost) {
         let Group { suspicions, stored, joined, .. } = self;
         suspicions.retain(|Suspicion { members, generation, partition }| {
@@ -657,16 +662,16 @@ impl Group {
         });
     }
 
-    /// Whether nobody has been told to own a partition: in a cooperative rebalance its owner was to give it up, and then to
-    /// ask for another one (KIP-429), but ended in between; and being static (KIP-345) it came back to what it was
-    /// assigned, and of a second rebalance nobody knows.
+    /// Whether Kafka has forgotten to assign a partition. In a cooperative rebalance its owner had to revoke it and
+    /// then rejoin (KIP-429), but ended in between. As a static member (KIP-345) it came back to its stored assignment,
+    /// so the second rebalance never happens.
     fn is_forgotten(&self, partition: &TopicPartition) -> bool {
         let Some(owners) = self.owners.get(partition).filter(|owners| owners.members.is_empty()) else { return false };
         let latest = self.joined.values().map(|joined| joined.generation).max();
         owners.last.as_ref().is_some_and(|last| self.came_back.get(last).copied() == latest)
     }
 
-    /// What the members that run subscribe to.
+    /// The partitions that the running members subscribe to.
     fn subscribed(&self) -> BTreeSet<&TopicPartition> {
         self.present.values().flatten().collect()
     }
@@ -729,17 +734,17 @@ mod tests {
         TopicPartition::new("orders", index)
     }
 
-    fn announced() -> (Groups, Ghost) {
+    fn with_member() -> (Groups, Ghost) {
         let mut groups = Groups { offsets_retention: Duration::from_secs(60), ..Groups::default() };
-        let promise = DeliveryGuarantee {
+        let guarantee = DeliveryGuarantee {
             keeps_up: true,
             is_at_least_once: true,
             reaches_end: true,
-            patience: Duration::from_secs(60),
+            rebalance_max: Duration::from_secs(60),
             longest_join: Duration::ZERO,
             metadata_age: Duration::from_secs(300),
         };
-        groups.announce(("g", "a"), &[partition(0), partition(1)], promise, false);
+        groups.add_member(("g", "a"), &[partition(0), partition(1)], guarantee, false);
         (groups, Ghost::default())
     }
 
@@ -749,7 +754,7 @@ mod tests {
 
     #[test]
     fn time_without_an_owner_counts_from_the_first_full_assignment_to_the_end() {
-        let (mut groups, mut ghost) = announced();
+        let (mut groups, mut ghost) = with_member();
         groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
         groups.released(at(10), ("g", "a"), None);
         groups.owned(at(100), ("g", "a"), 2, &[partition(0), partition(1)], &mut ghost);
@@ -765,7 +770,7 @@ mod tests {
 
     #[test]
     fn nobody_misses_the_owner_of_a_partition_whose_topic_is_deleted() {
-        let (mut groups, mut ghost) = announced();
+        let (mut groups, mut ghost) = with_member();
         groups.owned(at(0), ("g", "a"), 1, &[partition(0), partition(1)], &mut ghost);
         groups.partition_deleted(at(10), &partition(1));
         groups.released(at(20), ("g", "a"), Some(&[partition(1)]));
@@ -779,11 +784,11 @@ mod tests {
 
     #[test]
     fn two_owners_in_one_generation_are_a_violation_and_in_two_are_none() {
-        let (mut groups, mut ghost) = announced();
+        let (mut groups, mut ghost) = with_member();
         groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
         groups.owned(at(1), ("g", "b"), 2, &[partition(0)], &mut ghost);
         assert!(ghost.violations.is_empty());
-        groups.joined(("g", "a"), (2, "a-1"), None, at(1_000));
+        groups.joined(("g", "a"), 2, "a-1", None, at(1_000));
         assert!(ghost.violations.is_empty(), "another coordinator may have announced another generation 2");
         groups.stored(at(1), ("g", "a"), 2, &mut ghost);
         groups.owned(at(2), ("g", "b"), 2, &[partition(0)], &mut ghost);
@@ -791,31 +796,31 @@ mod tests {
     }
 
     #[test]
-    fn who_joins_under_one_coordinator_is_in_one_generation_before_its_assignment_is_stored() {
+    fn members_that_join_under_one_coordinator_are_in_one_generation_before_its_assignment_is_stored() {
         let reign = |broker| Some((BrokerId(broker), LeaderEpoch(3)));
         for (other, violations) in [(1, 1), (2, 0)] {
-            let (mut groups, mut ghost) = announced();
+            let (mut groups, mut ghost) = with_member();
             groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
             groups.owned(at(0), ("g", "b"), 0, &[partition(0)], &mut ghost);
             groups.stored(at(1), ("g", "b"), -1, &mut ghost);
-            groups.joined(("g", "a"), (2, "a-1"), reign(1), at(1_000));
-            groups.joined(("g", "b"), (2, "b-1"), reign(other), at(1_000));
+            groups.joined(("g", "a"), 2, "a-1", reign(1), at(1_000));
+            groups.joined(("g", "b"), 2, "b-1", reign(other), at(1_000));
             groups.stored(at(2), ("g", "b"), -1, &mut ghost);
             assert_eq!(ghost.violations.len(), violations);
         }
     }
 
     #[test]
-    fn who_joins_a_generation_of_the_same_number_under_the_next_coordinator_is_in_another_one() {
+    fn a_member_that_joins_a_generation_of_the_same_number_under_the_next_coordinator_is_in_another_one() {
         let reign = |broker| Some((BrokerId(broker), LeaderEpoch(3)));
         for (joins_again, violations) in [(false, 1), (true, 0)] {
-            let (mut groups, mut ghost) = announced();
+            let (mut groups, mut ghost) = with_member();
             groups.owned(at(0), ("g", "b"), 2, &[partition(0)], &mut ghost);
             // The coordinator is deposed before it stores what the generation is assigned.
-            groups.joined(("g", "a"), (3, "a-1"), reign(1), at(1_000));
-            groups.joined(("g", "b"), (3, "b-1"), reign(1), at(1_000));
+            groups.joined(("g", "a"), 3, "a-1", reign(1), at(1_000));
+            groups.joined(("g", "b"), 3, "b-1", reign(1), at(1_000));
             if joins_again {
-                groups.joined(("g", "a"), (3, "a-1"), reign(2), at(2_000));
+                groups.joined(("g", "a"), 3, "a-1", reign(2), at(2_000));
             }
             groups.owned(at(3_000), ("g", "a"), 3, &[partition(0)], &mut ghost);
             assert_eq!(ghost.violations.len(), violations);
@@ -824,52 +829,52 @@ mod tests {
 
     #[test]
     fn generations_of_a_group_that_was_deleted_are_others() {
-        let (mut groups, mut ghost) = announced();
-        groups.joined(("g", "a"), (1, "a-1"), None, at(1_000));
+        let (mut groups, mut ghost) = with_member();
+        groups.joined(("g", "a"), 1, "a-1", None, at(1_000));
         groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
         groups.deleted(at(500), "g");
-        groups.joined(("g", "b"), (1, "b-1"), None, at(1_000));
+        groups.joined(("g", "b"), 1, "b-1", None, at(1_000));
         groups.owned(at(1), ("g", "b"), 1, &[partition(0)], &mut ghost);
         groups.began(at(1), ("g", "b"), 1, &partition(0), Offset(0), &mut ghost);
         groups.committed(at(1), "g", &partition(0), Offset(10));
-        // It has not heard yet.
+        // This member does not know of the deletion yet.
         groups.owned(at(2), ("g", "a"), 1, &[partition(0)], &mut ghost);
         groups.began(at(2), ("g", "a"), 1, &partition(0), Offset(0), &mut ghost);
         assert!(ghost.violations.is_empty(), "{:?}", ghost.violations);
         groups.released(at(3), ("g", "a"), None);
-        groups.joined(("g", "a"), (1, "a-2"), None, at(1_000));
+        groups.joined(("g", "a"), 1, "a-2", None, at(1_000));
         groups.owned(at(3), ("g", "a"), 1, &[partition(0)], &mut ghost);
         assert_eq!(ghost.violations.iter().map(|v| v.name).collect::<Vec<_>>(), ["owned-twice"]);
         assert_eq!(groups.figures(&[]).expect("there is a group").rebalances, 2);
     }
 
     #[test]
-    fn a_group_has_come_to_rest_when_each_partition_has_one_owner() {
-        let (mut groups, mut ghost) = announced();
+    fn a_group_is_stable_when_each_partition_has_one_owner() {
+        let (mut groups, mut ghost) = with_member();
         groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
         assert_eq!(groups.unsettled().iter().map(|(p, ..)| *p).collect::<Vec<_>>(), [partition(1)]);
         groups.owned(at(1), ("g", "a"), 2, &[partition(1)], &mut ghost);
         assert_eq!(groups.unsettled(), []);
         groups.owned(at(2), ("g", "b"), 3, &[partition(1)], &mut ghost);
         assert_eq!(groups.unsettled().len(), 1, "two owners, whatever their generations");
-        groups.gone(at(3), ("g", "b"));
+        groups.remove_member(at(3), ("g", "b"));
         assert_eq!(groups.unsettled(), []);
-        groups.gone(at(4), ("g", "a"));
+        groups.remove_member(at(4), ("g", "a"));
         assert_eq!(groups.unsettled(), [], "nobody is there to own anything");
     }
 
     #[test]
-    fn a_group_that_turns_members_away_need_not_come_to_rest() {
-        let (mut groups, _) = announced();
+    fn a_group_that_rejects_members_need_not_become_stable() {
+        let (mut groups, _) = with_member();
         assert_eq!(groups.unsettled().len(), 2);
-        groups.turned_away("g");
+        groups.rejected_member("g");
         assert_eq!(groups.unsettled(), []);
     }
 
     #[test]
     fn a_new_partition_is_awaited_only_once_every_leader_must_know_of_it() {
         let late = |owned_again_at: u64| {
-            let (mut groups, mut ghost) = announced();
+            let (mut groups, mut ghost) = with_member();
             groups.owned(at(0), ("g", "a"), 1, &[partition(0), partition(1)], &mut ghost);
             groups.created(at(1_000), &partition(2));
             groups.owned(at(2_000), ("g", "a"), 2, &[partition(2)], &mut ghost);
@@ -885,31 +890,31 @@ mod tests {
     fn what_a_static_member_had_yet_to_hand_over_when_it_ended_may_stay_without_an_owner() {
         for (keeps_place, later, unsettled) in [(true, None, 0), (false, None, 1), (true, Some(3), 1)] {
             let mut groups = Groups::default();
-            let promise = DeliveryGuarantee {
+            let guarantee = DeliveryGuarantee {
                 keeps_up: true,
                 is_at_least_once: true,
                 reaches_end: true,
-                patience: Duration::from_secs(60),
+                rebalance_max: Duration::from_secs(60),
                 longest_join: Duration::ZERO,
                 metadata_age: Duration::ZERO,
             };
             let mut ghost = Ghost::default();
-            groups.announce(("g", "a"), &[partition(0)], promise, keeps_place);
-            groups.joined(("g", "a"), (1, "a-1"), None, at(1_000));
+            groups.add_member(("g", "a"), &[partition(0)], guarantee, keeps_place);
+            groups.joined(("g", "a"), 1, "a-1", None, at(1_000));
             groups.owned(at(0), ("g", "a"), 1, &[partition(0)], &mut ghost);
-            groups.joined(("g", "b"), (2, "b-1"), None, at(1_000));
-            groups.gone(at(2), ("g", "a"));
-            groups.announce(("g", "a"), &[partition(0)], promise, keeps_place);
-            groups.joined(("g", "a"), (2, "a-2"), None, at(1_000));
+            groups.joined(("g", "b"), 2, "b-1", None, at(1_000));
+            groups.remove_member(at(2), ("g", "a"));
+            groups.add_member(("g", "a"), &[partition(0)], guarantee, keeps_place);
+            groups.joined(("g", "a"), 2, "a-2", None, at(1_000));
             if let Some(later) = later {
-                groups.joined(("g", "a"), (later, "a-2"), None, at(1_000));
+                groups.joined(("g", "a"), later, "a-2", None, at(1_000));
             }
             assert_eq!(groups.unsettled().len(), unsettled, "{keeps_place}, {later:?}");
         }
     }
 
     #[test]
-    fn whoever_begins_below_what_was_committed_rewinds() {
+    fn a_member_that_begins_below_what_was_committed_rewinds() {
         let cases: [(&str, Option<i64>, i32, i64, usize); 6] = [
             ("at the commit", None, 2, 20, 0),
             ("before the commit", None, 2, 19, 1),
@@ -919,7 +924,7 @@ mod tests {
             ("in an earlier one, by who has not heard of the later", None, 0, 0, 0),
         ];
         for (case, late, generation, begins, violations) in cases {
-            let (mut groups, mut ghost) = announced();
+            let (mut groups, mut ghost) = with_member();
             groups.began(at(0), ("g", "a"), 1, &partition(0), Offset(0), &mut ghost);
             if let Some(late) = late {
                 groups.maybe_committed("g", &partition(0), Offset(late));
@@ -939,11 +944,11 @@ mod tests {
             ("nobody says that it expired", "a-1", "a-2", 60_001, None, 1),
             ("an earlier commit expired", "a-1", "a-2", 60_001, Some(19), 1),
         ] {
-            let (mut groups, mut ghost) = announced();
-            groups.joined(("g", "a"), (1, id_then), None, at(1_000));
+            let (mut groups, mut ghost) = with_member();
+            groups.joined(("g", "a"), 1, id_then, None, at(1_000));
             groups.began(at(0), ("g", "a"), 1, &partition(0), Offset(0), &mut ghost);
             groups.committed(at(0), "g", &partition(0), Offset(20));
-            groups.joined(("g", "a"), (2, id_now), None, at(1_000));
+            groups.joined(("g", "a"), 2, id_now, None, at(1_000));
             if let Some(expired) = expired {
                 groups.expired("g", &partition(0), Offset(expired));
             }
@@ -953,20 +958,20 @@ mod tests {
     }
 
     #[test]
-    fn who_commits_where_it_will_begin_does_not_renew_what_has_expired() {
+    fn a_member_that_commits_where_it_will_begin_does_not_renew_what_has_expired() {
         for (expired, violations) in [(Some(20), 0), (None, 1)] {
-            let (mut groups, mut ghost) = announced();
-            groups.joined(("g", "a"), (1, "a-1"), None, at(1_000));
+            let (mut groups, mut ghost) = with_member();
+            groups.joined(("g", "a"), 1, "a-1", None, at(1_000));
             groups.began(at(0), ("g", "a"), 1, &partition(0), Offset(0), &mut ghost);
             groups.committed(at(0), "g", &partition(0), Offset(20));
-            groups.joined(("g", "a"), (2, "a-2"), None, at(1_000));
+            groups.joined(("g", "a"), 2, "a-2", None, at(1_000));
             groups.began(at(1), ("g", "a"), 2, &partition(0), Offset(20), &mut ghost);
             if let Some(expired) = expired {
                 groups.expired("g", &partition(0), Offset(expired));
             }
-            groups.joined(("g", "a"), (3, "a-3"), None, at(61_000));
+            groups.joined(("g", "a"), 3, "a-3", None, at(61_000));
             groups.committed(at(62_000), "g", &partition(0), Offset(0));
-            groups.joined(("g", "a"), (4, "a-4"), None, at(70_000));
+            groups.joined(("g", "a"), 4, "a-4", None, at(70_000));
             groups.began(at(70_000), ("g", "a"), 4, &partition(0), Offset(0), &mut ghost);
             assert_eq!(ghost.violations.len(), violations, "{expired:?}");
         }
@@ -974,7 +979,7 @@ mod tests {
 
     #[test]
     fn a_commit_of_an_earlier_generation_comes_too_late_for_the_next() {
-        let (mut groups, mut ghost) = announced();
+        let (mut groups, mut ghost) = with_member();
         groups.maybe_committed("g", &partition(0), Offset(10));
         groups.committed(at(0), "g", &partition(0), Offset(20));
         groups.began(at(1), ("g", "b"), 2, &partition(0), Offset(20), &mut ghost);
@@ -987,7 +992,7 @@ mod tests {
 
     #[test]
     fn what_was_committed_and_never_processed_is_skipped() {
-        let (mut groups, _) = announced();
+        let (mut groups, _) = with_member();
         let sent = |offset: i64| -> HistoryEvent {
             serde_json::from_str(&format!(
                 r#"{{"process":1,"type":"ok","f":"send","value":[{{"op":"send","key":"orders-0","value":{offset},"offset":{offset}}}]}}"#
@@ -1003,11 +1008,11 @@ mod tests {
             let figures = groups.figures(&history).expect("there is a group");
             (figures.processed, figures.reprocessed, figures.skipped)
         };
-        groups.works(("g", "a"), vec![(partition(0), 2..=3)]);
+        groups.began_work(("g", "a"), vec![(partition(0), 2..=3)]);
         assert_eq!(counts(&groups), (3, 1, 0), "its member still works on it");
-        groups.works(("g", "a"), vec![(partition(1), 2..=3)]);
+        groups.began_work(("g", "a"), vec![(partition(1), 2..=3)]);
         assert_eq!(counts(&groups), (3, 1, 1), "it works on another partition");
-        groups.rests(("g", "a"));
+        groups.finished_work(("g", "a"));
         assert_eq!(counts(&groups), (3, 1, 1));
         let mut ghost = Ghost::default();
         groups.judge(at(9), &history, &mut ghost);

@@ -1,6 +1,7 @@
-//! The laboratory: a cluster in a simulated world or of real processes, a nemesis, workloads, an omniscient observer.
+//! Runs a scenario on a simulated cluster or on real processes, with workloads, a nemesis and an invariant checker.
 //!
-//! [`run::run_one`] is the entrance: (scenario, variant, seed) in, [`RunOutcome`](faultline_trace::outcome::RunOutcome) out.
+//! [`run::run_one`] takes a scenario, a variant and a seed, and returns a
+//! [`RunOutcome`](faultline_trace::outcome::RunOutcome).
 
 mod admin;
 mod cluster;

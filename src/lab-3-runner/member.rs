@@ -1,5 +1,5 @@
-//! A member of a consumer group as a process: the application around the product's consumer. It polls, works on what it
-//! got for as long as the scenario says, commits before or after, and may stop, fail or crash on the way and come back.
+//! The application around the consumer of one group member. It polls, processes the records for as long as the scenario
+//! says, and commits before or after that. It may stop, fail or crash, and then restart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -20,37 +20,37 @@ use serde_json::Value as Json;
 use super::groups::DeliveryGuarantee;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, Writer};
-use super::workload::{into_value, payload, sample_of, sample_value, trace_mishaps};
+use super::workload::{into_value, payload, sample_of, sample_value, trace_resets_and_errors};
 
-/// How long it takes until an application runs again that an exception of its consumer has ended.
-const RESTART: Duration = Duration::from_secs(1);
+/// The delay before an application restarts after an exception.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// What a member does.
+/// The settings of one member.
 #[derive(Clone, Debug)]
 pub struct MemberSpec {
     pub name: Name,
     pub topic: String,
     pub membership: Membership,
-    /// With `group.id` set.
+    /// The consumer's configuration, which has a `group.id`.
     pub config: ConsumerConfig,
-    /// When the workloads began.
+    /// The time at which the workloads began.
     pub started_at: Time,
-    /// Members of its group may fall silent without a goodbye.
+    /// Members of its group may stop sending heartbeats without leaving.
     pub may_miss_others: bool,
-    /// The network forgets connections sooner than a rebalance may take, so that a response to JoinGroup can get lost each time.
+    /// The network drops idle connections sooner than a rebalance may take, so every JoinGroup response can get lost.
     pub loses_idle_connections: bool,
 }
 
 impl MemberSpec {
-    fn promise(&self) -> DeliveryGuarantee {
+    fn guarantee(&self) -> DeliveryGuarantee {
         let Membership { commit, ending, seek, poison, workers, output, .. } = &self.membership;
         let most = self.membership.processing + self.membership.processing_spread;
         let batch = most.saturating_mul(u32::try_from(self.config.max_poll_records).unwrap_or(u32::MAX));
         let commits_too_much = match commit {
             CommitStyle::Before => true,
-            // What is behind the last record that is done, whatever is still in work before it.
+            // Workers commit past the last finished record, even if earlier ones are still in progress.
             CommitStyle::After if *workers > 1 => true,
-            // On close, whatever was processed.
+            // The offsets are committed together with the output.
             CommitStyle::Transaction => false,
             CommitStyle::Automatic | CommitStyle::After => {
                 self.config.enable_auto_commit && ending.is_some_and(|ending| ending.kind == EndingKind::Fail)
@@ -58,7 +58,7 @@ impl MemberSpec {
         };
         let passes_over = poison.is_some() || seek.is_some_and(|seek| seek.to == SeekTo::End);
         let reads_all = self.config.auto_offset_reset == OffsetReset::Earliest && !passes_over;
-        // It says nothing when it stops (`AbstractCoordinator.shouldSendLeaveGroupRequest`).
+        // A static member sends no LeaveGroup when it stops (`AbstractCoordinator.shouldSendLeaveGroupRequest`).
         let is_static = self.config.group_instance_id.is_some();
         let stays_paused = self.membership.pause.is_some_and(|pause| pause.lasts > Duration::from_secs(300));
         DeliveryGuarantee {
@@ -72,7 +72,7 @@ impl MemberSpec {
                 Some(_) => self.config.auto_offset_reset != OffsetReset::None,
                 None => reads_all && !commits_too_much,
             },
-            patience: if self.may_miss_others || is_static { self.config.session_timeout } else { Duration::ZERO }
+            rebalance_max: if self.may_miss_others || is_static { self.config.session_timeout } else { Duration::ZERO }
                 + self.config.heartbeat_interval * 2
                 + batch
                 + Duration::from_secs(10),
@@ -92,38 +92,38 @@ impl MemberSpec {
     }
 }
 
-/// What the application does just now.
-enum Doing {
-    /// Inside of a poll.
+/// The current activity of the application.
+enum Activity {
+    /// It is in `poll()`.
     Polling,
-    /// Waiting for a synchronous commit, with records still to be processed or not.
+    /// It waits for a synchronous commit, before or after it processes the batch.
     Committing(CommitId),
-    /// With the first record of the batch, until then.
+    /// It processes the first record of the batch until this time.
     Processing(Time),
-    /// Waiting for a transaction to begin and to end.
+    /// It waits for a transaction to begin and to end.
     Writing,
-    /// Inside of close.
+    /// It is in `close()`.
     Closing,
-    /// Not there.
-    Away,
+    /// It is not running.
+    Down,
 }
 
-/// Something that the application does between two polls.
+/// A call that the application makes on its consumer between two polls.
 #[derive(Clone, Copy)]
-enum Deed {
+enum ConsumerCall {
     Pause,
     Resume,
     Seek(SeekTo),
 }
 
-/// A record with what the application needs of it.
+/// A polled record, reduced to what the application needs.
 struct Work {
     partition: TopicPartition,
     offset: Offset,
     value: Json,
     /// The `value` of a JSON record.
     sample: Option<u64>,
-    /// When one of several workers is done with it.
+    /// The time at which its worker finishes it, if there are several workers.
     done_at: Time,
 }
 
@@ -134,35 +134,35 @@ pub struct MemberProcess {
     bootstrap: Vec<HostPort>,
     consumer: Consumer,
     process: ProcessId,
-    doing: Doing,
+    activity: Activity,
     batch: VecDeque<Work>,
     /// The batch is to be committed when it is processed.
     is_commit_due: bool,
     endings: VecDeque<Ending>,
-    /// In the order of their times.
-    deeds: VecDeque<(Time, Deed)>,
-    /// What its workers have committed, by partition.
+    /// The planned calls, in the order of their times.
+    planned_calls: VecDeque<(Time, ConsumerCall)>,
+    /// The offsets that its workers have committed.
     done: BTreeMap<TopicPartition, Offset>,
-    /// The leader epoch of the last polled record. A transaction commits it with the offset, so that the next owner does not
-    /// believe a deposed leader (`ConsumerRecords.nextOffsets`, KIP-1094).
+    /// The leader epoch of the last polled record. A transaction commits it with the offset, so that the next owner
+    /// does not believe a deposed leader (`ConsumerRecords.nextOffsets`, KIP-1094).
     epochs: BTreeMap<TopicPartition, LeaderEpoch>,
     rng: Rng,
-    /// What it has processed since it last printed.
+    /// The records that it has processed since it last printed.
     window: Vec<(TopicPartition, Offset, bool)>,
-    back_at: Option<Time>,
+    restart_at: Option<Time>,
     rebalanced: Vec<Vec<TopicPartition>>,
     committed: BTreeMap<TopicPartition, Offset>,
-    /// Assigned, and nothing of it was handed out since.
+    /// The partitions from which it has polled nothing since they were assigned.
     fresh: BTreeSet<TopicPartition>,
-    /// The generation that it has joined, and the one whose assignment it has; -1: none.
+    /// The generation that it has joined, and the one whose assignment it has. -1 means none.
     generations: (i32, i32),
-    /// How often it has joined one.
+    /// The number of successful joins.
     joins: u64,
-    /// How often it has left its group, or learned that it is out of it.
+    /// The number of times that it left its group or was removed from it.
     memberships: u32,
-    /// With `output`.
+    /// The transactional producer of a member with `output`.
     writer: Option<Writer>,
-    /// What it has processed of the last poll, and not written yet.
+    /// The processed records of the last poll whose output is not written yet.
     unwritten: Vec<(TopicPartition, Offset, u64)>,
 }
 
@@ -171,7 +171,7 @@ impl MemberProcess {
         let consumer = Consumer::new(&world, spec.config.clone(), bootstrap.clone());
         let process = recorder.new_process(world.now(), spec.name);
         let endings = spec.membership.ending.into_iter().collect();
-        let (deeds, rng) = (deeds(&spec), world.rng("processing"));
+        let (planned_calls, rng) = (planned_calls(&spec), world.rng("processing"));
         let writer = writer_of(&spec, &world, &bootstrap, &recorder);
         MemberProcess {
             spec,
@@ -180,16 +180,16 @@ impl MemberProcess {
             bootstrap,
             consumer,
             process,
-            doing: Doing::Polling,
+            activity: Activity::Polling,
             batch: VecDeque::new(),
             is_commit_due: false,
             endings,
-            deeds,
+            planned_calls,
             done: BTreeMap::new(),
             epochs: BTreeMap::new(),
             rng,
             window: Vec::new(),
-            back_at: None,
+            restart_at: None,
             rebalanced: Vec::new(),
             committed: BTreeMap::new(),
             fresh: BTreeSet::new(),
@@ -211,43 +211,43 @@ impl MemberProcess {
         let mut state = self.recorder.state();
         let partitions = state.ghost.partitions_of(&self.spec.topic);
         let names: Vec<TopicPartition> = partitions.iter().map(|partition| partition.plain()).collect();
-        state.groups.announce(self.who(), &names, self.spec.promise(), self.spec.keeps_place());
+        state.groups.add_member(self.who(), &names, self.spec.guarantee(), self.spec.keeps_place());
         state.subscribed(now, self.process, &partitions, &self.spec.membership.group);
     }
 
     fn step(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
-        self.come_back(now);
+        self.restart_if_due(now);
         if let Some(writer) = &mut self.writer {
             writer.start(now, net);
         }
         loop {
-            self.take_news(now);
+            self.record_consumer_events(now);
             self.end_if_due(now, net);
-            let goes_on = match self.doing {
-                Doing::Away => false,
-                Doing::Closing => self.finish_closing(now),
-                Doing::Committing(id) => self.finish_commit(now, id),
-                Doing::Processing(until) => until <= now && self.process_next(now, net),
-                Doing::Writing => self.write(now, net),
-                Doing::Polling => self.poll(now, net),
+            let continues = match self.activity {
+                Activity::Down => false,
+                Activity::Closing => self.finish_closing(now),
+                Activity::Committing(id) => self.finish_commit(now, id),
+                Activity::Processing(until) => until <= now && self.process_next(now, net),
+                Activity::Writing => self.write(now, net),
+                Activity::Polling => self.poll(now, net),
             };
-            if !goes_on {
+            if !continues {
                 break;
             }
         }
     }
 
-    /// True if there is more to do at once.
+    /// Returns whether there is more to do at once.
     fn poll(&mut self, now: Time, net: &mut Endpoint) -> bool {
-        self.do_deeds(now);
+        self.make_due_calls(now);
         let records = self.consumer.poll(now, net);
-        self.take_news(now);
+        self.record_consumer_events(now);
         self.note_positions();
         if records.is_empty() {
             return self.consumer.has_fetched();
         }
-        // What it wrote now, the final read might not see.
+        // The final read has begun, and might miss any further output.
         if self.writer.is_some() && self.recorder.state().unread.is_some() {
             return true;
         }
@@ -266,7 +266,7 @@ impl MemberProcess {
             committed: std::mem::take(&mut self.committed),
         };
         self.recorder.state().polled_as_member(now, self.process, poll);
-        self.note_handed_out(now, &records);
+        self.note_polled(now, &records);
         let samples = samples.into_iter().chain(std::iter::repeat(None));
         self.batch = records
             .into_iter()
@@ -274,20 +274,20 @@ impl MemberProcess {
             .map(|((partition, offset, value), sample)| Work { partition, offset, value, sample, done_at: now })
             .collect();
         if self.spec.membership.workers > 1 {
-            self.share_out(now);
+            self.assign_to_workers(now);
         }
         self.is_commit_due = self.spec.membership.commit == CommitStyle::After;
         self.process_first(now);
         if self.spec.membership.commit == CommitStyle::Before
             && let Some(id) = self.consumer.commit(now, None, true, net)
         {
-            self.doing = Doing::Committing(id);
+            self.activity = Activity::Committing(id);
         }
         true
     }
 
     /// Each record goes to the worker that is free first. The batch is in the order in which they are done.
-    fn share_out(&mut self, now: Time) {
+    fn assign_to_workers(&mut self, now: Time) {
         let mut free_at = vec![now; self.spec.membership.workers];
         for index in 0..self.batch.len() {
             let takes = self.draw_processing();
@@ -308,14 +308,14 @@ impl MemberProcess {
     fn process_first(&mut self, now: Time) {
         let done_at = match self.batch.front() {
             Some(work) if self.spec.membership.workers > 1 => work.done_at.max(now),
-            // The last one's time is over too: continue with the batch's end at once.
+            // The last record is processed, so the batch ends at once.
             None => now,
             Some(_) => now + self.draw_processing(),
         };
-        self.doing = Doing::Processing(done_at);
+        self.activity = Activity::Processing(done_at);
     }
 
-    /// One of several workers commits what is behind the last record that is done, of each partition.
+    /// Commits the offset after a record that a worker has finished, unless a later one is committed already.
     fn commit_done(&mut self, now: Time, partition: TopicPartition, next: Offset, net: &mut Endpoint) {
         if self.done.get(&partition).is_none_or(|done| *done < next) {
             self.done.insert(partition, next);
@@ -323,21 +323,21 @@ impl MemberProcess {
         }
     }
 
-    fn note_handed_out(&mut self, now: Time, records: &[(TopicPartition, Offset, Json)]) {
+    fn note_polled(&mut self, now: Time, records: &[(TopicPartition, Offset, Json)]) {
         let mut state = self.recorder.state();
         let state = &mut *state;
         let mut batches = Vec::new();
         for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
             let ((partition, first, _), (_, last, _)) = (&of_partition[0], &of_partition[of_partition.len() - 1]);
             batches.push((*partition, first.0..=last.0));
-            state.groups.handed(&self.spec.membership.group, partition, *last + 1);
+            state.groups.polled(&self.spec.membership.group, partition, *last + 1);
             if self.fresh.remove(&partition.plain()) {
                 let generation = self.consumer.generation();
                 let who = (self.spec.membership.group.as_str(), self.spec.name.as_str());
                 state.groups.began(now, who, generation, partition, *first, &mut state.ghost);
             }
         }
-        state.groups.works(self.who(), batches);
+        state.groups.began_work(self.who(), batches);
         state.trace_violations();
         if state.groups.has_ended() {
             self.recorder.notify();
@@ -347,15 +347,15 @@ impl MemberProcess {
     fn process_next(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let Some(work) = self.batch.pop_front() else {
             if self.writer.is_some() && !self.unwritten.is_empty() {
-                self.doing = Doing::Writing;
+                self.activity = Activity::Writing;
                 return true;
             }
-            self.rest();
-            self.doing = Doing::Polling;
+            self.finish_work();
+            self.activity = Activity::Polling;
             if std::mem::take(&mut self.is_commit_due)
                 && let Some(id) = self.consumer.commit(now, None, true, net)
             {
-                self.doing = Doing::Committing(id);
+                self.activity = Activity::Committing(id);
             }
             return true;
         };
@@ -364,8 +364,8 @@ impl MemberProcess {
             None => self.process(now, work),
             Some(PoisonReaction::Skip) => {}
             Some(PoisonReaction::Crash) => {
-                self.back_at = Some(now + RESTART);
-                self.go_away(now);
+                self.restart_at = Some(now + RESTART_DELAY);
+                self.exit(now);
                 return false;
             }
         }
@@ -382,7 +382,7 @@ impl MemberProcess {
         let number = value.as_u64();
         {
             let mut state = self.recorder.state();
-            // What a member writes is done when its transaction is committed.
+            // A record with an output counts as processed only when its transaction is committed.
             if self.writer.is_none() || number.is_none() {
                 state.groups.processed(group, &partition, offset, number);
             }
@@ -401,8 +401,8 @@ impl MemberProcess {
         }
     }
 
-    /// How far it has read is asked once the workloads are over. A record does not always tell: it may have begun behind the
-    /// last one, and markers at the end of a partition are nobody's records.
+    /// Reports the consumer's positions once the workloads are over. Polled records do not always show them, because
+    /// the consumer may have begun after the last record, or a partition may end with transaction markers.
     fn note_positions(&self) {
         let mut state = self.recorder.state();
         if !state.groups.has_ended() {
@@ -412,7 +412,7 @@ impl MemberProcess {
         for partition in self.consumer.assignment() {
             if let Some(position) = self.consumer.position(&partition) {
                 let partition = state.topics.latest(partition);
-                is_further |= state.groups.handed(&self.spec.membership.group, &partition, position);
+                is_further |= state.groups.polled(&self.spec.membership.group, &partition, position);
             }
         }
         if is_further {
@@ -420,19 +420,19 @@ impl MemberProcess {
         }
     }
 
-    /// Writes what it has made of the last poll, in one transaction with the offsets behind it (KIP-447).
+    /// Writes the output of the last poll, in one transaction with the offsets after its records (KIP-447).
     fn write(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let next = self.next_offsets();
         let writer = self.writer.as_mut().expect("a member that writes has a writer");
         let end = writer.advance(now, net);
         if writer.fatal_error().is_some() {
-            self.back_at = Some(now + RESTART);
-            self.go_away(now);
+            self.restart_at = Some(now + RESTART_DELAY);
+            self.exit(now);
             return false;
         }
         if let Some(end) = end {
             self.finish_writing(now, end);
-            self.rest();
+            self.finish_work();
             return true;
         }
         if !writer.is_ready() {
@@ -440,7 +440,8 @@ impl MemberProcess {
         }
         let output = self.spec.membership.output.as_deref().expect("a member that writes has a topic to write to");
         let partitions = self.recorder.state().ghost.partitions_of(output);
-        // What comes from one partition goes to one partition, so that a second output of a record is next to the first.
+        // Each input partition has one output partition, so a duplicate output lands in the same partition as the
+        // first.
         let write = |(from, _, value): &(TopicPartition, Offset, u64)| {
             // A compacted topic needs keys.
             let sent = Sent { at: now, value: *value, record_key: Some(value.to_string()), tombstone: false };
@@ -465,7 +466,7 @@ impl MemberProcess {
         true
     }
 
-    /// The records of the last poll have their outputs, or may have.
+    /// Counts the records of the last poll as processed, because their output is or may be committed.
     fn note_written(&self) {
         let mut state = self.recorder.state();
         for (partition, offset, number) in &self.unwritten {
@@ -473,7 +474,7 @@ impl MemberProcess {
         }
     }
 
-    /// Behind what was processed of the last poll.
+    /// The offsets after the processed records of the last poll.
     fn next_offsets(&self) -> BTreeMap<TopicPartition, Offset> {
         self.unwritten.iter().map(|(partition, offset, _)| (*partition, *offset + 1)).collect()
     }
@@ -487,10 +488,10 @@ impl MemberProcess {
         let state = &mut *state;
         let group = &self.spec.membership.group;
         match end {
-            // Now the offsets are committed.
+            // The offsets are committed next, outside the transaction.
             End::Committed if self.spec.membership.commit != CommitStyle::Transaction => {
                 self.unwritten.clear();
-                self.doing = Doing::Processing(now);
+                self.activity = Activity::Processing(now);
                 return;
             }
             End::Committed => {
@@ -501,7 +502,7 @@ impl MemberProcess {
                 }
                 self.committed.extend(next);
             }
-            // The next poll begins where the group has committed: before the first record of this one.
+            // The next poll repeats the records of this one.
             End::Aborted => {
                 self.is_commit_due = false;
                 for (partition, first, _) in self.unwritten.iter().rev() {
@@ -511,46 +512,46 @@ impl MemberProcess {
             }
         }
         self.unwritten.clear();
-        self.doing = Doing::Polling;
+        self.activity = Activity::Polling;
     }
 
-    /// It is done with what it was handed.
-    fn rest(&self) {
+    /// Notes that the member has finished its polled records.
+    fn finish_work(&self) {
         let mut state = self.recorder.state();
-        state.groups.rests(self.who());
+        state.groups.finished_work(self.who());
         if state.groups.has_ended() {
             self.recorder.notify();
         }
     }
 
-    /// What it was handed and has not done is left to the next owner. The run waits for a member that will be back.
+    /// Leaves unfinished records to the next owner. The run waits for a member that will restart.
     fn drop_work(&mut self) {
         {
             let mut state = self.recorder.state();
             let unwritten = self.unwritten.iter().map(|(partition, offset, _)| (partition, *offset));
             let unprocessed = self.batch.iter().map(|work| (&work.partition, work.offset));
             for (partition, offset) in unwritten.chain(unprocessed) {
-                state.groups.undone(&self.spec.membership.group, partition, offset);
+                state.groups.dropped_work(&self.spec.membership.group, partition, offset);
             }
         }
         self.batch.clear();
         self.is_commit_due = false;
-        match self.back_at {
-            Some(_) => self.recorder.state().groups.works(self.who(), Vec::new()),
-            None => self.rest(),
+        match self.restart_at {
+            Some(_) => self.recorder.state().groups.began_work(self.who(), Vec::new()),
+            None => self.finish_work(),
         }
     }
 
-    /// What the scenario says to do by now.
-    fn do_deeds(&mut self, now: Time) {
-        while self.deeds.front().is_some_and(|(at, _)| *at <= now) {
-            let Some((_, deed)) = self.deeds.pop_front() else { return };
+    /// Makes the planned calls that are due.
+    fn make_due_calls(&mut self, now: Time) {
+        while self.planned_calls.front().is_some_and(|(at, _)| *at <= now) {
+            let Some((_, call)) = self.planned_calls.pop_front() else { return };
             let assigned = self.consumer.assignment();
-            match deed {
-                Deed::Pause => self.consumer.pause(&assigned),
-                Deed::Resume => self.consumer.resume(&assigned),
-                Deed::Seek(SeekTo::End) => self.consumer.seek_to_end(&assigned),
-                Deed::Seek(SeekTo::Beginning) => {
+            match call {
+                ConsumerCall::Pause => self.consumer.pause(&assigned),
+                ConsumerCall::Resume => self.consumer.resume(&assigned),
+                ConsumerCall::Seek(SeekTo::End) => self.consumer.seek_to_end(&assigned),
+                ConsumerCall::Seek(SeekTo::Beginning) => {
                     self.consumer.seek_to_beginning(&assigned);
                     let mut state = self.recorder.state();
                     for partition in &assigned {
@@ -562,13 +563,13 @@ impl MemberProcess {
         }
     }
 
-    /// The commit that is waited for has ended, one way or another: commits that fail are not tried by hand.
+    /// Continues once the synchronous commit has ended. The application does not retry a failed commit.
     fn finish_commit(&mut self, now: Time, id: CommitId) -> bool {
         if self.consumer.is_committing(id) {
             return false;
         }
         match self.batch.is_empty() {
-            true => self.doing = Doing::Polling,
+            true => self.activity = Activity::Polling,
             false => self.process_first(now),
         }
         true
@@ -576,7 +577,7 @@ impl MemberProcess {
 
     fn finish_closing(&mut self, now: Time) -> bool {
         if self.consumer.is_closed() {
-            self.go_away(now);
+            self.exit(now);
         }
         false
     }
@@ -585,26 +586,27 @@ impl MemberProcess {
         let Some(ending) = self.endings.front().copied() else { return };
         let is_due = self.spec.started_at + ending.at <= now;
         // An orderly stop lets the batch be finished.
-        let is_in_batch = matches!(self.doing, Doing::Processing(_) | Doing::Committing(_) | Doing::Writing);
-        if !is_due || matches!(self.doing, Doing::Away | Doing::Closing) {
+        let is_in_batch =
+            matches!(self.activity, Activity::Processing(_) | Activity::Committing(_) | Activity::Writing);
+        if !is_due || matches!(self.activity, Activity::Down | Activity::Closing) {
             return;
         }
         if ending.kind == EndingKind::Stop && is_in_batch {
             return;
         }
         self.endings.pop_front();
-        self.back_at = ending.back_after.map(|after| now + after);
+        self.restart_at = ending.back_after.map(|after| now + after);
         self.drop_work();
         match ending.kind {
-            EndingKind::Crash => self.go_away(now),
+            EndingKind::Crash => self.exit(now),
             EndingKind::Stop | EndingKind::Fail => {
                 self.consumer.close(now, net);
-                self.doing = Doing::Closing;
+                self.activity = Activity::Closing;
             }
         }
     }
 
-    fn go_away(&mut self, now: Time) {
+    fn exit(&mut self, now: Time) {
         self.drop_work();
         if let Some(writer) = &mut self.writer {
             writer.crash(now);
@@ -612,16 +614,16 @@ impl MemberProcess {
                 self.note_written();
             }
         }
-        self.recorder.state().groups.gone(now, self.who());
+        self.recorder.state().groups.remove_member(now, self.who());
         self.recorder.notify();
-        self.doing = Doing::Away;
+        self.activity = Activity::Down;
     }
 
-    fn come_back(&mut self, now: Time) {
-        if !matches!(self.doing, Doing::Away) || self.back_at.is_none_or(|at| at > now) {
+    fn restart_if_due(&mut self, now: Time) {
+        if !matches!(self.activity, Activity::Down) || self.restart_at.is_none_or(|at| at > now) {
             return;
         }
-        self.back_at = None;
+        self.restart_at = None;
         self.consumer = Consumer::new(&self.world, self.spec.config.clone(), self.bootstrap.clone());
         self.process = self.recorder.new_process(now, self.spec.name);
         self.rebalanced.clear();
@@ -633,14 +635,14 @@ impl MemberProcess {
         self.joins = 0;
         self.writer = writer_of(&self.spec, &self.world, &self.bootstrap, &self.recorder);
         self.unwritten.clear();
-        self.doing = Doing::Polling;
+        self.activity = Activity::Polling;
         self.subscribe();
-        self.rest();
+        self.finish_work();
     }
 
-    /// Names what it is in its group for as long as it is in it without a break. In the classic protocol that is its member
-    /// id: a member that is out is given another one. In the consumer protocol the id is the consumer's, and a member that is fenced or
-    /// has left joins again with it.
+    /// An id that stays the same while the member is in its group without a break. In the classic protocol this is the
+    /// member id, which changes after a removal. In the consumer protocol a member rejoins with the same id, so a
+    /// counter is added.
     fn membership(&self) -> String {
         let id = self.consumer.member_id();
         match self.spec.config.group_protocol {
@@ -649,8 +651,8 @@ impl MemberProcess {
         }
     }
 
-    /// What the consumer has to tell: rebalances, commits, mishaps.
-    fn take_news(&mut self, now: Time) {
+    /// Records the consumer's rebalances, commits and errors.
+    fn record_consumer_events(&mut self, now: Time) {
         let generations = (self.consumer.joined_generation(), self.consumer.generation());
         let joins = std::mem::replace(&mut self.joins, self.consumer.joins());
         if generations != self.generations || joins != self.joins {
@@ -664,7 +666,7 @@ impl MemberProcess {
                 let reign = coordinator.and_then(|broker| state.ghost.reign(self.who().0, broker));
                 let membership = self.membership();
                 let asked_at = self.consumer.joined_asked_at();
-                state.groups.joined(self.who(), (joined, &membership), reign, asked_at);
+                state.groups.joined(self.who(), joined, &membership, reign, asked_at);
                 if joined != before.0 {
                     state.push(now, self.spec.name, TraceKind::Joined { generation: joined });
                 }
@@ -676,7 +678,8 @@ impl MemberProcess {
             self.note_rebalance(now, rebalance);
         }
         for CommitResult { offsets, result, is_retried, .. } in self.consumer.take_commits() {
-            // The coordinator treats them as the topic that exists now, whatever the consumer has read.
+            // The coordinator applies the offsets to the current incarnation of the topic, whichever one the consumer
+            // has read.
             let offsets = {
                 let state = self.recorder.state();
                 offsets
@@ -695,7 +698,7 @@ impl MemberProcess {
                 let state = &mut *state;
                 let generation = self.consumer.generation();
                 for (partition, offset) in &offsets {
-                    // Automatic commits are of positions: nothing may have been handed out yet.
+                    // An automatic commit stores the position, even if no record was polled yet.
                     if self.fresh.remove(&partition.plain()) {
                         state.groups.began(now, self.who(), generation, partition, *offset, &mut state.ghost);
                     }
@@ -710,19 +713,19 @@ impl MemberProcess {
                 self.recorder.state().push(now, self.spec.name, what);
             }
         }
-        trace_mishaps(now, self.spec.name, &mut self.consumer, &self.recorder);
+        trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
         let of_group = self.consumer.take_group_errors();
         if of_group.contains(&GroupError(ErrorCode::GroupMaxSizeReached)) {
-            self.recorder.state().groups.turned_away(&self.spec.membership.group);
+            self.recorder.state().groups.rejected_member(&self.spec.membership.group);
         }
         for error in &of_group {
             let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
         }
-        // Its consumer will do nothing more: the exception ends the application, and its supervisor starts it again.
-        if !of_group.is_empty() && !matches!(self.doing, Doing::Away) {
-            self.back_at = Some(now + RESTART);
-            self.go_away(now);
+        // The error is fatal. The exception ends the application, and its supervisor restarts it.
+        if !of_group.is_empty() && !matches!(self.activity, Activity::Down) {
+            self.restart_at = Some(now + RESTART_DELAY);
+            self.exit(now);
         }
     }
 
@@ -750,7 +753,8 @@ impl MemberProcess {
     }
 }
 
-/// What writes a member's outputs. Its `transactional.id` is the member's own, so that it ends what its predecessor left open.
+/// Creates the producer of a member's output. Each member has its own `transactional.id`, so after a restart it ends
+/// the transaction that it left open.
 fn writer_of(spec: &MemberSpec, world: &World, bootstrap: &[HostPort], recorder: &Recorder) -> Option<Writer> {
     let transactional_id = spec.membership.transactional_id(&spec.name)?;
     let config = ProducerConfig {
@@ -762,18 +766,18 @@ fn writer_of(spec: &MemberSpec, world: &World, bootstrap: &[HostPort], recorder:
     Some(Writer::new(world, spec.name, config, bootstrap.to_vec(), recorder.clone()))
 }
 
-fn deeds(spec: &MemberSpec) -> VecDeque<(Time, Deed)> {
+fn planned_calls(spec: &MemberSpec) -> VecDeque<(Time, ConsumerCall)> {
     let Membership { pause, seek, .. } = &spec.membership;
-    let mut deeds = Vec::new();
+    let mut planned_calls = Vec::new();
     if let Some(Pause { at, lasts, .. }) = pause {
-        deeds.push((spec.started_at + *at, Deed::Pause));
-        deeds.push((spec.started_at + *at + *lasts, Deed::Resume));
+        planned_calls.push((spec.started_at + *at, ConsumerCall::Pause));
+        planned_calls.push((spec.started_at + *at + *lasts, ConsumerCall::Resume));
     }
     if let Some(Seek { at, to, .. }) = seek {
-        deeds.push((spec.started_at + *at, Deed::Seek(*to)));
+        planned_calls.push((spec.started_at + *at, ConsumerCall::Seek(*to)));
     }
-    deeds.sort_by_key(|(at, _)| *at);
-    deeds.into()
+    planned_calls.sort_by_key(|(at, _)| *at);
+    planned_calls.into()
 }
 
 impl Process for MemberProcess {
@@ -783,7 +787,7 @@ impl Process for MemberProcess {
     }
 
     fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
-        if !matches!(self.doing, Doing::Away) {
+        if !matches!(self.activity, Activity::Down) {
             let is_of_consumer = self.consumer.on_event(&mut event, net);
             if let Some(writer) = self.writer.as_mut().filter(|_| !is_of_consumer) {
                 writer.on_event(&mut event, net);
@@ -793,7 +797,7 @@ impl Process for MemberProcess {
     }
 
     fn on_timer(&mut self, net: &mut Endpoint) {
-        if !matches!(self.doing, Doing::Away) {
+        if !matches!(self.activity, Activity::Down) {
             self.consumer.on_timer(net);
             if let Some(writer) = &mut self.writer {
                 writer.on_timer(net);
@@ -804,15 +808,17 @@ impl Process for MemberProcess {
 
     fn deadline(&self) -> Option<Time> {
         let ending = self.endings.front().map(|ending| self.spec.started_at + ending.at);
-        let (consumer, work) = match self.doing {
-            Doing::Away => return self.back_at,
-            Doing::Processing(until) => (self.consumer.deadline(), Some(until)),
-            Doing::Polling | Doing::Committing(_) | Doing::Writing | Doing::Closing => (self.consumer.deadline(), None),
+        let (consumer, work) = match self.activity {
+            Activity::Down => return self.restart_at,
+            Activity::Processing(until) => (self.consumer.deadline(), Some(until)),
+            Activity::Polling | Activity::Committing(_) | Activity::Writing | Activity::Closing => {
+                (self.consumer.deadline(), None)
+            }
         };
         let writer = self.writer.as_ref().and_then(Writer::deadline);
-        let deed = self.deeds.front().map(|(at, _)| *at).filter(|_| matches!(self.doing, Doing::Polling));
-        // An ending that is due and waits for the batch is looked at with every step.
+        let call = self.planned_calls.front().map(|(at, _)| *at).filter(|_| matches!(self.activity, Activity::Polling));
+        // An ending that waits for the batch needs no timer, because every step checks it.
         let ending = ending.filter(|at| *at > self.world.now());
-        Time::earliest([Time::earliest([consumer, work, ending, deed]), writer])
+        Time::earliest([Time::earliest([consumer, work, ending, call]), writer])
     }
 }

@@ -1,5 +1,5 @@
-//! Programs of others in place of workloads. What they send, read and commit is taken from their frames into the history, so
-//! that the judge knows it.
+//! Runs a user's program in place of a workload. Its sends, reads and commits are decoded from its frames into the
+//! history, so that the judge knows them.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,38 +26,38 @@ use uuid::Uuid;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Written};
 use super::workload::value_of;
 
-/// By the name of the workload whose place it takes: the function that starts a program, given the brokers' addresses.
+/// The programs, by the name of the workload that each one replaces. A program receives the brokers' addresses.
 pub type Programs = BTreeMap<String, Arc<Program>>;
 
 pub type Program = dyn Fn(Vec<String>) -> Life + Send + Sync;
 
-/// Writes down what a program does.
+/// Records the requests and responses of a program in the history.
 ///
-/// A value that is sent again before anybody has acknowledged it is one operation: the client has tried again, and if it is
-/// there twice then, that is a duplicate. What the program sends again later is its own affair. A record counts as read when its
+/// A value that is sent again before it was acknowledged is one operation, because the client has retried. A second
+/// copy of it is a duplicate. A value that the program sends again later is not. A record counts as read when its
 /// response arrives.
-pub struct Scribe {
+pub struct ProgramRecorder {
     name: Name,
     process: ProcessId,
     recorder: Recorder,
-    /// Of the workload whose place the program takes, if that is a producer.
+    /// The configuration of the replaced workload, if that is a producer.
     config: Option<ProducerConfig>,
-    /// What is on its way, by connection and correlation id, with the version.
-    requests: BTreeMap<(ConnId, i32), (i16, Asked)>,
-    /// Sent, and not acknowledged.
+    /// The requests in flight and their API versions, by connection and correlation id.
+    requests: BTreeMap<(ConnId, i32), (i16, InFlight)>,
+    /// The records that were sent and are not acknowledged.
     open: BTreeMap<(TopicPartition, u64), Sent>,
-    /// From Metadata responses: newer requests name topics by id.
+    /// The topic names from Metadata responses. Newer requests name topics only by id.
     topics: BTreeMap<Uuid, TopicName>,
-    /// The record that the program reads next, if it does not move.
+    /// The offset that the program reads next, unless it seeks.
     positions: BTreeMap<TopicPartition, Offset>,
     /// The consumer group that the program commits for.
     group: Option<String>,
 }
 
-/// What a request asks for, as far as its response will not say.
-enum Asked {
+/// The parts of a request that its response does not repeat.
+enum InFlight {
     Produce(Vec<(TopicPartition, Vec<Sent>)>),
-    /// Where each partition is read from.
+    /// `from` has the fetch offset of each partition.
     Fetch {
         from: BTreeMap<TopicPartition, Offset>,
         reads_committed: bool,
@@ -66,10 +66,10 @@ enum Asked {
     Metadata,
 }
 
-impl Scribe {
-    pub fn new(at: Time, name: Name, recorder: Recorder, config: Option<ProducerConfig>) -> Scribe {
+impl ProgramRecorder {
+    pub fn new(at: Time, name: Name, recorder: Recorder, config: Option<ProducerConfig>) -> ProgramRecorder {
         let process = recorder.new_process(at, name);
-        Scribe {
+        ProgramRecorder {
             name,
             process,
             recorder,
@@ -88,13 +88,13 @@ impl Scribe {
         Some(TopicPartition::new(name, index))
     }
 
-    /// What a request asks for, if that matters.
-    fn asked(&mut self, at: Time, request: &RequestFrame) -> Option<Asked> {
+    /// Decodes a request, unless it is irrelevant to the history.
+    fn asked(&mut self, at: Time, request: &RequestFrame) -> Option<InFlight> {
         match ApiKey::try_from(request.api_key).ok()? {
             ApiKey::Produce => {
                 let request = request.body::<ProduceRequest>().ok()?;
                 self.check(&request);
-                Some(Asked::Produce(self.records_of(at, request)?))
+                Some(InFlight::Produce(self.records_of(at, request)?))
             }
             ApiKey::Fetch => {
                 let request = request.body::<FetchRequest>().ok()?;
@@ -105,7 +105,7 @@ impl Scribe {
                         from.insert(partition, Offset(asked.fetch_offset));
                     }
                 }
-                Some(Asked::Fetch { from, reads_committed: request.isolation_level == 1 })
+                Some(InFlight::Fetch { from, reads_committed: request.isolation_level == 1 })
             }
             ApiKey::OffsetCommit => {
                 let request = request.body::<OffsetCommitRequest>().ok()?;
@@ -117,14 +117,14 @@ impl Scribe {
                     }
                 }
                 self.group = Some(request.group_id.to_string());
-                Some(Asked::Commit(offsets))
+                Some(InFlight::Commit(offsets))
             }
-            ApiKey::Metadata => Some(Asked::Metadata),
+            ApiKey::Metadata => Some(InFlight::Metadata),
             _ => None,
         }
     }
 
-    /// Records by partition, of a Produce request.
+    /// The records of a Produce request, by partition.
     fn records_of(&self, at: Time, request: ProduceRequest) -> Option<Vec<(TopicPartition, Vec<Sent>)>> {
         let mut partitions = Vec::new();
         for topic in request.topic_data {
@@ -149,7 +149,7 @@ impl Scribe {
         Some(partitions)
     }
 
-    /// What is expected depends on what the scenario says of the workload.
+    /// Panics if the program uses other acks than its workload, because the judge relies on the scenario.
     fn check(&self, request: &ProduceRequest) {
         let Some(config) = &self.config else { return };
         let asked = match request.acks {
@@ -170,7 +170,7 @@ impl Scribe {
         let mut state = self.recorder.state();
         for (partition, records) in partitions {
             for sent in records {
-                // The client tries again.
+                // The client retries.
                 if self.open.contains_key(&(*partition, sent.value)) {
                     continue;
                 }
@@ -226,7 +226,7 @@ impl Scribe {
                 let aborted = reads_committed.then(|| Aborted::new(aborted));
                 let mut found = FetchedRecords::new(data.records.unwrap_or_default(), from, aborted);
                 let before = records.len();
-                // A damaged batch is the program's affair: its client decides what to do.
+                // The program's own client decides what to do about a corrupted batch.
                 while let Ok(Some(record)) = found.next(false) {
                     records.push((partition, record.offset, Json::from(value_of(record.value.as_ref()))));
                 }
@@ -241,7 +241,7 @@ impl Scribe {
         }
         let mut state = self.recorder.state();
         if has_moved {
-            // It reads where it wants to, and nothing follows from where it was.
+            // The program has moved its position, so a gap or a repetition is no anomaly.
             let partitions: Vec<TopicPartition> = self.positions.keys().copied().collect();
             state.assigned(at, self.process, &[], false);
             state.assigned(at, self.process, &partitions, false);
@@ -267,11 +267,11 @@ impl Scribe {
     }
 }
 
-impl Tap for Scribe {
+impl Tap for ProgramRecorder {
     fn sent(&mut self, at: Time, connection: ConnId, frame: &Bytes) {
         let Ok(request) = RequestFrame::decode(frame.clone()) else { return };
         let Some(asked) = self.asked(at, &request) else { return };
-        if let Asked::Produce(partitions) = &asked {
+        if let InFlight::Produce(partitions) = &asked {
             self.begin_sends(at, partitions);
         }
         self.requests.insert((connection, request.correlation_id), (request.api_version, asked));
@@ -281,19 +281,19 @@ impl Tap for Scribe {
         let Some(correlation_id) = frame.first_chunk().copied().map(i32::from_be_bytes) else { return };
         let Some((version, asked)) = self.requests.remove(&(connection, correlation_id)) else { return };
         match asked {
-            Asked::Produce(sent) => {
+            InFlight::Produce(sent) => {
                 let Ok(response) = decode_response::<ProduceRequest>(frame, version) else { return };
                 self.end_sends(at, &sent, &response);
             }
-            Asked::Fetch { from, reads_committed } => {
+            InFlight::Fetch { from, reads_committed } => {
                 let Ok(response) = decode_response::<FetchRequest>(frame, version) else { return };
                 self.read(at, &from, reads_committed, response);
             }
-            Asked::Commit(offsets) => {
+            InFlight::Commit(offsets) => {
                 let Ok(response) = decode_response::<OffsetCommitRequest>(frame, version) else { return };
                 self.commit(at, offsets, &response);
             }
-            Asked::Metadata => {
+            InFlight::Metadata => {
                 let Ok(MetadataResponse { topics, .. }) = decode_response::<MetadataRequest>(frame, version) else {
                     return;
                 };
@@ -307,7 +307,7 @@ impl Tap for Scribe {
     fn ended(&mut self, at: Time, is_orderly: bool) {
         let mut state = self.recorder.state();
         for ((partition, _), sent) in std::mem::take(&mut self.open) {
-            state.send_lost_contact(at, self.name, self.process, &partition, &sent, "never acknowledged", false);
+            state.send_unacked(at, self.name, self.process, &partition, &sent, "never acknowledged", false);
         }
         if is_orderly {
             state.busy.retain(|name| *name != self.name);

@@ -1,5 +1,5 @@
-//! Everything that a run leaves behind, gathered while it runs and kept outside the runtime, so that a
-//! panic still reports. Also what state triggers look at.
+//! Collects the history and the trace of a run, and the state that conditions read. The state lives outside the
+//! runtime, so that a run that panics still has a report.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,13 +25,13 @@ use super::groups::Groups;
 use super::topics::Topics;
 use super::workload::number_of;
 
-/// Events of the history of one record: sent, and ended.
+/// Each record has two events in the history: its invocation and its completion.
 const HISTORY_PER_RECORD: usize = 2;
-/// Events of the trace of one record in a batch of its own, with three replicas and a reader.
+/// The trace events of a record in its own batch, with three replicas and a reader.
 const TRACE_PER_RECORD: usize = 11;
-/// Events that are of no record's: assignments, polls, what brokers go through when they start.
+/// The events that belong to no record, such as assignments, polls and the start of brokers.
 const OTHER_EVENTS: usize = 500;
-/// Beyond so many the trace grows as it must.
+/// Memory is reserved for at most this many records. The trace grows on demand after that.
 const RECORDS_RESERVED_MAX: usize = 100_000;
 
 /// Shared between the supervisor, the workloads and the product's observers.
@@ -41,7 +41,7 @@ pub struct Recorder {
     changed: Rc<Notify>,
 }
 
-/// How many records of one partition were sent and acknowledged so far.
+/// The numbers of records that were sent to one partition and acknowledged so far.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Tally {
     pub sent: u64,
@@ -53,7 +53,7 @@ pub struct RunState {
     pub history: Vec<HistoryEvent>,
     pub trace: Vec<TraceEvent>,
     pub ghost: Ghost,
-    /// How many of the ghost's violations are in the trace.
+    /// The number of the ghost's violations that are already in the trace.
     traced_violations: usize,
     pub groups: Groups,
     pub topics: Topics,
@@ -61,23 +61,23 @@ pub struct RunState {
     pub tallies: BTreeMap<TopicPartition, Tally>,
     /// Workloads that still have something to do, by client name.
     pub busy: Vec<Name>,
-    /// By topic, what it holds in the end; `None`: nobody asks.
+    /// The final records of each topic, or `None` if no test needs them.
     pub contents: Option<Contents>,
-    /// What programs of others have sent, by partition and value.
+    /// The records that users' programs have sent, by partition and value.
     pub of_programs: BTreeMap<(Name, u64), Written>,
-    /// Nobody waits for what is acknowledged or committed next: the supervisor need not be woken for each record.
+    /// No condition waits for acknowledged or committed records, so a record need not wake the supervisor.
     pub ignores_progress: bool,
-    /// Workloads stop sending: the scenario's duration is over.
+    /// The workloads must stop sending, because the scenario's duration is over.
     pub stop_sending: bool,
     /// Partitions whose end the final reader has not reached, once there is one.
     pub unread: Option<BTreeSet<TopicPartition>>,
-    /// No topic gets partitions, so that the records of a key all go to one.
+    /// No topic gains partitions, so all records of a key must go to one partition.
     pub keys_stay: bool,
-    /// Which partition of a topic has each record key.
+    /// The partition of each topic and record key.
     key_places: BTreeMap<(String, String), i32>,
-    /// Batches that producers failed when their time was over: since when they had them, and when that was.
+    /// The batches that expired in a producer, with the times of their first send and of their expiry.
     pub timed_out: Vec<(TopicPartition, Time, Time)>,
-    /// Where consumers without a group stand, once the workloads are over.
+    /// The positions of consumers without a group.
     pub positions: BTreeMap<(Name, TopicPartition), Offset>,
     pub standstills: Vec<Standstill>,
     /// Administrative requests that have completed, by machine.
@@ -85,11 +85,11 @@ pub struct RunState {
     processes: i64,
 }
 
-/// What a poll of a group's member gave, and what has happened to it since the last one.
+/// The records of a group member's poll, and the member's rebalances and commits since its last poll.
 pub struct GroupPoll<'a> {
     pub records: &'a [(TopicPartition, Offset, Json)],
     pub rebalanced: Vec<Vec<TopicPartition>>,
-    /// What was committed successfully.
+    /// The offsets that were committed successfully.
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
 
@@ -116,7 +116,7 @@ impl Recorder {
         self.changed.notified().await;
     }
 
-    /// The sink to hand to the product.
+    /// The observer that brokers and controllers report to.
     pub fn observer(&self) -> Observer {
         let recorder = self.clone();
         Rc::new(move |at, machine, mut observation| {
@@ -129,7 +129,7 @@ impl Recorder {
                 return;
             }
             let matters = match &observation {
-                // What is recorded for every record.
+                // These events occur for every record.
                 Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
                     *as_leader && !state.ignores_progress
                 }
@@ -155,7 +155,7 @@ impl Recorder {
         self.state().push(at, "lab", TraceKind::Phase(phase));
     }
 
-    /// A process number nobody had yet, for client `machine`.
+    /// Assigns a new process number to the client `machine`.
     pub fn new_process(&self, at: Time, machine: Name) -> ProcessId {
         let mut state = self.state();
         let process = state.processes;
@@ -165,21 +165,21 @@ impl Recorder {
     }
 }
 
-/// A value that a program of somebody else's has sent.
+/// A value that a user's program has sent.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Written {
-    /// Where it was acknowledged first.
+    /// The offset of its first acknowledgement.
     pub offset: Option<Offset>,
-    /// The program has sent it again, and not only its client.
+    /// The program itself has sent it again, which is not a retry of its client.
     pub is_repeated: bool,
 }
 
 /// A record as a workload sent it.
 #[derive(Clone, Debug)]
 pub struct Sent {
-    /// When the application sent it.
+    /// The time at which the application sent it.
     pub at: Time,
-    /// Unique within its partition.
+    /// The value is unique within its partition.
     pub value: u64,
     pub record_key: Option<String>,
     pub tombstone: bool,
@@ -190,8 +190,14 @@ pub struct Sent {
 pub struct Write {
     pub sent: Sent,
     pub partition: TopicPartition,
-    /// Once it is acknowledged.
+    /// The offset, once the record is acknowledged.
     pub offset: Option<Offset>,
+}
+
+/// The outcome of a transaction in the history: committed (`Ok`), aborted (`Fail`) or unknown (`Info`).
+pub struct Completion {
+    pub kind: EventType,
+    pub error: Option<String>,
 }
 
 impl Write {
@@ -208,8 +214,8 @@ impl Sent {
 }
 
 impl RunState {
-    /// `min_insync_replicas`: by topic, what its leader must hold to. `records`: how many will be sent, at most; room for what
-    /// is recorded of them is reserved, because what grows by doubling copies everything into fresh memory time and again.
+    /// `min_insync_replicas` has the minimum that the leaders of each topic must enforce. Memory is reserved for the
+    /// events of `records` records, because a vector that doubles copies everything each time.
     pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
         let mut state = RunState {
@@ -237,7 +243,7 @@ impl RunState {
         self.trace.push(TraceEvent { at, machine, what });
     }
 
-    /// Takes note of what groups must know. True if somebody may wait for such an observation.
+    /// Passes an observation on to the groups. Returns whether the supervisor may be waiting for it.
     #[inline(never)]
     fn note_change(&mut self, at: Time, observation: &Observation) -> bool {
         match observation {
@@ -310,7 +316,7 @@ impl RunState {
         self.history.last_mut().expect("just pushed")
     }
 
-    /// A producer has chosen the partition of a record.
+    /// Checks that a producer has chosen the same partition for a key as before.
     pub fn check_key(&mut self, at: Time, machine: Name, partition: &TopicPartition, sent: &Sent) {
         if let Some(record_key) = sent.record_key.as_ref().filter(|_| self.keys_stay) {
             let place = (partition.topic.0.to_string(), record_key.clone());
@@ -337,7 +343,7 @@ impl RunState {
         self.event(at, process, EventType::Invoke, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
-    /// Acknowledged, at `offset` where it is known; with acks=0 nothing was promised.
+    /// Records an acknowledgement, with the offset if it is known. `is_promise` is false with acks=0.
     #[allow(clippy::too_many_arguments)] // one completion
     pub fn send_acked(
         &mut self,
@@ -352,7 +358,7 @@ impl RunState {
         let key = partition.name;
         let offset = offset.map(|o| o.0);
         let kind = if is_promise { EventType::Ok } else { EventType::Info };
-        // With acks=0 the producer counts a record as done once it is handed to the network; so do triggers.
+        // With acks=0 the producer counts a record as done once it is sent, and so do conditions.
         self.tallies.entry(*partition).or_default().acked += 1;
         if is_promise {
             self.push(at, machine, TraceKind::Acked { partition: key, value: sent.value, offset });
@@ -364,9 +370,9 @@ impl RunState {
         self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
-    /// Not acknowledged: definitely not appended, or unknown.
+    /// Records a send without an acknowledgement. `definite` means that the record was certainly not appended.
     #[allow(clippy::too_many_arguments)] // one completion
-    pub fn send_lost_contact(
+    pub fn send_unacked(
         &mut self,
         at: Time,
         machine: Name,
@@ -388,13 +394,14 @@ impl RunState {
             Some(error.to_owned());
     }
 
-    /// A record goes to another partition than the one that it was invoked for, because the topic was deleted and created again.
-    /// `may_be_there`: it may have reached the first one.
+    /// Records that a send now goes to another partition, because its topic was deleted and recreated. `may_be_there`
+    /// means that it may have reached the first one.
     pub fn sent_again(
         &mut self,
         ProcessId(process): ProcessId,
         sent: &Sent,
-        (from, to): (&TopicPartition, &TopicPartition),
+        from: &TopicPartition,
+        to: &TopicPartition,
         may_be_there: bool,
     ) {
         let value = Json::from(sent.value);
@@ -426,15 +433,16 @@ impl RunState {
         self.push(at, machine, TraceKind::Sent { partition: write.partition.name, value: write.sent.value });
     }
 
-    /// A transaction has ended: committed, aborted (`Fail`), or nobody knows (`Info`). Its records are promised once it is
-    /// committed. `sent`: how many of them were handed to the producer.
+    /// Records the end of a transaction. `sent` is the number of its writes that were handed to the producer. They
+    /// count as acknowledged only if it was committed.
     pub fn transaction_ended(
         &mut self,
         at: Time,
         machine: Name,
         process: ProcessId,
-        (kind, error): (EventType, Option<String>),
-        (writes, sent): (&[Write], usize),
+        Completion { kind, error }: Completion,
+        writes: &[Write],
+        sent: usize,
     ) {
         for Write { sent: Sent { value, .. }, partition, offset } in &writes[..sent] {
             let (partition, value) = (*partition, *value);
@@ -471,7 +479,7 @@ impl RunState {
                 by_key.entry(partition.name).or_default().push((Some(offset.0), value.clone()));
                 continue;
             }
-            // Programs write what they like, and what they like to write twice is there twice.
+            // A program may write a value twice on purpose, so only its first copy enters the history.
             let number = number_of(value);
             let written = self.of_programs.get(&(partition.name, number));
             if written.is_some_and(|written| written.is_repeated && written.offset.is_some_and(|at| at != *offset)) {
@@ -485,7 +493,7 @@ impl RunState {
         self.event(at, process, EventType::Ok, Function::Poll, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
-    /// What the final read finds, if somebody wants to see it.
+    /// Keeps the records of the final read, if a test needs them.
     pub fn note_contents(&mut self, records: &[ConsumerRecord]) {
         let Some(contents) = &mut self.contents else { return };
         for ConsumerRecord { partition, offset, key, value, .. } in records {
@@ -518,7 +526,7 @@ impl RunState {
         event.committed = (!committed.is_empty()).then_some(committed);
     }
 
-    /// Sum over a topic's partitions, or one partition's tally (`orders` or `orders-0`).
+    /// Sums the tallies of a topic (`orders`), or returns that of one partition (`orders-0`).
     pub fn tally(&self, of: &str) -> Tally {
         let mut sum = Tally::default();
         for (partition, tally) in &self.tallies {

@@ -1,4 +1,4 @@
-//! One run, from boot to verdict's input: boot, create topics, workload under faults, heal, full read.
+//! Takes one run through its phases: boot, topic creation, workloads under faults, healing and the final read.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,73 +37,74 @@ use super::nemesis::{Injector as _, Nemesis};
 #[cfg(feature = "programs")]
 pub(super) use super::programs::Programs;
 #[cfg(feature = "programs")]
-use super::programs::{Program, Scribe};
+use super::programs::{Program, ProgramRecorder};
 use super::recorder::{Recorder, RunState};
 use super::testbed::Testbed;
 use super::transactions::TransactionalProcess;
 use super::workload::{ConsumeProcess, ProduceProcess, ProduceSpec};
 
-/// Simulated time that booting, creating topics, healing and the final read may take, each.
+/// The simulated time that each of booting, creating topics, healing and the final read may take.
 const PHASE_MAX: Duration = Duration::from_secs(300);
-/// Simulated time that the workload phase may take beyond the last fault: a producer gives up after its
-/// `delivery.timeout.ms`, so this is reached only when something hangs.
+/// The simulated time that the workload phase may take. A producer fails after its `delivery.timeout.ms`, so only a
+/// hang reaches this limit.
 const WORKLOAD_MAX: Duration = Duration::from_secs(3600);
 
-/// Nobody can take a workload's place.
+/// Without the feature `programs`, no program can replace a workload.
 #[cfg(not(feature = "programs"))]
 #[derive(Clone, Default)]
 pub struct Programs {}
 
-/// Runs variant number `variant` of a scenario with `seed` on a thread of its own. Never panics: a panic
-/// inside is the run's end.
+/// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
+/// the run becomes the run's outcome.
 pub fn run_one(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     run_with(&Programs::default(), scenario, variant, seed)
 }
 
 /// As [`run_one`], with programs in place of the workloads of the same names.
 pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
-    // Made here and not by the run's thread, whose memory goes back to the system when it ends.
+    // The run's thread must not allocate this, because its memory goes back to the system when it ends.
     let state = blank_state(&scenario.variants[variant]);
     #[cfg(feature = "programs")]
     let state = with_contents(state, !programs.is_empty());
     let programs = programs.clone();
-    run_in_thread(state, (scenario, variant), seed, move |variant, duration, recorder| {
+    run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
         simulate(variant, duration, programs, seed, recorder)
     })
 }
 
-/// Runs a variant on a thread of its own, and gathers what it leaves behind.
+/// Runs a variant on its own thread, and collects its outcome.
 pub(super) fn run_in_thread(
     state: RunState,
-    (scenario, variant): (&Scenario, usize),
+    scenario: &Scenario,
+    variant: usize,
     seed: u64,
-    run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, Facts) + Send + 'static,
+    run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, RunFigures) + Send + 'static,
 ) -> RunOutcome {
     let (variant, duration) = (scenario.variants[variant].clone(), scenario.duration);
-    let ((result, state, cpu, asked), wall_ms) = apart(seed, move || {
+    let ((result, state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
         let inside = recorder.clone();
         let result = panic::catch_unwind(AssertUnwindSafe(|| run(&variant, duration, inside)));
         let state = std::mem::take(&mut *recorder.state());
         (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked())
     });
-    let (end, facts) = match result {
-        Ok((end, facts)) => (end, facts),
-        Err(text) => (End::Panicked(text), Facts::default()),
+    let (end, figures) = match result {
+        Ok((end, figures)) => (end, figures),
+        Err(text) => (End::Panicked(text), RunFigures::default()),
     };
-    RunOutcome { cpu, asked, ..outcome(seed, end, facts, state, wall_ms) }
+    RunOutcome { cpu, asked, ..outcome(seed, end, figures, state, wall_ms) }
 }
 
-/// Programs write what they like, so tests look at all of it.
+/// Keeps the contents of all topics if there are programs, because their tests check the records.
 #[cfg(feature = "programs")]
 fn with_contents(mut state: RunState, has_programs: bool) -> RunState {
     state.contents = has_programs.then(Contents::new);
     state
 }
 
-/// Works on a thread of its own, and says how many milliseconds that took.
+/// Runs `work` on its own thread. Also returns the elapsed milliseconds.
 #[cfg(not(target_family = "wasm"))]
-fn apart<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static) -> (T, u64) {
+fn on_own_thread<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static) -> (T, u64) {
     #[allow(clippy::disallowed_types, reason = "wall time is reported, never used")]
     let clock = std::time::Instant::now();
     install_panic_hook();
@@ -114,11 +115,11 @@ fn apart<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static
 
 /// A web page has neither threads nor a clock. It calls a fresh instance of the module for each scenario.
 #[cfg(target_family = "wasm")]
-fn apart<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
+fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
     (work(), 0)
 }
 
-/// What is known of a run before it begins.
+/// The state of a run before it begins.
 pub(super) fn blank_state(variant: &Variant) -> RunState {
     let mut state = RunState::new(min_insync_replicas(variant), records_of(variant));
     let minutes = variant.cluster.config.groups.offsets_retention_minutes;
@@ -155,14 +156,14 @@ pub(super) fn blank_state(variant: &Variant) -> RunState {
     state
 }
 
-/// What this thread has used so far, where the system tells (Linux: the first number of `schedstat`, in nanoseconds).
+/// The processor time that this thread has used, if the system reports it. Linux does so in `schedstat`.
 pub fn thread_cpu_time() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }
 
-/// Whether a member's heartbeats may fail to come: it crashes, or a fault does more than hold up requests that never use the
-/// connection to the coordinator.
+/// Whether a member's heartbeats may stop. A crash can cause that, and so can every fault except one on requests that
+/// never use the connection to the coordinator.
 fn members_fall_silent(variant: &Variant) -> bool {
     let crashes = |workload: &Workload| match workload {
         Workload::Consume { membership: Some(membership), .. } => {
@@ -180,7 +181,7 @@ fn members_fall_silent(variant: &Variant) -> bool {
     variant.workloads.iter().any(crashes) || variant.faults.iter().any(silences)
 }
 
-/// How many records the producers send, unless the run is over before.
+/// The number of records that the producers send, unless the run ends earlier.
 fn records_of(variant: &Variant) -> usize {
     let of_workload = |workload: &Workload| match workload {
         Workload::Produce { load, .. } => usize::try_from(load.records).unwrap_or(usize::MAX),
@@ -189,7 +190,7 @@ fn records_of(variant: &Variant) -> usize {
     variant.workloads.iter().map(of_workload).fold(0, usize::saturating_add)
 }
 
-/// By topic, the smallest that it is ever configured with.
+/// The smallest `min.insync.replicas` that each topic ever has.
 fn min_insync_replicas(variant: &Variant) -> BTreeMap<String, usize> {
     const KEY: &str = "min.insync.replicas";
     let restarted = variant.faults.iter().filter_map(|fault| {
@@ -203,16 +204,16 @@ fn min_insync_replicas(variant: &Variant) -> BTreeMap<String, usize> {
     variant.topics.iter().map(|topic| (topic.name.clone(), of_topic(topic))).collect()
 }
 
-/// What only the supervisor knows.
+/// The figures of a run that only the supervisor knows.
 #[derive(Default)]
-pub(super) struct Facts {
+pub(super) struct RunFigures {
     digest: u64,
     started_at: Time,
     ended_at: Time,
     messages: u64,
 }
 
-fn outcome(seed: u64, end: End, facts: Facts, state: RunState, wall_ms: u64) -> RunOutcome {
+fn outcome(seed: u64, end: End, figures: RunFigures, state: RunState, wall_ms: u64) -> RunOutcome {
     RunOutcome {
         seed,
         end,
@@ -223,13 +224,13 @@ fn outcome(seed: u64, end: End, facts: Facts, state: RunState, wall_ms: u64) -> 
         trace: state.trace,
         faults: state.faults,
         violations: state.ghost.violations,
-        digest: facts.digest,
-        started_at: facts.started_at,
-        ended_at: facts.ended_at,
+        digest: figures.digest,
+        started_at: figures.started_at,
+        ended_at: figures.ended_at,
         wall_ms,
         cpu: None,
         asked: defect::Asked::default(),
-        messages: facts.messages,
+        messages: figures.messages,
     }
 }
 
@@ -239,7 +240,7 @@ fn simulate(
     programs: Programs,
     seed: u64,
     recorder: Recorder,
-) -> (End, Facts) {
+) -> (End, RunFigures) {
     let config = sim_config(variant);
     #[cfg(feature = "programs")]
     if !programs.is_empty() {
@@ -252,7 +253,7 @@ fn simulate(
     })
 }
 
-/// One run's supervisor: goes through the phases and says what it waited for if one does not end.
+/// Takes one run through its phases. If a phase does not end, the error says what it waited for.
 struct Supervisor {
     testbed: Rc<dyn Testbed>,
     cluster: Cluster,
@@ -262,13 +263,13 @@ struct Supervisor {
     programs: Programs,
 }
 
-/// Takes a cluster whose servers have been started through a run.
+/// Supervises a run on a cluster whose servers have been started.
 pub(super) async fn supervise(
     cluster: Cluster,
     mut variant: Variant,
     duration: Option<Duration>,
     programs: Programs,
-) -> (End, Facts) {
+) -> (End, RunFigures) {
     for workload in &mut variant.workloads {
         let mut rng = cluster.testbed.rng(&format!("times-{}", workload.name()));
         workload.draw_times(&mut rng);
@@ -284,24 +285,24 @@ pub(super) async fn supervise(
         #[cfg(feature = "programs")]
         programs,
     };
-    let mut facts = Facts::default();
-    let end = match supervisor.phases(duration, &mut facts).await {
+    let mut figures = RunFigures::default();
+    let end = match supervisor.phases(duration, &mut figures).await {
         Ok(()) => End::Complete,
         Err(waiting_for) => End::Unfinished(waiting_for),
     };
-    facts.ended_at = testbed.now();
+    figures.ended_at = testbed.now();
     if let Some(sim) = testbed.simulation() {
-        facts.messages = sim.frames();
-        facts.digest = sim.digest();
+        figures.messages = sim.frames();
+        figures.digest = sim.digest();
     }
-    (end, facts)
+    (end, figures)
 }
 
 impl Supervisor {
-    async fn phases(&self, duration: Option<Duration>, facts: &mut Facts) -> Result<(), String> {
+    async fn phases(&self, duration: Option<Duration>, figures: &mut RunFigures) -> Result<(), String> {
         self.boot().await?;
         let started_at = self.testbed.now();
-        facts.started_at = started_at;
+        figures.started_at = started_at;
         self.enter(Phase::Workload);
         if let Some(program) = self.missing_program() {
             return Err(format!("the program `{program}`: a test has to run it (docs/test-your-client.md)"));
@@ -325,7 +326,7 @@ impl Supervisor {
         self.testbed.enter(phase);
     }
 
-    /// Waits until `done` holds; looks again whenever the recorder says that something changed.
+    /// Waits until `done` holds, and checks it whenever the recorder signals a change.
     async fn wait(&self, what: &str, deadline: Time, done: impl Fn(&RunState) -> bool) -> Result<(), String> {
         loop {
             if done(&self.recorder.state()) {
@@ -373,7 +374,7 @@ impl Supervisor {
         .await
     }
 
-    /// One that the scenario needs, and nobody has given.
+    /// Finds a program that the scenario needs and the caller has not provided.
     fn missing_program(&self) -> Option<&str> {
         let mut programs = self.variant.workloads.iter().filter_map(Workload::program);
         #[cfg(feature = "programs")]
@@ -412,7 +413,7 @@ impl Supervisor {
                         let from = from.clone();
                         if !spec.config.transactional_id.is_empty() {
                             return program_from(from, net, move || {
-                                TransactionalProcess::new(world, (spec, shares_id), bootstrap, recorder)
+                                TransactionalProcess::new(world, spec, shares_id, bootstrap, recorder)
                             });
                         }
                         program_from(from, net, move || ProduceProcess::new(world, spec, bootstrap, recorder))
@@ -476,11 +477,11 @@ impl Supervisor {
         };
         let recorder = self.recorder.clone();
         self.cluster.simulation().add_program(workload.name(), &self.cluster.bootstrap(), life, move |world| {
-            Box::new(Scribe::new(world.now(), name, recorder.clone(), config.clone()))
+            Box::new(ProgramRecorder::new(world.now(), name, recorder.clone(), config.clone()))
         });
     }
 
-    /// Programs that read have time for what is left, and end before everything is read.
+    /// Gives programs time to read the remaining records, and then ends them before the final read.
     #[cfg(feature = "programs")]
     async fn end_programs(&self) {
         const SETTLING: Duration = Duration::from_secs(60);
@@ -492,12 +493,12 @@ impl Supervisor {
         names.filter(|name| self.programs.contains_key(*name)).for_each(|name| self.testbed.kill(name));
     }
 
-    /// The workloads under the schedule of faults, until both are over (or `until`, where the scenario says). Consumers must
-    /// have begun with all that they do at a set time; what they have not read by then they read after healing.
+    /// Runs the workloads under the faults until both are over, or until `until` if the scenario has a duration.
+    /// Consumers must have begun all their timed actions. They read any remaining records after healing.
     async fn workload(&self, nemesis: &mut Nemesis, until: Option<Time>) -> Result<(), String> {
         let bound = self.testbed.now() + WORKLOAD_MAX;
         let last_deed = self.variant.workloads.iter().map(Workload::last_deed).max().unwrap_or_default();
-        // Whatever happens at that very moment has happened a moment later.
+        // The extra millisecond lets the last timed action happen first.
         let begun_at = self.testbed.now() + last_deed + Duration::from_millis(1);
         loop {
             nemesis.step();
@@ -518,8 +519,8 @@ impl Supervisor {
         }
     }
 
-    /// Ends every fault and waits until the cluster is whole again. A failure to recover is a violation of
-    /// liveness, and the run advances to read what can be read.
+    /// Ends every fault and waits until the cluster has recovered. A failure to recover is a liveness violation, and
+    /// the run still continues with the final read.
     async fn heal(&self, nemesis: &mut Nemesis) -> Result<(), String> {
         let deadline = self.testbed.now() + PHASE_MAX;
         let ended_at = self.testbed.now();
@@ -537,7 +538,7 @@ impl Supervisor {
         let ended =
             self.wait("the workloads to end after everything was healed", deadline, |s| s.busy.is_empty()).await;
         // The ghost may not have seen the last records yet, and would treat their partitions as whole.
-        self.testbed.look();
+        self.testbed.poll();
         let partitions = self.partitions();
         if !self.replicas_catch_up(&partitions).await {
             let now = self.testbed.now();
@@ -554,7 +555,8 @@ impl Supervisor {
                 state.ghost.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
             }
         } else {
-            // Only a transaction with a partition that has no leader may stay open, and that partition is a finding already.
+            // Only a transaction with a partition that has no leader may stay open, and that partition is a finding
+            // already.
             ended?;
         }
         let has_followers = |state: &RunState| state.ghost.quorum.is_whole();
@@ -570,18 +572,18 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Waits until every replica is in sync, and beyond the usual time while followers still come nearer to their leaders. With
-    /// small fetches or a throttle, they may need longer than any time that could be set here.
+    /// Waits until every replica is in sync. The timeout is extended while the lag shrinks, because small fetches or a
+    /// throttle can exceed any fixed timeout.
     async fn replicas_catch_up(&self, partitions: &[TopicPartition]) -> bool {
-        const STANDSTILL: Duration = Duration::from_secs(60);
+        const STALL_TIMEOUT: Duration = Duration::from_secs(60);
         let whole = |state: &RunState| partitions.iter().all(|p| state.ghost.is_whole(p));
-        let (mut patience, mut lag_before) = (PHASE_MAX - STANDSTILL, i64::MAX);
-        while self.wait("every replica to be in sync", self.testbed.now() + patience, whole).await.is_err() {
+        let (mut timeout, mut lag_before) = (PHASE_MAX - STALL_TIMEOUT, i64::MAX);
+        while self.wait("every replica to be in sync", self.testbed.now() + timeout, whole).await.is_err() {
             let lag = partitions.iter().map(|partition| self.recorder.state().ghost.lag(partition)).sum();
             if lag >= lag_before {
                 return false;
             }
-            (patience, lag_before) = (STANDSTILL, lag);
+            (timeout, lag_before) = (STALL_TIMEOUT, lag);
         }
         true
     }
@@ -609,7 +611,7 @@ impl Supervisor {
                 })
                 .collect()
         };
-        // A consumer with small fetches may be slow, so it has time while it advances.
+        // A consumer with small fetches may be slow, so the timeout is extended while it advances.
         let reached = || self.recorder.state().positions.values().map(|position| position.0).sum::<i64>();
         loop {
             let (before, deadline) = (reached(), self.testbed.now() + PHASE_MAX);
@@ -646,8 +648,8 @@ impl Supervisor {
         }
     }
 
-    /// No log holds a batch whose CRC is wrong, unless the disk has spoiled it: recovery cuts what a power loss has torn,
-    /// and followers check what they copy.
+    /// Checks that no log holds a batch with a wrong CRC, unless its disk has corrupted it. Recovery truncates torn
+    /// writes, and followers validate what they copy.
     fn check_copies(&self) {
         let may_tear = |fault: &Fault| {
             matches!(fault.action, Action::Process(ProcessAction::PowerLoss { .. }) | Action::Disk { .. })
@@ -667,22 +669,22 @@ impl Supervisor {
         self.recorder.state().trace_violations();
     }
 
-    /// Every group must settle, and then read to the end. What a group does not reach is a violation.
+    /// Waits until every group is stable and has read to the end. A group that fails to do so causes a violation.
     async fn settle_groups(&self) {
         let settled = |state: &RunState| state.groups.unsettled().is_empty();
-        // A JoinGroup that went to a machine without power is waited for as long as a rebalance may take.
+        // A member waits for a whole rebalance timeout if its JoinGroup went to a machine without power.
         let longest = self.variant.workloads.iter().filter_map(|workload| match workload {
             Workload::Consume { config, membership: Some(_), .. } => Some(config.max_poll_interval),
             Workload::Consume { .. } | Workload::Produce { .. } => None,
         });
-        let patience = PHASE_MAX + longest.max().unwrap_or_default();
-        let is_settled = self.wait("groups to come to rest", self.testbed.now() + patience, settled).await.is_ok();
+        let timeout = PHASE_MAX + longest.max().unwrap_or_default();
+        let is_settled = self.wait("groups to come to rest", self.testbed.now() + timeout, settled).await.is_ok();
         let is_caught_up = !is_settled || self.groups_read_to_the_end().await;
-        // A member that comes back is handed again what it had not committed. Output that is still missing then shows in the
-        // final read, and what they have not processed is not skipped.
+        // A restarted member polls its uncommitted records again. If this wait times out, missing output shows in the
+        // final read, and unfinished records do not count as skipped.
         let has_read = |state: &RunState| settled(state) && state.groups.behind(&state.ghost).is_empty();
         let is_done = |state: &RunState| state.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state));
-        let _ = self.wait("members to finish their work", self.testbed.now() + patience, is_done).await;
+        let _ = self.wait("members to finish their work", self.testbed.now() + timeout, is_done).await;
         let now = self.testbed.now();
         let mut state = self.recorder.state();
         if !is_settled {
@@ -705,8 +707,8 @@ impl Supervisor {
         state.trace_violations();
     }
 
-    /// Waits for the groups as long as they come nearer to their ends: one that commits each record over a slow way may
-    /// need longer than any time that could be set here.
+    /// Waits for the groups as long as they advance. A group that commits each record over a slow link can exceed any
+    /// fixed timeout.
     async fn groups_read_to_the_end(&self) -> bool {
         let left = |state: &RunState| state.groups.behind(&state.ghost).iter().map(|(_, left, ..)| left).sum::<u64>();
         let mut committed = self.recorder.state().groups.committed_sum();
@@ -724,10 +726,10 @@ impl Supervisor {
         }
     }
 
-    /// Reads every partition from its beginning. What cannot be read to its end is a violation of its own.
+    /// Reads every partition from its beginning. A partition that cannot be read to its end is a violation.
     async fn final_read(&self) {
         // The reader may get the ends of the partitions from the ghost.
-        self.testbed.look();
+        self.testbed.poll();
         let (bootstrap, recorder) = (self.cluster.bootstrap(), self.recorder.clone());
         let partitions: Vec<TopicPartition> = self.partitions().into_iter().map(TopicPartition::plain).collect();
         let has_transactions = self.variant.has_transactions();
@@ -735,8 +737,14 @@ impl Supervisor {
         let boot = move |world, net| {
             let (bootstrap, recorder, partitions) = (bootstrap.clone(), recorder.clone(), partitions.clone());
             program(net, move || {
-                let what = (partitions, has_transactions);
-                Some(ConsumeProcess::final_reader(world, FINAL_READER, what, bootstrap, recorder))
+                Some(ConsumeProcess::final_reader(
+                    world,
+                    FINAL_READER,
+                    partitions,
+                    has_transactions,
+                    bootstrap,
+                    recorder,
+                ))
             })
         };
         self.testbed.add_machine(FINAL_READER, false, Box::new(boot));
@@ -753,15 +761,15 @@ impl Supervisor {
         }
     }
 
-    /// Those of the scenario's topics, as many as they have got.
+    /// The current partitions of the scenario's topics.
     fn partitions(&self) -> Vec<TopicPartition> {
         let state = self.recorder.state();
         self.variant.topics.iter().flat_map(|topic| state.ghost.partitions_of(&topic.name)).collect()
     }
 }
 
-/// How long a consumer's own settings may keep it from a committed record. `None` if it also waits for something else: for a
-/// transaction, for a follower, for the new addresses of the brokers, or for a link that loses packets or is narrow.
+/// The longest time for which a consumer's own settings may keep it from a committed record. Returns `None` if it may
+/// also wait for a transaction, a follower, the brokers' new addresses, or a lossy or slow link.
 fn own_waits(variant: &Variant, consumer: Name) -> Option<Duration> {
     let workload = variant.workloads.iter().find(|workload| **workload.name() == *consumer)?;
     let Workload::Consume { config, .. } = workload else { return None };
@@ -775,12 +783,12 @@ fn own_waits(variant: &Variant, consumer: Name) -> Option<Duration> {
     (!is_poor && !has_moved && !awaits_transactions && config.client_rack.is_empty()).then_some(waits)
 }
 
-/// A producer's time runs out while faults keep its partition from taking anything, and not long after they have ended.
+/// Reports batches that expired although their partition was free of faults for long enough to accept them.
 fn judge_sends(at: Time, timed_out: &[(TopicPartition, Time, Time)], trace: &[TraceEvent], ghost: &mut Ghost) {
     const CALM_MAX: Duration = Duration::from_secs(30);
     for (partition, from, to) in timed_out {
         let calm = calm_within(trace, (*from, *to), Disturbers::All);
-        // With more records than it can take there are always some that come too late.
+        // An overloaded partition always lets some records expire.
         let took_others = |event: &TraceEvent| match &event.what {
             TraceKind::Observed(Observation::Response(of, ResponseEvent::Acknowledged { .. })) => {
                 of == partition && (*from..*to).contains(&event.at)

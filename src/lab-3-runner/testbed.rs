@@ -1,5 +1,5 @@
-//! What a run happens on: a simulated world, or real processes on this machine (`real`). The supervisor, the nemesis and the
-//! clients are the same on both.
+//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`real`). The supervisor,
+//! the nemesis and the clients are the same on both.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,26 +13,26 @@ use faultline_world::sim::{
 };
 use faultline_world::{Endpoint, Rng, Time, World};
 
-/// Makes the process of a machine, at each start.
+/// Creates the process of a machine at each start.
 pub type Boot = Box<dyn Fn(World, Endpoint) -> ProcessFuture>;
 
 /// The machines of a run, by their names, and the network between them.
 pub trait Testbed {
     fn now(&self) -> Time;
-    /// A random stream of the supervisor's own.
+    /// A random stream for the supervisor.
     fn rng(&self, stream: &str) -> Rng;
     fn sleep_until(&self, at: Time) -> ProcessFuture;
-    /// Has the supervisor polled again at `deadline`, or before.
+    /// Makes sure that the supervisor is polled again by `deadline`.
     fn wake_by(&self, deadline: Time);
 
     /// Adds a machine and boots its process. One that `listens` accepts connections.
     fn add_machine(&self, name: &str, listens: bool, boot: Boot);
-    /// Paused counts as running.
+    /// A paused process counts as running.
     fn is_running(&self, name: &str) -> bool;
     fn start(&self, name: &str);
-    /// Ends the process at once. What it wrote stays in the page cache.
+    /// Ends the process at once. Its writes stay in the page cache.
     fn kill(&self, name: &str);
-    /// What was not synced is gone, except the survivors.
+    /// Cuts the power. Unsynced writes are lost, except the survivors.
     fn power_off_leaving(&self, name: &str, survivors: Survivors);
     fn terminate(&self, name: &str);
     fn pause(&self, name: &str);
@@ -41,15 +41,15 @@ pub trait Testbed {
     /// Cuts the directed link.
     fn block(&self, from: &str, to: &str);
     fn unblock(&self, from: &str, to: &str);
-    /// What faults add to the directed link. It replaces what was set before.
+    /// Sets the conditions that faults add to the directed link, in place of earlier ones.
     fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions);
     /// Removes every block, condition and rule.
     fn heal(&self);
     fn add_rule(&self, rule: MessageRule) -> RuleId;
     fn remove_rule(&self, id: RuleId);
-    /// What rules did since the last call.
+    /// Returns the messages that rules have hit since the last call.
     fn take_hits(&self) -> Vec<Hit>;
-    /// Has `notify` called at every hit.
+    /// Registers a function that is called at every hit.
     fn on_hit(&self, notify: Rc<dyn Fn()>);
 
     fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId;
@@ -57,12 +57,12 @@ pub trait Testbed {
     fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool;
     fn heal_disks(&self);
 
-    /// The simulated world, for what only that has: bit rot, clocks that break, and a digest.
+    /// The simulated world, if there is one. Only a simulation has bit rot, broken clocks and a digest.
     fn simulation(&self) -> Option<&Simulation> {
         None
     }
 
-    /// The replicas that each partition of a new topic must get. Empty: the controller decides.
+    /// The replicas that each partition of a new topic must get. If the list is empty, the controller decides.
     fn assignments(&self, _topic: &Topic) -> Vec<Vec<BrokerId>> {
         Vec::new()
     }
@@ -73,14 +73,14 @@ pub trait Testbed {
     }
 
     /// Brings the ghost up to date. It sees real processes only at intervals, and a simulation at every event.
-    fn look(&self) {}
+    fn poll(&self) {}
 
     /// Whether the brokers have had the time to load the first topics.
     fn has_loaded_topics(&self) -> bool {
         true
     }
 
-    /// How long faults have waited so far for servers that were starting. In a simulated world that takes no time.
+    /// The total time for which faults have waited for servers to start. A simulated server starts at once.
     fn time_to_start(&self) -> Duration {
         Duration::ZERO
     }
@@ -90,12 +90,12 @@ pub trait Testbed {
         false
     }
 
-    /// Why the run cannot continue, if it cannot.
+    /// The reason why the run cannot continue, if there is one.
     fn failure(&self) -> Option<String> {
         None
     }
 
-    /// The run enters a phase: for somebody who waits.
+    /// Reports the start of a phase to the user.
     fn enter(&self, _phase: Phase) {}
 }
 

@@ -1,6 +1,6 @@
-//! Which topic is meant where several had one name. A scenario may delete a topic and create it again, and what is in the
-//! second is nothing of the first: `orders#2-0` is another partition than `orders-0`. Brokers and clients know a partition by
-//! its name, and the id of its topic (KIP-516).
+//! Distinguishes topics that had the same name. A scenario may delete a topic and create it again, and the two share no
+//! records: `orders#2-0` is a different partition from `orders-0`. Brokers and clients know a partition by its name and
+//! the id of its topic (KIP-516).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,9 +15,9 @@ use uuid::Uuid;
 pub struct Topics {
     /// The ids of the deleted topics of each name, in their order.
     deleted: BTreeMap<TopicName, Vec<Uuid>>,
-    /// Of which topic the replica is that a broker has, if not of the first.
+    /// The incarnation of the topic that each broker's replica belongs to, unless that is the first.
     hosted: BTreeMap<(Name, TopicPartition), TopicPartition>,
-    /// What brokers have sent to consumers since a topic was deleted.
+    /// The records that brokers have sent to consumers since a topic was deleted.
     served: Vec<(TopicPartition, Range<Offset>)>,
 }
 
@@ -27,15 +27,15 @@ impl Topics {
         !self.deleted.is_empty()
     }
 
-    /// The partition of the topic that has this id. Nil: of the topic that exists now, or will exist next.
+    /// The partition of the topic with this id. A nil id means the topic that exists now, or will exist next.
     pub fn with_id(&self, partition: TopicPartition, id: Uuid) -> TopicPartition {
         let Some(deleted) = self.deleted.get(&partition.topic) else { return partition };
         let nth = deleted.iter().position(|deleted| *deleted == id).unwrap_or(deleted.len());
         partition.of_nth(nth as u32 + 1)
     }
 
-    /// The partition that a consumer's record comes from. A consumer without the id has fetched by name, perhaps from a broker
-    /// that has not heard of the deletion yet.
+    /// The partition that a consumer's record comes from. A consumer without the id has fetched by name, perhaps from a
+    /// broker that has not heard of the deletion yet.
     pub fn of_record(&self, partition: TopicPartition, id: Uuid, offset: Offset) -> TopicPartition {
         let mut served = self.served.iter().rev().take_while(|_| id.is_nil());
         let source = served.find(|(of, offsets)| of.plain() == partition && offsets.contains(&offset));
@@ -47,7 +47,7 @@ impl Topics {
         self.with_id(partition, Uuid::nil())
     }
 
-    /// Makes an observation name the partition that its process means.
+    /// Rewrites the partition of an observation to the incarnation of the topic that its process means.
     pub fn name(&mut self, machine: Name, observation: &mut Observation) {
         if let Observation::Controller(ControllerEvent::PartitionDeleted { partition, topic_id }) = observation {
             *partition = self.with_id(*partition, *topic_id);

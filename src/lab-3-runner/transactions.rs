@@ -1,4 +1,4 @@
-//! Clients that write in transactions, and what they write into the history.
+//! Transactional producers, and their entries in the history.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use faultline_trace::{TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 
-use super::recorder::{ProcessId, Recorder, Write};
-use super::workload::{Arrivals, ProduceSpec, into_value, trace_mishaps, trace_of};
+use super::recorder::{Completion, ProcessId, Recorder, Write};
+use super::workload::{Arrivals, ProduceSpec, into_value, trace_of, trace_resets_and_errors};
 
-/// Until a program that has ended with an exception is started again.
-const RESTART: Duration = Duration::from_secs(1);
+/// The delay before a program restarts after an exception.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The offsets that a transaction commits, and the group member that they belong to.
 pub(super) type Offsets = (ConsumerGroupMetadata, Vec<(TopicPartition, Offset, LeaderEpoch)>);
 
-/// How a transaction ended.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum End {
     Committed,
@@ -39,16 +39,16 @@ pub(super) struct Writer {
     process: ProcessId,
     is_started: bool,
     writes: Vec<Write>,
-    /// How many of them were handed to the producer, and the id of the first.
+    /// The number of writes that were handed to the producer. `first` is the id of the first one.
     sent: usize,
     first: RecordId,
     is_open: bool,
     is_commit_sent: bool,
-    /// To be committed with the records, and whether the producer was asked to.
+    /// The offsets to commit with the records, and whether the producer has received them.
     offsets: Option<(Offsets, bool)>,
-    /// How the application wants it to end, once it does.
+    /// The outcome that the application has requested, if any.
     wanted: Option<End>,
-    /// Why it is aborted, if not at the application's wish.
+    /// The error that aborts the transaction against the application's will.
     error: Option<ClientError>,
     reader: Option<Reader>,
 }
@@ -56,7 +56,7 @@ pub(super) struct Writer {
 /// The consumer of an application that polls within its transactions.
 struct Reader {
     consumer: Consumer,
-    /// Of the open transaction, each with the number of sends before it.
+    /// The polls of the open transaction, each with the number of sends before it.
     polls: Vec<(usize, Polled)>,
 }
 
@@ -100,7 +100,7 @@ impl Writer {
         !self.is_open && self.producer.transaction() == Some(TransactionState::Ready)
     }
 
-    /// Why the producer can only be closed.
+    /// The error after which the producer can only be closed.
     pub fn fatal_error(&self) -> Option<ClientError> {
         match self.producer.transaction() {
             Some(TransactionState::FatalError(error)) => Some(error),
@@ -108,7 +108,7 @@ impl Writer {
         }
     }
 
-    /// Whether the last transaction may have been committed although nobody heard of it.
+    /// Whether the last transaction may have been committed although no response confirmed it.
     pub fn may_have_committed(&self) -> bool {
         self.producer.may_have_committed()
     }
@@ -124,8 +124,8 @@ impl Writer {
         (self.wanted, self.error, self.offsets) = (None, None, None);
     }
 
-    /// Hands the next record of the transaction to the producer, as `record` makes it. False: there is none, or the transaction
-    /// has failed.
+    /// Hands the next record of the transaction to the producer. Returns false if none is left or the transaction has
+    /// failed.
     pub fn send(&mut self, now: Time, record: impl FnOnce(&Write) -> ProducerRecord, net: &mut Endpoint) -> bool {
         let Some(write) = self.writes.get(self.sent) else { return false };
         if self.producer.transaction() != Some(TransactionState::Open) {
@@ -140,7 +140,7 @@ impl Writer {
         true
     }
 
-    /// All is sent: commits, with these offsets, or aborts.
+    /// Commits the transaction with these offsets, or aborts it. All its records must have been sent.
     pub fn end(&mut self, now: Time, end: End, offsets: Option<Offsets>, net: &mut Endpoint) {
         self.wanted = Some(end);
         self.offsets = offsets.map(|offsets| (offsets, false));
@@ -151,7 +151,7 @@ impl Writer {
         self.wanted.is_some()
     }
 
-    /// Continues with the end of the transaction; tells when and how it has ended.
+    /// Advances the transaction, and returns its outcome when it ends.
     pub fn advance(&mut self, now: Time, net: &mut Endpoint) -> Option<End> {
         for report in self.producer.take_reports() {
             if let Outcome::Ok { offset } = report.outcome {
@@ -210,7 +210,7 @@ impl Writer {
         let value_of = |id: RecordId| Some(self.writes.get(id.0.checked_sub(self.first.0)? as usize)?.sent.value);
         for attempt in self.producer.take_attempts() {
             let mut state = self.recorder.state();
-            // A member writes values in any order, so their sequences say nothing.
+            // A member writes values in any order, so their order says nothing about sequence numbers.
             let what = trace_of(attempt, false, value_of, &mut state);
             state.push(now, self.name, what);
         }
@@ -228,21 +228,21 @@ impl Writer {
     fn conclude(&mut self, now: Time) {
         self.is_open = false;
         let fatal = self.fatal_error();
-        let told = match (self.wanted.take(), fatal.or(self.error)) {
+        let (kind, error) = match (self.wanted.take(), fatal.or(self.error)) {
             (Some(End::Committed), None) => (EventType::Ok, None),
             // The request to commit was sent, and its response never came.
             (_, Some(error)) if self.may_have_committed() => (EventType::Info, Some(error.to_string())),
             (_, Some(error)) => (EventType::Fail, Some(error.to_string())),
             (_, None) => (EventType::Fail, Some(ABORTED.to_owned())),
         };
-        self.record_end(now, told);
+        self.record_end(now, Completion { kind, error });
     }
 
     /// Writes the transaction into the history, with its polls between its sends.
-    fn record_end(&mut self, now: Time, told: (EventType, Option<String>)) {
-        let is_committed = told.0 == EventType::Ok;
+    fn record_end(&mut self, now: Time, completion: Completion) {
+        let is_committed = completion.kind == EventType::Ok;
         let mut state = self.recorder.state();
-        state.transaction_ended(now, self.name, self.process, told, (&self.writes, self.sent));
+        state.transaction_ended(now, self.name, self.process, completion, &self.writes, self.sent);
         let Some(Value::Ops(ops)) = state.history.last_mut().and_then(|event| event.value.as_mut()) else { return };
         let Some(Reader { consumer, polls }) = &mut self.reader else { return };
         for (sends_before, polled) in polls.drain(..).rev() {
@@ -267,17 +267,16 @@ impl Writer {
         });
         let records = consumer.poll(now, net).into_iter();
         polls.push((self.sent, records.map(|record| into_value(record, &self.recorder.state().topics)).collect()));
-        trace_mishaps(now, self.name, consumer, &self.recorder);
+        trace_resets_and_errors(now, self.name, consumer, &self.recorder);
     }
 
-    /// The program is gone, and leaves its transaction as it is.
+    /// Notes that the program has ended without finishing its transaction.
     pub fn crash(&mut self, now: Time) {
         if !std::mem::take(&mut self.is_open) {
             return;
         }
         let kind = if self.may_have_committed() { EventType::Info } else { EventType::Fail };
-        let told = (kind, Some(ABANDONED.to_owned()));
-        self.record_end(now, told);
+        self.record_end(now, Completion { kind, error: Some(ABANDONED.to_owned()) });
     }
 
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
@@ -298,7 +297,7 @@ impl Writer {
 /// A produce workload whose producer has a `transactional.id`.
 pub struct TransactionalProcess {
     spec: ProduceSpec,
-    /// Others have the same `transactional.id`: a producer that is fenced stays away.
+    /// Other producers have the same `transactional.id`, so this one does not restart after it is fenced.
     shares_id: bool,
     world: World,
     recorder: Recorder,
@@ -309,14 +308,15 @@ pub struct TransactionalProcess {
     /// Records handed to the producer, in transactions that have ended or not.
     sent: u64,
     transactions: u64,
-    back_at: Option<Time>,
+    restart_at: Option<Time>,
     finished: bool,
 }
 
 impl TransactionalProcess {
     pub fn new(
         world: World,
-        (spec, shares_id): (ProduceSpec, bool),
+        spec: ProduceSpec,
+        shares_id: bool,
         bootstrap: Vec<HostPort>,
         recorder: Recorder,
     ) -> TransactionalProcess {
@@ -332,7 +332,7 @@ impl TransactionalProcess {
             writer,
             sent: 0,
             transactions: 0,
-            back_at: None,
+            restart_at: None,
             finished: false,
         }
     }
@@ -345,12 +345,12 @@ impl TransactionalProcess {
         self.spec.load.exits_after.map(|after| self.started_at + after).filter(|_| !self.finished)
     }
 
-    /// The records of the next transaction, over all partitions in turn.
+    /// The records of the next transaction, spread round-robin over the partitions.
     fn next_writes(&self, now: Time) -> Vec<Write> {
         let partitions = self.recorder.state().ghost.partitions_of(self.spec.topic.as_str());
         let left = self.spec.load.records - self.sent;
         let write = |number: u64| {
-            // Those of one key go to one partition.
+            // All records of a key go to one partition.
             let turn = self.spec.load.keys.map_or(number, |keys| number % keys);
             Write::new(self.spec.record(number, now), partitions[(turn % partitions.len() as u64) as usize])
         };
@@ -387,13 +387,13 @@ impl TransactionalProcess {
             self.writer.crash(now);
             return self.finish();
         }
-        if self.back_at.is_some_and(|at| at <= now) {
-            self.back_at = None;
+        if self.restart_at.is_some_and(|at| at <= now) {
+            self.restart_at = None;
             let (config, bootstrap) = (self.spec.config.clone(), self.bootstrap.clone());
             self.writer = Writer::new(&self.world, self.spec.name, config, bootstrap, self.recorder.clone());
             self.writer.start(now, net);
         }
-        if self.back_at.is_some() {
+        if self.restart_at.is_some() {
             return;
         }
         loop {
@@ -406,7 +406,7 @@ impl TransactionalProcess {
                 if stops || (is_fenced && self.shares_id) {
                     return self.finish();
                 }
-                self.back_at = Some(now + RESTART);
+                self.restart_at = Some(now + RESTART_DELAY);
                 return;
             }
             if self.writer.is_open {
@@ -462,8 +462,8 @@ impl Process for TransactionalProcess {
     }
 
     fn deadline(&self) -> Option<Time> {
-        if self.back_at.is_some() {
-            return Time::earliest([self.back_at, self.exits_at()]);
+        if self.restart_at.is_some() {
+            return Time::earliest([self.restart_at, self.exits_at()]);
         }
         let is_sending = !self.writer.is_ending() && self.sent < self.spec.load.records;
         let next = (is_sending && (self.writer.is_open || self.writer.is_ready())).then(|| self.due());

@@ -1,5 +1,5 @@
-//! The clients of a run as processes: a producer that sends unique values, a consumer with assigned
-//! partitions, the final reader. They drive the product's clients and write the history.
+//! The plain clients of a run: a producer that sends unique values, a consumer with assigned partitions, and the final
+//! reader. They drive the Kafka clients and write the history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -32,18 +32,18 @@ use super::topics::Topics;
 /// Values of producer n start at (n - 1) * this, so that they are unique per partition and readable.
 const VALUES_PER_PRODUCER: u64 = 1_000_000;
 
-/// What a produce workload sends.
+/// The settings of a produce workload.
 #[derive(Clone, Debug)]
 pub struct ProduceSpec {
     pub name: Name,
-    /// 1-based: which producer of the scenario this is.
+    /// The number of this producer in the scenario, from 1.
     pub number: u64,
     pub topic: TopicName,
     pub load: ProduceLoad,
     pub config: ProducerConfig,
 }
 
-/// Records waiting for an outcome, at most, when a workload sends as fast as it can.
+/// The most records that may wait for an outcome when a workload has no rate.
 const OUTSTANDING_MAX: usize = 1_000;
 
 /// Records without an outcome. Their ids count up, and they end nearly in order.
@@ -51,12 +51,12 @@ const OUTSTANDING_MAX: usize = 1_000;
 struct Outstanding {
     /// The id of the first of `records`.
     first: u64,
-    /// `None`: ended.
+    /// A record that has an outcome is `None`.
     records: VecDeque<Option<SentRecord>>,
     count: usize,
 }
 
-/// What was sent, the process that sent it, its partition once that is chosen.
+/// A record, the process that sent it, and its partition once that is chosen.
 type SentRecord = (Sent, ProcessId, Option<TopicPartition>);
 
 impl Outstanding {
@@ -95,11 +95,11 @@ impl Outstanding {
 }
 
 impl ProduceSpec {
-    /// Its record of this number, from 0 on. Keys take turns.
+    /// Makes the record with this number, which counts from 0. Keys are used round-robin.
     pub(super) fn record(&self, number: u64, at: Time) -> Sent {
         let ProduceLoad { keys, key_prefix, tombstones, .. } = &self.load;
         let keys = keys.map(|keys| keys.max(1));
-        // The key's records so far, this one included.
+        // This is the number of the key's records so far, including this one.
         let turn = keys.map_or(0, |keys| number / keys + 1);
         Sent {
             at,
@@ -109,7 +109,7 @@ impl ProduceSpec {
         }
     }
 
-    /// A record as its producer gets it.
+    /// Converts a record into the input of the producer.
     pub(super) fn produced(&self, sent: &Sent, partition: Option<i32>, world: &World) -> ProducerRecord {
         let value = match self.load.format {
             ValueFormat::Number => payload(sent.value, self.load.value_bytes),
@@ -124,14 +124,14 @@ impl ProduceSpec {
             key: sent.record_key.clone().map(Bytes::from),
             value,
             headers,
-            // Without one it is the producer's own clock.
+            // Without a timestamp the producer uses its own clock.
             timestamp_ms: (offset != 0).then(|| world.wall_clock_ms().saturating_add(offset)),
         }
     }
 
-    /// What the producer's rules say of records that it gave up at one moment. It retries until `delivery.timeout.ms` is over
-    /// (KIP-91), or waits for metadata and memory until `max.block.ms` is. A batch is as old as its first record. And an
-    /// idempotent producer never sends a sequence that its leader has to refuse.
+    /// Checks the records that the producer has just failed. It must retry until `delivery.timeout.ms` is over
+    /// (KIP-91), or wait for metadata and memory until `max.block.ms` is. A batch is as old as its first record. An
+    /// idempotent producer must never send a sequence that its leader has to reject.
     fn note_early_ends(&self, state: &mut RunState, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
         const RETRIES_MAX: u32 = i32::MAX.unsigned_abs();
         let ProducerConfig { acks, retries, delivery_timeout, max_block, .. } = self.config;
@@ -141,7 +141,7 @@ impl ProduceSpec {
         let is_refused = |error: &ClientError| {
             matches!(error, ClientError::Broker(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId))
         };
-        let may_go_on = |error: &ClientError| match error {
+        let is_retriable = |error: &ClientError| match error {
             ClientError::Broker(code) => code.is_retriable(),
             ClientError::Timeout | ClientError::BufferExhausted => retries > 0,
             ClientError::RecordTooLarge | ClientError::TransactionAborted | ClientError::Closed => false,
@@ -157,7 +157,7 @@ impl ProduceSpec {
                 error if is_refused(error) && retries == RETRIES_MAX => {
                     Breach::SequenceRefused { producer, records, ms, error: error.to_string() }
                 }
-                error if may_go_on(error) && is_early => {
+                error if is_retriable(error) && is_early => {
                     Breach::GaveUpEarly { producer, records, ms, error: error.to_string() }
                 }
                 ClientError::Timeout => {
@@ -171,14 +171,14 @@ impl ProduceSpec {
     }
 }
 
-/// When the records of a producer are due.
+/// Decides when the records of a producer are due.
 pub(super) struct Arrivals {
-    /// `None`: all at once.
+    /// Without a rate, all records are due at once.
     rate: Option<Rate>,
-    /// They come independently of each other.
+    /// The records arrive independently of each other (a Poisson process).
     is_random: bool,
     started_at: Time,
-    /// When the next record is due, if they come at random.
+    /// The time of the next record, if arrivals are random.
     next_at: Time,
     rng: Rng,
 }
@@ -189,7 +189,7 @@ impl Arrivals {
         Arrivals { rate: load.rate, is_random: load.random_arrivals, started_at: now, next_at: now, rng }
     }
 
-    /// When record number `n`, the next one, is due.
+    /// The time of the next record, whose number is `n`.
     pub fn due(&self, n: u64) -> Time {
         match self.rate {
             Some(_) if self.is_random => self.next_at,
@@ -198,7 +198,7 @@ impl Arrivals {
         }
     }
 
-    /// Records that come independently of each other are exponentially distributed times apart.
+    /// Draws the exponentially distributed gap to the next record, if arrivals are random.
     pub fn draw_next(&mut self) {
         if let Some(rate) = self.rate.filter(|_| self.is_random) {
             let mean = rate.due(1).as_secs_f64();
@@ -240,7 +240,7 @@ impl ProduceProcess {
         }
     }
 
-    /// The program ends without `flush()` or `close()`: nobody hears of what has no response yet.
+    /// Ends the program without `flush()` or `close()`, so the outcome of every outstanding record stays unknown.
     fn exit(&mut self, now: Time) {
         let mut state = self.recorder.state();
         for (sent, process, partition) in std::mem::take(&mut self.outstanding).records.into_iter().flatten() {
@@ -249,7 +249,7 @@ impl ProduceProcess {
             if is_new {
                 state.send_invoked(now, self.spec.name, process, &partition, &sent);
             }
-            state.send_lost_contact(now, self.spec.name, process, &partition, &sent, EXITED, false);
+            state.send_unacked(now, self.spec.name, process, &partition, &sent, EXITED, false);
         }
         drop(state);
         self.spec.load.records = self.sent;
@@ -315,7 +315,7 @@ impl ProduceProcess {
             let partition = match chosen {
                 Some(partition) => partition,
                 None => {
-                    // It failed before a partition was chosen: the topic's metadata never came.
+                    // The record failed before a partition was chosen, because the topic's metadata never came.
                     let partition = state.topics.latest(TopicPartition::new(&self.spec.topic, 0));
                     state.send_invoked(now, machine, process, &partition, &sent);
                     partition
@@ -329,12 +329,12 @@ impl ProduceProcess {
                 }
                 Outcome::Failed { error } => {
                     ended.push((partition, sent.at, error));
-                    state.send_lost_contact(now, machine, process, &partition, &sent, &error.to_string(), true);
+                    state.send_unacked(now, machine, process, &partition, &sent, &error.to_string(), true);
                 }
                 Outcome::Unknown { error } => {
                     ended.push((partition, sent.at, error));
                     unknown |= process == self.process;
-                    state.send_lost_contact(now, machine, process, &partition, &sent, &error.to_string(), false);
+                    state.send_unacked(now, machine, process, &partition, &sent, &error.to_string(), false);
                 }
             }
         }
@@ -374,7 +374,7 @@ impl Process for ProduceProcess {
     }
 }
 
-/// Notes for which topic of its name a batch is sent, and that its records go there now.
+/// Notes which incarnation of a recreated topic a batch is sent to, and moves its records there in the history.
 #[cold]
 fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &mut Outstanding, state: &mut RunState) {
     match attempt {
@@ -385,7 +385,7 @@ fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &m
                 let before = std::mem::replace(chosen, *partition);
                 if before != *partition {
                     state.push(now, machine, TraceKind::Sent { partition: partition.name, value: sent.value });
-                    state.sent_again(*process, sent, (&before, partition), *maybe_appended);
+                    state.sent_again(*process, sent, &before, partition, *maybe_appended);
                 }
             }
         }
@@ -393,8 +393,8 @@ fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &m
     }
 }
 
-/// An attempt with the values in it instead of the client's record numbers. A record that was given up while its
-/// batch waited for a response is in no list any more.
+/// Converts an attempt into a trace event, with values in place of record ids. A record that failed while its batch was
+/// in flight is left out.
 pub(super) fn trace_of(
     attempt: Attempt,
     is_idempotent: bool,
@@ -426,7 +426,7 @@ pub(super) fn payload(value: u64, bytes: usize) -> Bytes {
     Bytes::from(text)
 }
 
-/// The record of the sample application that everybody starts with.
+/// The record of the introductory sample application.
 #[derive(Serialize, Deserialize)]
 struct Sample {
     id: u64,
@@ -440,7 +440,7 @@ fn sample(id: u64, timestamp: i64) -> Bytes {
     Bytes::from(serde_json::to_vec(&sample).expect("numbers are JSON"))
 }
 
-/// The value of JSON record `id`: 1 to 100, all over the place, and known to the checker.
+/// The value of JSON record `id`. It looks random from 1 to 100, and the checker can compute it.
 pub(super) fn sample_value(id: u64) -> u64 {
     1 + xxh3_64(&id.to_le_bytes()) % 100
 }
@@ -457,7 +457,7 @@ fn number_header(value: Bytes) -> RecordHeader {
     RecordHeader { key: StrBytes::from_static_str(NUMBER_HEADER), value: Some(value) }
 }
 
-/// The value in a payload; foreign bytes are kept as text, so that a checker can call them phantoms.
+/// The value in a payload. Foreign bytes are kept as text, so that a checker can report them as phantoms.
 fn parse_payload(payload: Option<&Bytes>) -> Json {
     let Some(payload) = payload else { return Json::Null };
     let number = std::str::from_utf8(without_padding(payload)).ok().and_then(|text| text.parse::<u64>().ok());
@@ -465,18 +465,18 @@ fn parse_payload(payload: Option<&Bytes>) -> Json {
     number.or_else(id).map_or_else(|| Json::from(String::from_utf8_lossy(payload)), Json::from)
 }
 
-/// What tells a record from others in the history, whatever its payload is: its number, or one made from its text.
+/// The identity of a record in the history: its number, or else a hash of its text.
 #[cfg(feature = "programs")]
 pub(super) fn value_of(payload: Option<&Bytes>) -> u64 {
     number_of(&parse_payload(payload))
 }
 
-/// The same, of a payload that was parsed. JSON keeps whole numbers up to 53 bits.
+/// The identity of a parsed payload. A hash has 53 bits, because JSON keeps no larger integers.
 pub(super) fn number_of(value: &Json) -> u64 {
     value.as_u64().unwrap_or_else(|| xxh3_64(value.as_str().unwrap_or_default().as_bytes()) >> 11)
 }
 
-/// `value` padded, or all that trimming leaves of other payloads: padding is long, and compared faster than trimmed.
+/// Strips trailing whitespace. The padding after a number is long, and comparing it is faster than trimming it.
 fn without_padding(payload: &[u8]) -> &[u8] {
     const PADDING: [u8; 1024] = [b' '; 1024];
     let digits = payload.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -497,10 +497,10 @@ pub struct ConsumeProcess {
     process: ProcessId,
     partitions: Vec<TopicPartition>,
     /// For each partition, its position and since when the consumer has had it.
-    stands: Vec<Option<(Offset, Time)>>,
-    /// The final reader: where each partition must be read up to, once known, that is not.
+    positions: Vec<Option<(Offset, Time)>>,
+    /// For the final reader: the partitions that are not fully read, each with its end offset once that is known.
     until: Option<BTreeMap<TopicPartition, Option<Offset>>>,
-    /// Whose ends it has asked for.
+    /// The partitions of each pending lookup of end offsets.
     asked: BTreeMap<LookupId, Vec<TopicPartition>>,
     finished: bool,
 }
@@ -516,7 +516,7 @@ impl ConsumeProcess {
     ) -> ConsumeProcess {
         let consumer = Consumer::new(&world, config, bootstrap);
         let process = recorder.new_process(world.now(), name);
-        let (asked, stands) = (BTreeMap::new(), vec![None; partitions.len()]);
+        let (asked, positions) = (BTreeMap::new(), vec![None; partitions.len()]);
         ConsumeProcess {
             world,
             recorder,
@@ -524,7 +524,7 @@ impl ConsumeProcess {
             consumer,
             process,
             partitions,
-            stands,
+            positions,
             until: None,
             asked,
             finished: false,
@@ -535,19 +535,20 @@ impl ConsumeProcess {
     pub fn final_reader(
         world: World,
         name: &str,
-        (partitions, has_transactions): (Vec<TopicPartition>, bool),
+        partitions: Vec<TopicPartition>,
+        has_transactions: bool,
         bootstrap: Vec<HostPort>,
         recorder: Recorder,
     ) -> ConsumeProcess {
-        // Retention may overtake it: it continues where the log begins now.
+        // If retention overtakes the reader, it continues at the new log start offset.
         let auto_offset_reset = OffsetReset::Earliest;
         let isolation_level = if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let client_id = name.to_owned();
         let config = ConsumerConfig { client_id, auto_offset_reset, isolation_level, ..ConsumerConfig::default() };
-        // A broker would tell of the last stable offset, and hide what an endless transaction holds back.
+        // A broker would report the last stable offset, which hides the records behind a hanging transaction.
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
-            // Seen from outside, all replicas have a record a moment before their leader knows it.
+            // On real processes, all replicas have a record a moment before their leader knows it.
             (has_transactions || state.ghost.is_outside)
                 .then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
         };
@@ -573,7 +574,7 @@ impl ConsumeProcess {
                 break;
             }
         }
-        trace_mishaps(now, self.name, &mut self.consumer, &self.recorder);
+        trace_resets_and_errors(now, self.name, &mut self.consumer, &self.recorder);
         if self.until.is_none() {
             self.note_positions(now);
         }
@@ -590,7 +591,7 @@ impl ConsumeProcess {
                     Err(_) => unanswered.extend(asked),
                 }
             }
-            // One that does not know its end holds up all that are asked for with it.
+            // Each partition is retried alone, because one failing partition fails a whole lookup.
             for partition in unanswered {
                 let id = self.consumer.end_offsets(now, std::slice::from_ref(&partition), net);
                 self.asked.insert(id, vec![partition]);
@@ -606,7 +607,7 @@ impl ConsumeProcess {
                 .map(|(partition, _)| partition)
                 .collect();
             drop(state);
-            // Nobody waits for more in a partition that is read, while there is some in others.
+            // Finished partitions are paused, so that fetches do not wait for them.
             self.consumer.pause(&read);
             if !read.is_empty() {
                 self.recorder.state().unread = Some(until.keys().cloned().collect());
@@ -618,14 +619,14 @@ impl ConsumeProcess {
 }
 
 impl ConsumeProcess {
-    /// Also before the workloads end, because the consumer may then wait for a dead broker and take no step.
+    /// This also runs before the workloads end, because the consumer may later wait for a dead broker and take no step.
     fn note_positions(&mut self, now: Time) {
         let mut state = self.recorder.state();
-        for (partition, stands) in self.partitions.iter().zip(&mut self.stands) {
+        for (partition, positions) in self.partitions.iter().zip(&mut self.positions) {
             let key = (self.name, state.topics.latest(*partition));
             let position = self.consumer.position(partition);
-            if let Some(next) = position.filter(|next| stands.is_none_or(|(before, _)| before != *next))
-                && let Some((position, from)) = stands.replace((next, now))
+            if let Some(next) = position.filter(|next| positions.is_none_or(|(before, _)| before != *next))
+                && let Some((position, from)) = positions.replace((next, now))
                 && now.since(from) > Standstill::SHORTEST
             {
                 state.standstills.push(Standstill { consumer: self.name, partition: key.1, position, from, to: now });
@@ -643,8 +644,8 @@ impl ConsumeProcess {
     }
 }
 
-/// Positions that the consumer moved on its own, and what it cannot get past.
-pub(super) fn trace_mishaps(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
+/// Records the consumer's position resets and errors in the trace.
+pub(super) fn trace_resets_and_errors(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
     for PositionReset { partition, from, to, reason } in consumer.take_resets() {
         let mut state = recorder.state();
         let partition = state.topics.latest(partition).name;

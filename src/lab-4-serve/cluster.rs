@@ -1,4 +1,4 @@
-//! The brokers and controllers of one server. The broker of a combined node leads its controller through every start and stop.
+//! Starts, stops and breaks the nodes of one server. The controller of a combined node follows the state of its broker.
 
 use std::future::poll_fn;
 use std::net::TcpListener;
@@ -28,7 +28,7 @@ use super::options::{Settings, broker_config};
 use super::readiness::Readiness;
 use super::verdict::{self, Ledger};
 
-/// How long clients wait for a broker that does not start.
+/// The longest time that clients wait for a broker that does not start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Cluster {
@@ -48,7 +48,7 @@ pub struct NodeStatus {
     pub name: String,
     /// `running`, `paused`, `stopping`, `no power` or `down`.
     pub process: &'static str,
-    /// Of a broker that responds to clients.
+    /// The address of a broker that responds to clients.
     #[serde(skip)]
     pub address: Option<HostPort>,
 }
@@ -78,15 +78,16 @@ enum Role {
     Broker { options: BrokerOptions, limits: RequestLimits, readiness: Readiness, is_quiet: bool },
 }
 
-/// A stop that is under way. It takes a while, and other commands are served meanwhile.
+/// A controlled shutdown in progress. Other commands are served meanwhile.
 struct Shutdown {
     reply: Reply,
-    /// It is to start again afterwards.
+    /// The reply to a `start` that waits for the shutdown.
     start: Option<Reply>,
 }
 
 impl Cluster {
-    /// Starts everything. Clients wait for [`Cluster::admit_clients`]. The error names what cannot be had: a port, a directory.
+    /// Starts all nodes. Clients wait for [`Cluster::admit_clients`]. The error names the port or directory that is
+    /// unavailable.
     pub async fn start(settings: &Settings, network: Arc<Network>) -> anyhow::Result<Cluster> {
         let layout = Layout::of(settings)?;
         let (config, root) = (broker_config(&settings.options, &layout), &settings.data_dir);
@@ -115,7 +116,7 @@ impl Cluster {
         let configure = |(id, log_dir): (&BrokerId, &String)| ControllerConfig {
             cluster_id: layout.cluster_id.clone(),
             is_address_temporary: first.port == 0,
-            // They ran in the process that had locked these directories.
+            // The brokers ran in the process that had locked these directories before.
             are_brokers_dead: true,
             ..ControllerConfig::new(*id, &controllers, config.clone(), log_dir)
         };
@@ -147,7 +148,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a leader.
+    /// Lets clients in when the cluster is complete. Earlier they would see too few brokers, and partitions without a
+    /// leader.
     pub async fn admit_clients(&self) {
         if tokio::time::timeout(START_TIMEOUT, self.readiness.complete()).await.is_err() {
             eprintln!(
@@ -158,7 +160,7 @@ impl Cluster {
         self.network.faults(|faults| faults.holds_clients = false);
     }
 
-    /// The member with this node id. Of a combined node it is the broker, and its controller comes with it.
+    /// The member with this node id. For a combined node this returns the broker and its controller.
     fn node(&mut self, id: BrokerId) -> (&mut Member, Option<&mut Member>) {
         let mut members = self.members.iter_mut().rev().filter(|member| member.id == id);
         (members.next().expect("the id of a member"), members.next())
@@ -186,7 +188,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns when a node has ended: its index, for [`Cluster::on_node_ended`].
+    /// Waits until a node ends, and returns its index for [`Cluster::on_node_ended`].
     pub async fn next_end(&mut self) -> usize {
         poll_fn(|context| {
             for (index, member) in self.members.iter_mut().enumerate() {
@@ -199,7 +201,7 @@ impl Cluster {
         .await
     }
 
-    /// Takes leave of a node that has ended. Returns its name if nobody wanted that.
+    /// Cleans up after a node has ended. Returns its name if the end was unexpected.
     pub async fn on_node_ended(&mut self, index: usize) -> Option<NodeName> {
         let member = &mut self.members[index];
         member.node = None;
@@ -224,7 +226,7 @@ impl Cluster {
         None
     }
 
-    /// Does to a node what somebody wants.
+    /// Executes a command, and sends its reply.
     pub async fn execute(&mut self, Command { action, node, reply }: Command) {
         match self.members.iter().find(|member| member.is_called(node)).map(|member| member.id) {
             Some(id) => {
@@ -245,12 +247,12 @@ impl Cluster {
         }
     }
 
-    /// The active controller: it was elected last, and runs.
+    /// The controller that was elected last, if it is running.
     pub fn active_controller(&self) -> Option<NodeName> {
         let controllers = self.controllers();
         let elected = self.elected.load(Ordering::Relaxed);
         let is_elected = |member: &&Member| member.name == NodeName::Controller(elected);
-        // A single one is not elected.
+        // A single controller needs no election.
         let active = if controllers.len() == 1 { controllers.first() } else { controllers.iter().find(is_elected) };
         active.filter(|member| member.node.is_some()).map(|member| member.name)
     }
@@ -290,13 +292,13 @@ impl Cluster {
         &self.members[..count]
     }
 
-    /// Where clients find the brokers (`bootstrap.servers`).
+    /// The value of `bootstrap.servers`.
     pub fn addresses(&self) -> String {
         let addresses: Vec<String> = self.members.iter().filter_map(Member::address).map(HostPort::to_string).collect();
         addresses.join(",")
     }
 
-    /// What the brokers saw of their clients.
+    /// Summarises what the brokers saw of their clients.
     pub async fn verdict(&self) -> String {
         let brokers: Vec<HostPort> = self.nodes().into_iter().filter_map(|node| node.address).collect();
         let positions = tokio::task::spawn_blocking(move || verdict::positions(&brokers)).await;
@@ -310,8 +312,8 @@ impl Cluster {
         }
     }
 
-    /// Stops the brokers in an orderly way, then the controllers. Brokers hand their partitions over through the active
-    /// controller, so controllers that are away come back for that.
+    /// Shuts down the brokers, and then the controllers. Brokers hand over their partitions through the active
+    /// controller, so stopped controllers are started for that.
     pub async fn stop(mut self) {
         for member in &mut self.members {
             if let Err(error) = member.restore_power().await {
@@ -336,7 +338,8 @@ impl Cluster {
             node.ended().await;
         }
         let mut controllers: Vec<Node> = controllers.iter_mut().filter_map(|member| member.node.take()).collect();
-        // The last one of several would wait for a successor. All it knows is on its disk.
+        // The last of several controllers would wait for a successor. It can be killed, because its state is on its
+        // disk.
         let last = controllers.pop_if(|_| voters > 1);
         for mut node in controllers {
             node.terminate();
@@ -349,7 +352,7 @@ impl Cluster {
 }
 
 impl Member {
-    /// By its number or its node id.
+    /// A controller can be named by its number or by its node id.
     fn is_called(&self, name: NodeName) -> bool {
         match (&self.role, name) {
             (Role::Controller { config, .. }, NodeName::Controller(id)) if config.node_id == BrokerId(id) => true,
@@ -357,7 +360,7 @@ impl Member {
         }
     }
 
-    /// Where a broker listens.
+    /// The address at which a broker listens.
     fn address(&self) -> Option<&HostPort> {
         match &self.role {
             Role::Broker { options, .. } => Some(&options.listen),
@@ -407,7 +410,7 @@ impl Member {
             }
         });
         match &mut self.role {
-            // When it starts again, the brokers are alive.
+            // At its next start, the brokers are alive.
             Role::Controller { config, .. } => config.are_brokers_dead = false,
             Role::Broker { is_quiet: true, .. } => {}
             Role::Broker { options, .. } => eprintln!("{name} listens on {}", options.listen),
@@ -495,7 +498,7 @@ impl Member {
         }
     }
 
-    /// An orderly stop is over.
+    /// Replies to a shutdown that has ended, and starts the node again if that was requested.
     async fn finish(&mut self, stop: Shutdown, done: &str) {
         let name = self.name;
         respond(stop.reply, Ok(format!("{name} {done}")));
@@ -506,7 +509,7 @@ impl Member {
     }
 }
 
-/// The sender of the order may be gone.
+/// The sender of the command may be gone, which is no error.
 fn respond(reply: Reply, outcome: anyhow::Result<String>) {
     let _ = reply.send(outcome);
 }
@@ -571,7 +574,7 @@ fn format_cluster(root: &Path, configs: &[ControllerConfig]) -> anyhow::Result<(
     Ok(())
 }
 
-/// Consecutive ports, or free ones for port 0.
+/// Returns consecutive ports, or free ones if the first port is 0.
 fn addresses(first: &HostPort, count: usize) -> anyhow::Result<Vec<HostPort>> {
     if first.port == 0 {
         return free_addresses(&first.host, count);
@@ -580,7 +583,7 @@ fn addresses(first: &HostPort, count: usize) -> anyhow::Result<Vec<HostPort>> {
     (0..count).map(|index| Ok(HostPort::new(first.host.clone(), port(index)?))).collect()
 }
 
-/// Addresses that nobody uses now. A node must know its own before it listens there, because it tells others.
+/// Finds unused addresses. A node must know its address before it listens, because it advertises it.
 fn free_addresses(host: &str, count: usize) -> anyhow::Result<Vec<HostPort>> {
     let bind = || TcpListener::bind((host, 0)).with_context(|| format!("no free port of {host}"));
     // All are held until each is known, so that none is given out twice.
@@ -610,7 +613,7 @@ fn election_observer(name: NodeName, elected: Elected, ledger: Ledger) -> Observ
     })
 }
 
-/// What a process states about itself becomes a debug log line, and is noted.
+/// Logs each observation of a process at debug level, and passes it to `note`.
 fn observer(note: impl Fn(&Observation) + 'static) -> Observer {
     std::rc::Rc::new(move |_, machine, observation| {
         tracing::debug!(%machine, ?observation);

@@ -1,5 +1,5 @@
-//! How `faultline broker` and `faultline controller` reach a running `faultline serve`: a Unix socket in the data directory. A
-//! request is one line, `crash broker-2`; so is the response: `ok` or `error`, and a sentence.
+//! `faultline node` reaches a running server through a Unix socket in its data directory. A request is one line, such
+//! as `crash broker-2`. The response is one line too: `ok` or `error`, and a sentence.
 
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Write};
@@ -19,7 +19,7 @@ const SOCKET: &str = "control.sock";
 /// A request is a few words.
 const REQUEST_BYTES_MAX: u64 = 100;
 
-/// How long to wait for a file when none is left for a connection.
+/// The delay after a connection could not be accepted, for example for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_secs(1);
 
 /// The actions that operators can request, each with its name and its help.
@@ -104,31 +104,31 @@ pub fn request(data_dir: &Path, action: &str, node: NodeName) -> io::Result<Resu
     }
 }
 
-/// What somebody wants of a node.
+/// A request to act on a node.
 pub(crate) struct Command {
     pub action: NodeAction,
     pub node: NodeName,
     pub reply: Reply,
 }
 
-/// Takes what became of an order, in words for a person.
+/// Receives the outcome of a command, as a sentence for the user.
 pub(crate) type Reply = oneshot::Sender<anyhow::Result<String>>;
 
-/// The server's end.
+/// The server's end of the socket.
 pub(crate) struct Control {
     commands: mpsc::UnboundedReceiver<Command>,
-    /// For the page. It also keeps `commands` open.
+    /// The page sends its commands here. This sender also keeps `commands` open.
     pub sender: mpsc::UnboundedSender<Command>,
-    /// None: the path is too long for a socket.
+    /// `None` if the path is too long for a socket.
     acceptor: Option<AbortHandle>,
     socket: PathBuf,
 }
 
 impl Control {
-    /// To be called when the directory is locked: a socket that is there was left by a server that was killed.
+    /// The data directory must be locked, so that any existing socket is a leftover of a killed server.
     pub fn listen(data_dir: &Path) -> Control {
         let socket = data_dir.join(SOCKET);
-        // Mostly there is none.
+        // Usually there is no old socket.
         let _ = std::fs::remove_file(&socket);
         let (sender, commands) = mpsc::unbounded_channel();
         let listener = UnixListener::bind(&socket).map_err(|error| {
@@ -148,7 +148,7 @@ impl Drop for Control {
         if let Some(acceptor) = &self.acceptor {
             acceptor.abort();
         }
-        // It may be gone with its directory.
+        // The socket may have been deleted with its directory.
         let _ = std::fs::remove_file(&self.socket);
     }
 }
@@ -162,7 +162,7 @@ async fn accept(listener: UnixListener, commands: mpsc::UnboundedSender<Command>
     }
 }
 
-/// Serves one operator. `None`: the request is not understood, or nobody is left to respond.
+/// Serves one request. Returns `None` if the request is malformed or the server is stopping.
 async fn serve_connection(mut stream: UnixStream, commands: mpsc::UnboundedSender<Command>) -> Option<()> {
     let mut line = String::new();
     tokio::io::BufReader::new((&mut stream).take(REQUEST_BYTES_MAX)).read_line(&mut line).await.ok()?;

@@ -70,7 +70,8 @@ impl Schedule {
         for index in cluster.network.faults(NetworkFaults::take_spent_rules) {
             injector.finish(index, now);
         }
-        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and periods.
+        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and
+        // periods.
         for at in injector.deadline().filter(|at| *at < now).into_iter().chain([now]) {
             injector.now = at;
             injector.advance(at);
@@ -79,7 +80,7 @@ impl Schedule {
     }
 }
 
-/// Says why a running server cannot have a fault.
+/// Rejects the faults that a server cannot inject, with the reason.
 fn check(fault: &Fault) -> Result<(), &'static str> {
     if let When::Condition(Condition::Count { what: Counter::Sent, .. }) = fault.when {
         return Err("a server does not know what clients have sent: use `acked`");

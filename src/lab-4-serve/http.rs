@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-/// Longest text of a request. A scenario is a few kilobytes.
+/// The largest request body. A scenario has a few kilobytes.
 const BODY_MAX: usize = 1 << 20;
 const HEAD_MAX: u64 = 64 << 10;
 
@@ -16,15 +16,15 @@ pub const JSON: &str = "application/json";
 
 pub struct HttpRequest {
     line: String,
-    /// Names in lower case.
+    /// The header names are in lower case.
     headers: Vec<(String, String)>,
     pub body: Vec<u8>,
 }
 
-/// Status, content type, body.
+/// The status, the content type and the body.
 pub type HttpResponse = (&'static str, &'static str, String);
 
-/// Also returns the address for a browser. Port 0 is any free one.
+/// Listens on 127.0.0.1, and also returns the URL for a browser. Port 0 means any free one.
 pub fn listen(port: u16) -> anyhow::Result<(TcpListener, String)> {
     let listener =
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).with_context(|| format!("cannot listen on 127.0.0.1:{port}"))?;
@@ -52,8 +52,8 @@ pub fn serve(listener: &TcpListener, handle: impl Fn(&HttpRequest) -> HttpRespon
     });
 }
 
-/// Reads one request, and rejects it if it may come from another site. Such a site could use a name of its own that leads to
-/// this address (DNS rebinding), or send a form here.
+/// Reads one request, and rejects it if it may come from another site. Such a site could use a name of its own that
+/// leads to this address (DNS rebinding), or send a form here.
 pub fn respond(from: impl Read, port: u16, handle: impl Fn(&HttpRequest) -> HttpResponse) -> io::Result<HttpResponse> {
     let hosts = ["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}"));
     Ok(match HttpRequest::read(from)? {
@@ -69,7 +69,7 @@ pub fn respond(from: impl Read, port: u16, handle: impl Fn(&HttpRequest) -> Http
 }
 
 impl HttpRequest {
-    /// Method and path.
+    /// The method and the path.
     pub fn route(&self) -> (&str, &str) {
         let mut words = self.line.split(' ');
         (words.next().unwrap_or_default(), words.next().unwrap_or_default())

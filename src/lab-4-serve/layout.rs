@@ -1,4 +1,4 @@
-//! Which nodes a data directory has. Apache Kafka may have written it, so the names of directories mean nothing:
+//! Finds the nodes of a data directory. Apache Kafka may have written it, so the names of directories mean nothing.
 //! `meta.properties` has the node id, and the metadata log says which nodes are brokers and which are voters.
 
 use std::collections::BTreeMap;
@@ -16,12 +16,12 @@ use uuid::Uuid;
 
 use super::Settings;
 
-/// Directories are named from the data directory. A combined node is among both the controllers and the brokers.
+/// Directory names are relative to the data directory. A combined node is among both the controllers and the brokers.
 pub struct Layout {
     pub cluster_id: String,
     pub controllers: BTreeMap<BrokerId, String>,
     pub brokers: BTreeMap<BrokerId, Vec<String>>,
-    /// By the longest metadata log. `None`: the cluster is new.
+    /// The image of the longest metadata log, or `None` for a new cluster.
     pub image: Option<MetadataImage>,
 }
 
@@ -33,7 +33,7 @@ struct Found {
 }
 
 impl Layout {
-    /// The nodes that are there, and those that the options add. It writes nothing.
+    /// Finds the existing nodes, and adds those that the options ask for. It writes nothing.
     pub fn of(settings: &Settings) -> anyhow::Result<Layout> {
         let mut layout = Layout {
             cluster_id: CLUSTER_ID.to_owned(),
@@ -69,7 +69,7 @@ impl Layout {
         self.controllers.iter().chain(of_brokers).map(|(id, name)| (*id, name))
     }
 
-    /// The voters are in the log (`kraft.version` 1).
+    /// Whether the voters are stored in the metadata log (`kraft.version` 1).
     pub fn is_dynamic(&self) -> bool {
         self.image.as_ref().is_some_and(|image| image.voters.is_some())
     }

@@ -1,15 +1,15 @@
-//! How much memory the requests to a server may take.
+//! Limits the memory and the files that the requests to a server may take.
 
 use anyhow::ensure;
 use faultline_config::BrokerConfig;
 use faultline_world::real::RequestLimits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Files that connections must leave free: enough for the 50 partitions of `__consumer_offsets`.
+/// The number of files that connections must leave free. It is enough for the 50 partitions of `__consumer_offsets`.
 const RESERVED_FILES: i32 = 200;
 
-/// Requests without records are no longer than this. In memory they take up to thirty times as much, and somebody has to
-/// work through them while others wait.
+/// The largest request other than Produce. A decoded request takes up to thirty times as much memory, and other
+/// requests wait while it is handled.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 /// The limits that Kafka has too.
@@ -21,14 +21,15 @@ pub fn configured(config: &BrokerConfig) -> anyhow::Result<RequestLimits> {
     Ok(RequestLimits::new(request, queued))
 }
 
-/// For all brokers of a server together.
+/// The limits that all brokers of a server share.
 pub fn of_brokers(config: &BrokerConfig) -> anyhow::Result<RequestLimits> {
     const PRODUCE: [u8; 2] = [0, 0];
     let files_max = raise_file_limit();
     Ok(configured(config)?.limited(|first| if first == PRODUCE { usize::MAX } else { REQUEST_BYTES_MAX }, files_max))
 }
 
-/// For all controllers together. They need memory of their own, because a broker keeps a request while it forwards a copy.
+/// The limits that all controllers share. They need their own memory, because a broker keeps a request while it
+/// forwards a copy.
 pub fn of_controllers() -> RequestLimits {
     RequestLimits::new(REQUEST_BYTES_MAX, 32 << 20)
 }

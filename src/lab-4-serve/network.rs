@@ -1,7 +1,8 @@
-//! Faults of the network between the nodes of a server and their clients.
+//! Applies network faults to the connections between the nodes of a server and their clients.
 //!
-//! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut link holds frames back, as a
-//! firewall that drops packets does. Nodes say who they are when they connect, and clients are known by their `client.id`.
+//! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut link holds frames
+//! back, as a firewall that drops packets does. Nodes register their outgoing connections, and clients are known by
+//! their `client.id`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,8 +33,8 @@ pub const SLOW: Duration = Duration::from_millis(500);
 pub struct Network {
     faults: Mutex<NetworkFaults>,
     /// The node that has opened a connection from this address to this port, until its first request arrives.
-    callers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
-    /// Those that faults name: `client(billing)`.
+    dialers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
+    /// The clients that faults name, such as `client(billing)`.
     clients: BTreeSet<String>,
     changed: Notify,
 }
@@ -73,13 +74,13 @@ impl Network {
     pub fn attach(self: Arc<Self>, node: String, endpoint: RealEndpoint, ledger: Ledger) -> RealEndpoint {
         let port = endpoint.local_addr().expect("a node listens").port();
         // The node may have ended before it served these connections, and clients may get their addresses.
-        lock(&self.callers).retain(|(_, to), _| *to != port);
-        let (network, caller) = (self.clone(), node.clone());
+        lock(&self.dialers).retain(|(_, to), _| *to != port);
+        let (network, dialer) = (self.clone(), node.clone());
         let endpoint = endpoint.dialing(Arc::new(move |to| {
-            let (network, caller) = (network.clone(), caller.clone());
+            let (network, dialer) = (network.clone(), dialer.clone());
             Box::pin(async move {
                 let stream = TcpStream::connect((to.host.as_str(), to.port)).await?;
-                lock(&network.callers).insert((stream.local_addr()?, to.port), caller);
+                lock(&network.dialers).insert((stream.local_addr()?, to.port), dialer);
                 Ok(stream)
             })
         }));
@@ -107,7 +108,7 @@ impl NetworkFaults {
             || self.links.cuts.contains_key(link)
     }
 
-    /// A fault adds these conditions to a link, or no longer adds any.
+    /// Sets or removes the conditions that one fault adds to a link.
     pub fn impair(&mut self, link: &Link, fault: usize, conditions: Option<LinkConditions>) {
         let total = self.links.impair(link, fault, conditions);
         self.timings.remove(link);
@@ -132,16 +133,18 @@ impl NetworkFaults {
         self.rules.extract_if(.., |_, rule| rule.count == Some(0)).map(|(fault, _)| fault).collect()
     }
 
-    /// How long a frame takes. `None`: it is dropped.
-    fn delay(&mut self, link: &Link, message: (i16, Direction), bytes: usize) -> Option<Duration> {
+    /// Returns the delay of a frame, or `None` if the frame is dropped.
+    fn delay(&mut self, link: &Link, api_key: i16, direction: Direction, bytes: usize) -> Option<Duration> {
         let mut delay = if self.slow.contains(&link.0) || self.slow.contains(&link.1) { SLOW } else { Duration::ZERO };
         if let Some(timing) = self.timings.get_mut(link) {
             let now = real::now();
             delay += timing.arrival(now, bytes).since(now);
         }
         let has = |machines: &Option<Vec<String>>, name| machines.as_ref().is_none_or(|all| all.contains(name));
-        let mut rules =
-            self.rules.values_mut().filter(|rule| (rule.kind, rule.direction) == message && rule.count != Some(0));
+        let mut rules = self
+            .rules
+            .values_mut()
+            .filter(|rule| rule.kind == api_key && rule.direction == direction && rule.count != Some(0));
         let Some(rule) = rules.find(|rule| has(&rule.from, &link.0) && has(&rule.to, &link.1)) else {
             return Some(delay);
         };
@@ -160,22 +163,22 @@ struct Accepted {
     ledger: Ledger,
     conn: ConnId,
     ends: (SocketAddr, u16),
-    /// Of requests and of responses.
+    /// The link of the requests, and that of the responses.
     links: OnceLock<[Link; 2]>,
-    /// Of the last request.
+    /// The API key of the last request.
     api_key: AtomicI16,
 }
 
 impl Accepted {
     /// The name of the machine that has sent this first request.
-    fn caller(&self, frame: &[u8]) -> String {
+    fn dialer(&self, frame: &[u8]) -> String {
         let client = || {
             // API key, version and correlation id come before the client id.
             let (length, rest) = frame.get(8..)?.split_first_chunk()?;
             let id = String::from_utf8_lossy(rest.get(..usize::from(u16::from_be_bytes(*length)))?);
             self.network.clients.get(&format!("client({id})")).cloned()
         };
-        lock(&self.network.callers).remove(&self.ends).or_else(client).unwrap_or_else(|| CLIENTS.to_owned())
+        lock(&self.network.dialers).remove(&self.ends).or_else(client).unwrap_or_else(|| CLIENTS.to_owned())
     }
 
     fn pass<'a>(&'a self, link: &'a Link, direction: Direction, bytes: usize) -> Option<Passing<'a>> {
@@ -184,9 +187,9 @@ impl Accepted {
             return None;
         }
         let mut faults = lock(&self.network.faults);
-        let message = (self.api_key.load(Ordering::Relaxed), direction);
-        let delay = faults.delay(link, message, bytes);
-        if message == (ApiKey::Produce as i16, Direction::Response) {
+        let api_key = self.api_key.load(Ordering::Relaxed);
+        let delay = faults.delay(link, api_key, direction, bytes);
+        if api_key == ApiKey::Produce as i16 && direction == Direction::Response {
             self.ledger.note_produce_response(self.conn, delay.is_none());
         }
         if delay == Some(Duration::ZERO) && !faults.is_cut(link) {
@@ -209,8 +212,8 @@ impl Gate for Accepted {
     fn request(&self, frame: &[u8]) -> Option<Passing<'_>> {
         self.api_key.store(i16::from_be_bytes(*frame.first_chunk()?), Ordering::Relaxed);
         let [link, _] = self.links.get_or_init(|| {
-            let caller = self.caller(frame);
-            [(caller.clone(), self.node.clone()), (self.node.clone(), caller)]
+            let dialer = self.dialer(frame);
+            [(dialer.clone(), self.node.clone()), (self.node.clone(), dialer)]
         });
         self.pass(link, Direction::Request, frame.len())
     }

@@ -1,5 +1,5 @@
-//! A broker or a controller, in a thread of its own: so it can be frozen and killed as an operating system process can,
-//! and does not wait for the others.
+//! Runs a broker or a controller in its own thread. So it can be frozen and killed like an operating system process,
+//! and does not wait for other nodes.
 
 use std::pin::{Pin, pin};
 use std::sync::mpsc as blocking;
@@ -12,11 +12,11 @@ use faultline_world::{Endpoint, Process};
 use futures_util::future::{Either, select};
 use tokio::sync::{mpsc, oneshot};
 
-/// How long a node that has stopped may take to send its last responses.
+/// The time that a stopped node may take to send its last responses.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 enum Signal {
-    /// Do nothing until the other end is gone.
+    /// Blocks the thread until the sender is dropped.
     Freeze(blocking::Receiver<()>),
     Die,
 }
@@ -25,7 +25,7 @@ enum Signal {
 pub struct Node {
     terminate: TerminateHandle,
     signals: mpsc::UnboundedSender<Signal>,
-    /// While it is frozen: dropping it lets the node continue.
+    /// Set while the node is frozen. Dropping it lets the node continue.
     thaw: Option<blocking::Sender<()>>,
     gone: oneshot::Receiver<()>,
 }
@@ -49,7 +49,7 @@ impl Node {
                     },
                     Err(error) => error,
                 };
-                // Nobody waits for it any more if it cannot be sent.
+                // The send fails only if the caller has stopped waiting.
                 let _ = opened.send(Err(error));
             });
             // Sockets close, and nothing more is written.
@@ -67,26 +67,26 @@ impl Node {
         self.terminate.terminate();
     }
 
-    /// Ends it at once, frozen or not.
+    /// Ends the node at once, even if it is frozen.
     pub async fn kill(mut self) {
-        // Not sent: it has ended by itself.
+        // The send fails if the node has ended by itself.
         let _ = self.signals.send(Signal::Die);
         self.thaw = None;
         self.ended().await;
     }
 
-    /// Returns when it has ended, and its directory is free. To be called once.
+    /// Waits until the node has ended and its directory is free. It may be called only once.
     pub async fn ended(&mut self) {
         // Nothing is ever sent.
         let _ = (&mut self.gone).await;
     }
 
-    /// As [`Node::ended`].
+    /// The polling form of [`Node::ended`].
     pub fn poll_ended(&mut self, context: &mut Context<'_>) -> Poll<()> {
         Pin::new(&mut self.gone).poll(context).map(drop)
     }
 
-    /// Freezes it, as SIGSTOP does.
+    /// Freezes the node, as SIGSTOP does.
     pub fn pause(&mut self) {
         let (thaw, until) = blocking::channel();
         let _ = self.signals.send(Signal::Freeze(until));
@@ -112,7 +112,7 @@ async fn run_process(mut process: impl Process, net: RealEndpoint, mut signals: 
             let _ = until.recv();
         }
     });
-    // Signals come first: a node that is killed while it is frozen does nothing more.
+    // Signals are polled first, so a node that is killed while it is frozen does nothing more.
     if let Either::Left(_) = select(killed, pin!(faultline_world::run(&mut process, &mut net))).await {
         return;
     }

@@ -15,7 +15,7 @@ use super::lock;
 use super::network::{CLIENTS, Network, SLOW};
 use super::verdict::{self, INTERNAL, Ledger};
 
-/// Stands for the page among the faults of the schedule.
+/// The fault index of the link conditions that are set on the page.
 const MANUAL_FAULT: usize = usize::MAX;
 
 pub struct Page {
@@ -40,7 +40,7 @@ impl Page {
         Arc::new(Page { addresses: cluster.addresses(), nodes: Mutex::new(cluster.nodes()), ledger, network, commands })
     }
 
-    /// Serves it until the process ends. Returns its address.
+    /// Serves the page until the process ends. Returns its URL.
     pub fn serve(self: Arc<Self>, port: u16) -> anyhow::Result<String> {
         let (listener, address) = http::listen(port)?;
         std::thread::spawn(move || http::serve(&listener, |request| self.respond(request)));

@@ -1,4 +1,4 @@
-//! Whether a cluster that has just started is complete.
+//! Detects when all brokers of a new server are ready.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! `faultline node`: one broker or controller as a process of its own. `faultline run --on serve` starts it, as it starts Kafka:
-//! with a `server.properties`, and a file that says where the machines of the run are.
+//! Runs one broker or controller as its own process. `faultline run --on serve` starts it as it starts Kafka: with a
+//! `server.properties`, and a file with the addresses of the run's machines.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,15 +23,15 @@ use tokio::net::TcpStream;
 use super::node::Node;
 use super::{Ending, host_port, limits, runtime};
 
-/// What the two files say.
+/// The contents of the two files.
 struct Setup {
     is_controller: bool,
     id: BrokerId,
-    /// Where it listens, and what the others call that.
+    /// The address at which the node listens. Other nodes know it as `advertised`.
     listen: HostPort,
     advertised: HostPort,
     voters: Vec<(BrokerId, HostPort)>,
-    /// Holds the log directories.
+    /// The parent of the log directories.
     directory: PathBuf,
     log_dirs: Vec<String>,
     rack: Option<String>,
@@ -92,7 +92,7 @@ impl Setup {
             config: BrokerConfig::default(),
             dial: dial(hosts),
         };
-        // There is one listener for everybody.
+        // One listener serves all clients and nodes.
         let _ = (take("controller.listener.names"), take("listener.security.protocol.map"));
         properties.into_iter().try_for_each(|(key, value)| setup.config.set(key, value))?;
         Ok(setup)
@@ -138,18 +138,18 @@ impl Setup {
     }
 }
 
-/// `PLAINTEXT://broker-1:9092`, or without the name of a listener.
+/// Parses `PLAINTEXT://broker-1:9092`. The name of the listener is optional.
 fn address_of(text: &str) -> anyhow::Result<HostPort> {
     let address = text.split_once("://").map_or(text, |(_, address)| address);
     host_port(address)
 }
 
-/// Listens to nothing that a process states about itself.
+/// Ignores all observations.
 fn no_observer() -> Observer {
     std::rc::Rc::new(|_, _, _| {})
 }
 
-/// Connects by the names of the file.
+/// Resolves host names through the hosts file.
 fn dial(hosts: &str) -> Dial {
     let lines = hosts.lines().filter_map(|line| line.split_once(' '));
     let hosts: BTreeMap<String, IpAddr> =

@@ -1,9 +1,9 @@
-//! What the brokers saw of their clients, which `faultline serve` prints at its end.
+//! Counts what the brokers saw of their clients, for the summary that `faultline serve` prints at its end.
 //!
-//! A broker knows what it acknowledged and what it sent, and how far groups have committed. It does not know what consumers
-//! did with the records, and a fetch does not name its group. It cannot recognize a record either that a producer without
-//! idempotence sends again, because that can be in another batch. But a producer only does so without an acknowledgement.
-//! A response that a fault drops is no acknowledgement.
+//! A broker knows what it acknowledged and sent, and how far groups have committed. It does not know what consumers did
+//! with the records, and a fetch does not name its group. It also cannot recognise a record that a producer without
+//! idempotence retries, because the retry can be in another batch. But a producer retries only without an
+//! acknowledgement. A response that a fault drops does not count as one.
 //!
 //! Fetches count for a group when their client id also joined that group, or committed for it.
 
@@ -25,17 +25,17 @@ use kafka_protocol::protocol::Request;
 
 use super::lock;
 
-/// How long the coordinators may take to tell what groups have committed.
+/// The time that a coordinator may take to respond to a request for committed offsets.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 const WRITTEN_TWICE: &str = "More records were written than acknowledged, so some may be there twice.\n";
 
 const PROCESSED: &str = "Only your consumers know what they processed: see `faultline check --help`.\n";
 
-/// Topics of the brokers themselves begin like this.
+/// The prefix of internal topics.
 pub const INTERNAL: &str = "__";
 
-/// What the threads of all brokers tell.
+/// Collects the observations of all nodes. Clones share the data.
 #[derive(Clone, Default)]
 pub struct Ledger {
     partitions: Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>,
@@ -54,11 +54,11 @@ struct Traffic {
     written: Ranges,
     acknowledged: Ranges,
     sent: Ranges,
-    /// Sent to consumers more than once.
+    /// The number of records that were sent to consumers more than once.
     sent_again: u64,
-    /// By client id.
+    /// The reads of each client id.
     reads: BTreeMap<String, Reads>,
-    /// Acknowledged, and missing in the log of a later leader.
+    /// The number of acknowledged records that are missing in the log of a later leader.
     lost: u64,
     high_watermark: i64,
     leadership: Leadership,
@@ -79,7 +79,7 @@ impl Reads {
     }
 }
 
-/// What one group did with the records of one topic.
+/// The counts of one group for one topic.
 #[derive(Default)]
 struct Consumption<'a> {
     skipped: u64,
@@ -91,7 +91,7 @@ struct Consumption<'a> {
     has_unknown_reader: bool,
 }
 
-/// What the controller has decided about a partition.
+/// The controller's latest decision about a partition.
 #[derive(Clone, Default, serde::Serialize)]
 pub struct Leadership {
     pub leader: Option<BrokerId>,
@@ -114,7 +114,7 @@ pub struct PartitionStatus {
 }
 
 impl Ledger {
-    /// `broker`: the one that states it, or `None` for a controller.
+    /// `broker` is the source of the observation, or `None` for a controller.
     pub fn note(&self, broker: Option<BrokerId>, observation: &Observation) {
         let Some(partition) = observation.partition() else { return };
         if let Observation::Controller(ControllerEvent::PartitionDeleted { .. }) = observation {
@@ -167,11 +167,11 @@ impl Ledger {
         wanted.map(status).collect()
     }
 
-    /// The lines for the person who stops the server. `positions`: by group, what it has committed.
+    /// Writes the summary for the user who stops the server. `positions` has the committed offsets of each group.
     pub fn verdict(&self, positions: &Positions) -> String {
         let all = lock(&self.partitions);
         let mut traffic: BTreeMap<_, _> = all.iter().collect();
-        // Others only had a leader.
+        // Partitions without traffic are left out.
         traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
         let mut topics: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
         for (partition, traffic) in traffic.iter() {
@@ -267,7 +267,8 @@ impl Traffic {
             }
             // The marker that was just appended is no record.
             Observation::Log(_, LogEvent::TransactionEnded { offset, .. }) if !is_deposed => self.written.cut(offset.0),
-            // Its log counts. What only the leader before it had is gone, and other records get those offsets.
+            // The new leader's log counts. Records that only its predecessor had are gone, and their offsets are
+            // reused.
             Observation::Replica(_, ReplicaEvent::BecameLeader { log_end, .. }) => {
                 self.leads = broker;
                 self.lost += self.acknowledged.above(log_end.0);
@@ -291,7 +292,7 @@ impl Traffic {
             Observation::Log(_, LogEvent::Loaded { high_watermark, .. }) if self.written.0.is_empty() => {
                 self.high_watermark = self.high_watermark.max(high_watermark.0);
             }
-            // Every controller states each change, and some do so late.
+            // Every controller reports each change, and some do so late.
             Observation::Controller(ControllerEvent::PartitionChanged {
                 leader,
                 leader_epoch,
@@ -315,7 +316,7 @@ impl Traffic {
     }
 }
 
-/// Offsets, as ranges that do not touch each other: from the first to before the second, ascending.
+/// A set of offsets, as ascending half-open ranges that do not touch each other.
 #[derive(Default)]
 struct Ranges(Vec<(i64, i64)>);
 
@@ -336,7 +337,7 @@ impl Ranges {
         self.0 = sides.filter(|range| range.0 < range.1).collect();
     }
 
-    /// Removes what is not below `end`.
+    /// Removes all offsets from `end` on.
     fn cut(&mut self, end: i64) {
         self.0.truncate(self.0.partition_point(|range| range.0 < end));
         if let Some(last) = self.0.last_mut() {
@@ -348,7 +349,7 @@ impl Ranges {
         self.0.iter().map(|range| overlap(*range, (offset, i64::MAX))).sum()
     }
 
-    /// How many of these below `before` are not in `others`.
+    /// Counts the offsets below `before` that are not in `others`.
     fn without(&self, others: &Ranges, before: i64) -> u64 {
         let own = self.0.iter().map(|range| (range.0, range.1.min(before))).filter(|range| range.0 < range.1);
         let in_others = |range: (i64, i64)| {
@@ -363,14 +364,14 @@ fn overlap(a: (i64, i64), b: (i64, i64)) -> u64 {
     (a.1.min(b.1) - a.0.max(b.0)).max(0).unsigned_abs()
 }
 
-/// By group: the next record of each partition that it has committed a position for.
+/// The committed offsets of each group.
 pub type Positions = BTreeMap<String, Vec<(TopicPartition, i64)>>;
 
 /// Asks the brokers for the positions of their groups. A broker that does not respond is left out.
 pub fn positions(brokers: &[HostPort]) -> Positions {
     let mut positions = Positions::new();
     for broker in brokers {
-        // What it cannot say is not said.
+        // The groups of a broker that fails are missing from the result.
         let _ = add_positions(broker, &mut positions);
     }
     positions
@@ -446,8 +447,8 @@ mod tests {
         ledger.verdict(positions)
     }
 
-    /// The leader crashes when its followers have records 10 to 14, but before it has acknowledged them. They also lack the
-    /// records 15 to 19. The producer sends all ten to the next leader.
+    /// The leader crashes when its followers have records 10 to 14, but before it has acknowledged them. They also lack
+    /// the records 15 to 19. The producer sends all ten to the next leader.
     #[test]
     fn records_that_a_producer_sends_again_to_the_next_leader_are_counted() {
         let events = [
@@ -471,7 +472,8 @@ mod tests {
         assert!(verdict(&events, &Positions::new()).contains("10 records acknowledged, 0 more written"));
     }
 
-    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and offsets.
+    /// The lines about `billing`, which committed 60 of 100 records. Each fetch has a client id, its groups and
+    /// offsets.
     fn billing(fetches: &[(&str, &[&str], i64, i64)]) -> Vec<String> {
         let ledger = Ledger::default();
         ledger.note(None, &appended(0, 99));

@@ -1,5 +1,5 @@
-//! A broker and a controller in one process (`process.roles=broker,controller`). Here they are two machines: a fault hits
-//! both, no fault comes between them, and each ends when the other one does.
+//! A combined node has a broker and a controller in one process (`process.roles=broker,controller`). A run models them
+//! as two machines. A fault hits both, no fault comes between them, and each ends when the other one does.
 
 use super::Nemesis;
 
@@ -8,7 +8,7 @@ impl Nemesis {
         self.cluster.combined.iter().find(|(known, _)| known == broker).map(|(_, controller)| controller)
     }
 
-    /// This controller stops and starts with its broker.
+    /// Whether this controller stops and starts with a broker.
     pub(super) fn is_in_broker(&self, controller: &str) -> bool {
         self.cluster.combined.iter().any(|(_, known)| known == controller)
     }

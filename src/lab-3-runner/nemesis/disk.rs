@@ -1,4 +1,4 @@
-//! The nemesis's faults of disks.
+//! Injects disk faults.
 
 use faultline_log::batch::{HEADER_BYTES, Header};
 use faultline_protocol::TopicPartition;
@@ -12,8 +12,8 @@ use super::super::cluster::Cluster;
 use super::{Injector, Nemesis};
 
 impl Nemesis {
-    /// Does it to the disks of `machines`. Returns where, for the trace; empty if there was nothing to do it to. What
-    /// lasts has fired with its first effect, see [`Nemesis::note_strikes`].
+    /// Applies an action to the disks of `machines`, and returns the affected places for the trace. A lasting fault
+    /// fires only with its first effect (see [`Nemesis::note_disk_hits`]).
     pub(super) fn break_disks(
         &mut self,
         index: usize,
@@ -39,7 +39,7 @@ impl Nemesis {
             DiskAction::Replace => {
                 let (sim, now) = (self.cluster.simulation().clone(), self.cluster.testbed.now());
                 for machine in machines {
-                    // Without power goes what was not synced, a log's directory too.
+                    // The logs are listed first, because the power loss removes directories that were not synced.
                     let logs = logs_on(&sim.disk(machine), on);
                     self.stop(machine, Some(Survivors::NOTHING), now);
                     for partition in logs {
@@ -47,7 +47,7 @@ impl Nemesis {
                         let partition = state.topics.hosted(Name::of(machine), partition);
                         state.ghost.log_is_gone(machine, &partition);
                     }
-                    self.note_strikes();
+                    self.note_disk_hits();
                     let over = sim.replace_disk(machine, on.log_dir.as_deref());
                     self.forget_disk_faults(machine, &over, now);
                 }
@@ -56,7 +56,7 @@ impl Nemesis {
         }
     }
 
-    /// These faults of a machine's disk ended with the disk. What that was all of ends.
+    /// Forgets the faults of a replaced disk, and ends each entry that has no other disk fault left.
     fn forget_disk_faults(&mut self, machine: &str, over: &[FaultId], now: Time) {
         for index in 0..self.entries.len() {
             let faults = &mut self.entries[index].disk_faults;
@@ -68,8 +68,8 @@ impl Nemesis {
         }
     }
 
-    /// Faults that have had an effect since they began have fired, from when they began.
-    pub(super) fn note_strikes(&mut self) {
+    /// Records the disk faults that have had their first effect. They count as fired from their start.
+    pub(super) fn note_disk_hits(&mut self) {
         for index in 0..self.entries.len() {
             let entry = &self.entries[index];
             let Some(at) = entry.idle_since else { continue };
@@ -83,7 +83,7 @@ impl Nemesis {
     }
 }
 
-/// Rots one byte of each file that is meant, and says which: `broker-1:data/orders-0/….log byte 75`.
+/// Flips one bit in each chosen file, and returns the places, such as `broker-1:data/orders-0/….log byte 75`.
 fn rot_bits(cluster: &Cluster, machine: &str, rot: &BitRot, on: &DiskScope) -> Vec<String> {
     let disk = cluster.simulation().disk(machine);
     let mut places = Vec::new();
@@ -106,7 +106,7 @@ fn rot_bits(cluster: &Cluster, machine: &str, rot: &BitRot, on: &DiskScope) -> V
     places
 }
 
-/// The partitions whose logs are in the log directories that are meant.
+/// The partitions whose logs are in the chosen log directories.
 fn logs_on(disk: &SimDisk, on: &DiskScope) -> Vec<TopicPartition> {
     let log_dirs = disk.read_dir("").unwrap_or_default().into_iter().filter(|dir| on.matches(dir));
     let names = log_dirs.flat_map(|dir| disk.read_dir(&dir).unwrap_or_default());
@@ -122,7 +122,7 @@ fn directories(disk: &SimDisk, path: &str) -> Vec<String> {
     found
 }
 
-/// Where in the file, `None` if it is not that long or holds no batch.
+/// The position in the file, or `None` if the file is too short or holds no batch.
 fn position(disk: &SimDisk, file: &str, place: RotPlace) -> Option<u64> {
     let file = disk.open(file).ok()?;
     match place {

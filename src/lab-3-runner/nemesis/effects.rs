@@ -1,4 +1,4 @@
-//! What faults do to the cluster.
+//! Applies the effects of faults to the machines and links of a run.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What the nemesis does to messages of one kind, and how the simulated network tells them apart.
+//! Records the faults that delay or drop messages of one kind, and lets the network tell messages apart.
 
 use faultline_scenario::{Action, Messages, Variant};
 use faultline_trace::TraceKind;
@@ -8,7 +8,8 @@ use faultline_world::sim::{Direction, FrameReader, Hit, MessageEffect};
 
 use super::{Injector, Nemesis};
 
-/// Kafka's request header begins with API key, API version and correlation id; a response header with the latter.
+/// Kafka's request header begins with API key, API version and correlation id. A response begins with the correlation
+/// id.
 pub const FRAME_READER: FrameReader = FrameReader {
     request: |frame| {
         let (key, rest) = frame.split_first_chunk()?;
@@ -20,18 +21,18 @@ pub const FRAME_READER: FrameReader = FrameReader {
 
 /// Whether a variant needs the network to tell messages apart.
 pub fn needs_frame_reader(variant: &Variant) -> bool {
-    variant.faults.iter().any(|fault| aimed(&fault.action).is_some())
+    variant.faults.iter().any(|fault| message_fault(&fault.action).is_some())
 }
 
-/// The messages that an action is aimed at and what it does to them; none if it does something else.
-pub(super) fn aimed(action: &Action) -> Option<(&Messages, MessageEffect)> {
+/// The messages that an action selects and its effect on them, if it is a message fault.
+pub(super) fn message_fault(action: &Action) -> Option<(&Messages, MessageEffect)> {
     if let Action::Network(action) = action { action.on_messages() } else { None }
 }
 
 impl Nemesis {
-    /// Writes down which messages were hit. A fault has fired with the first of them, not when it began to wait.
+    /// Records which messages were hit. A message fault fires with its first hit, and not at its start.
     pub(super) fn note_hits(&mut self) {
-        if !self.tells_messages_apart {
+        if !self.has_message_faults {
             return;
         }
         for hit in self.cluster.testbed.take_hits() {
@@ -45,7 +46,7 @@ impl Nemesis {
     }
 
     fn note_hit(&mut self, index: usize, hit: &Hit) {
-        let Some((messages, effect)) = aimed(&self.entries[index].fault.action) else { return };
+        let Some((messages, effect)) = message_fault(&self.entries[index].fault.action) else { return };
         let direction = match messages.direction {
             Direction::Request => "request",
             Direction::Response => "response",
@@ -67,7 +68,7 @@ impl Nemesis {
         }
     }
 
-    /// No fault waits for messages any more.
+    /// Records the last hits, and forgets all rules.
     pub(super) fn forget_rules(&mut self) {
         self.note_hits();
         self.rules.clear();

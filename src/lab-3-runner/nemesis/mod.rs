@@ -1,8 +1,8 @@
 //! The nemesis injects a schedule of faults into a running cluster.
 //!
-//! [`Injector`] decides when faults begin and end, and [`ClusterView`] evaluates their conditions and targets. Both traits
-//! are implemented for runs of scenarios here, and for a server in `faultline-serve`. The effect of each fault is defined
-//! in the file of its family, in `faultline-scenario`.
+//! [`Injector`] decides when faults begin and end, and [`ClusterView`] evaluates their conditions and targets. Both
+//! traits are implemented for runs of scenarios here, and for a server in `faultline-serve`. The effect of each fault
+//! is defined in the file of its family, in `faultline-scenario`.
 
 mod combined;
 mod disk;
@@ -37,7 +37,7 @@ pub(crate) struct Nemesis {
     entries: Vec<Entry>,
     clients: Vec<String>,
     topics: Vec<Topic>,
-    /// Of `__consumer_offsets`.
+    /// The number of partitions of `__consumer_offsets`.
     offsets_partitions: i32,
     transaction_partitions: i32,
     transactional_ids: BTreeSet<String>,
@@ -45,11 +45,11 @@ pub(crate) struct Nemesis {
     links: LinkFaults,
     /// The load that running faults add to each machine, by the index of the fault.
     loads: BTreeMap<String, BTreeMap<usize, Load>>,
-    /// The faults, by their index, that wait for messages.
+    /// The index of the fault that each message rule belongs to.
     rules: BTreeMap<RuleId, usize>,
-    /// The schedule has faults that do.
-    tells_messages_apart: bool,
-    /// Administrators, and the fault, by its index, for which each asks.
+    /// The schedule has message faults.
+    has_message_faults: bool,
+    /// The index of the fault that each admin client works for.
     administrators: BTreeMap<String, usize>,
     /// Machines that were asked to shut down in an orderly way and may still be at it.
     shutting_down: Vec<String>,
@@ -63,8 +63,8 @@ impl Nemesis {
     pub fn new(cluster: Cluster, variant: &Variant, clients: Vec<String>, started_at: Time) -> Nemesis {
         let mut times = cluster.testbed.rng("fault-times");
         let entries = variant.faults.iter().map(|fault| Entry::new(fault, &mut times)).collect();
-        let tells_messages_apart = needs_frame_reader(variant);
-        if tells_messages_apart {
+        let has_message_faults = needs_frame_reader(variant);
+        if has_message_faults {
             let recorder = cluster.recorder.clone();
             cluster.testbed.on_hit(Rc::new(move || recorder.notify()));
         }
@@ -80,7 +80,7 @@ impl Nemesis {
             links: LinkFaults::default(),
             loads: BTreeMap::new(),
             rules: BTreeMap::new(),
-            tells_messages_apart,
+            has_message_faults,
             administrators: BTreeMap::new(),
             shutting_down: Vec::new(),
             restarts: Vec::new(),
@@ -95,7 +95,7 @@ impl Nemesis {
         self.end_half_nodes();
         self.boot_after_shutdown();
         self.note_hits();
-        self.note_strikes();
+        self.note_disk_hits();
         self.advance(now);
     }
 
@@ -109,18 +109,18 @@ impl Nemesis {
         self.entries.iter().all(Entry::has_ended) && self.shutting_down.is_empty() && self.restarts.is_empty()
     }
 
-    /// Boots who has shut down in an orderly way, and is to come back; whether nobody is still at it.
+    /// Boots the machines that are due to restart after a controlled shutdown. Returns whether all of them have.
     pub fn has_restarted_all(&mut self) -> bool {
         self.end_half_nodes();
         self.boot_after_shutdown();
         self.restarts.is_empty()
     }
 
-    /// Ends everything: heals the network, resumes what is paused, boots what is down.
+    /// Ends all faults. It heals the network, resumes paused processes and boots stopped ones.
     pub fn heal_everything(&mut self) {
         let now = self.cluster.testbed.now();
         self.forget_rules();
-        self.note_strikes();
+        self.note_disk_hits();
         for index in 0..self.entries.len() {
             if matches!(self.entries[index].state, EntryState::Started(_)) {
                 self.finish(index, now);
@@ -159,12 +159,12 @@ impl Nemesis {
         }
     }
 
-    /// Whether everything that administrators asked for was answered, or given up.
+    /// Whether every administrative request has completed or timed out.
     pub fn is_answered(&self, state: &RunState) -> bool {
         self.administrators.keys().all(|administrator| state.admin_done.contains_key(administrator))
     }
 
-    /// Writes down what administrators were refused.
+    /// Records the errors of administrative requests with their faults.
     pub fn note_refusals(&self) {
         let state = &mut *self.cluster.recorder.state();
         for (administrator, index) in &self.administrators {
@@ -186,7 +186,7 @@ impl Nemesis {
         ready.iter().for_each(|machine| self.boot(machine));
     }
 
-    /// Kills the process, or cuts the machine's power with what survives of its pending writes.
+    /// Kills the process, or cuts the machine's power. `power_loss` says which unsynced writes survive.
     fn stop(&self, machine: &str, power_loss: Option<Survivors>, now: Time) {
         match power_loss {
             None if !self.cluster.testbed.is_running(machine) => return,
@@ -203,7 +203,7 @@ impl Nemesis {
         if self.cluster.testbed.is_running(machine) {
             return;
         }
-        // The process that was asked to stop is gone, so nobody may wait for the end of this one.
+        // The process that was asked to stop is gone, so nothing may wait for the new one to end.
         self.shutting_down.retain(|other| other != machine);
         self.restarts.retain(|other| other != machine);
         self.cluster.recorder.state().push(self.cluster.testbed.now(), machine, TraceKind::Started);
@@ -253,7 +253,7 @@ impl Injector for Nemesis {
     }
 
     fn end_disk_action(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
-        self.note_strikes();
+        self.note_disk_hits();
         for (machine, fault) in std::mem::take(&mut self.entries[index].disk_faults) {
             self.cluster.testbed.end_disk_fault(&machine, fault);
         }
@@ -273,7 +273,7 @@ impl Injector for Nemesis {
         let mut state = self.cluster.recorder.state();
         state.push(now, "lab", TraceKind::FaultStarted { index, targets: places.to_vec() });
         let at = Time::from_nanos(now.as_nanos() - self.started_at.as_nanos());
-        if messages::aimed(&self.entries[index].fault.action).is_some() {
+        if messages::message_fault(&self.entries[index].fault.action).is_some() {
             // It fires when it hits its first message.
         } else if self.entries[index].disk_faults.is_empty() {
             state.faults.push(FiredFault { index, at, ended_at: None, resolved: places.to_vec(), refused: None });

@@ -1,5 +1,5 @@
-//! Power loss for real processes. A library that is preloaded into them notes on each file how much of it was synced
-//! (`tests/kafka/powerloss`), and what was not is cut off here.
+//! Simulates a power loss for real processes. A preloaded library (`tests/kafka/powerloss`) notes the synced length on
+//! each file, and this module truncates the files to it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,7 +13,7 @@ const SOURCE: &str = include_str!("../../../tests/kafka/powerloss/durable.c");
 /// The extended attribute with the length that is durable, as text.
 const NOTE: &str = "user.durable";
 
-/// The library to preload, which is compiled in `directory`.
+/// Compiles the library to preload in `directory`, and returns its path.
 pub fn library(directory: &Path) -> io::Result<PathBuf> {
     let (source, library) = (directory.join("durable.c"), directory.join("durable.so"));
     fs::write(&source, SOURCE)?;
@@ -29,14 +29,14 @@ pub fn library(directory: &Path) -> io::Result<PathBuf> {
     }
 }
 
-/// The faults of one server's `fsync`. Each is a file that the library reads at every call: `fault-N` says what happens to
-/// which files, and the library creates `struck-N` when it has happened.
+/// The faults of one server's `fsync`. Each is a file that the library reads at every call: `fault-N` says what happens
+/// to which files, and the library creates `struck-N` when it has happened.
 pub struct SyncFaults {
     pub directory: PathBuf,
 }
 
 impl SyncFaults {
-    /// How the library calls a fault, with a delay in milliseconds. `None`: it does not have this one.
+    /// The library's name for a fault, with a delay in milliseconds. Returns `None` if the library cannot inject it.
     pub fn effect(fault: &DiskFault) -> Option<String> {
         match fault {
             DiskFault::SyncSlow(by) => Some(format!("slow {}", by.as_millis())),
@@ -54,7 +54,7 @@ impl SyncFaults {
         fs::write(self.directory.join(format!("fault-{id}")), format!("{effect} */{log_dir}/{files}\n"))
     }
 
-    /// It may have ended before.
+    /// Ends a fault, unless it has ended already.
     pub fn end(&self, FaultId(id): FaultId) {
         let _ = fs::remove_file(self.directory.join(format!("fault-{id}")));
     }
@@ -68,7 +68,7 @@ impl SyncFaults {
     }
 }
 
-/// All files below `directory` are on the disk as they are.
+/// Marks all files below `directory` as durable at their current length.
 pub fn note_all(directory: &Path) -> io::Result<()> {
     for_each_file(directory, &mut |path| {
         let length = fs::metadata(path)?.len().to_string();
@@ -79,8 +79,8 @@ pub fn note_all(directory: &Path) -> io::Result<()> {
     })
 }
 
-/// Cuts every file below `directory` to what was synced, unless the pages survive. Files that were never synced are gone, or
-/// empty if their names survive.
+/// Cuts every file below `directory` to what was synced, unless the pages survive. Files that were never synced are
+/// gone, or empty if their names survive.
 pub fn cut(directory: &Path, survivors: Survivors) -> io::Result<()> {
     if survivors.pages == Survival::Everything {
         return Ok(());

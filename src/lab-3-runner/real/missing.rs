@@ -1,4 +1,4 @@
-//! What a scenario needs that only a simulation has. It is named, and the variant is not played.
+//! Finds the features of a scenario that only a simulation has. Such a variant does not run on real processes.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use faultline_world::sim::{Survival, Survivors};
 use super::Software;
 use super::durable::SyncFaults;
 
-/// Completes "needs …". `None`: the variant can be played.
+/// Returns the end of the sentence "needs …", or `None` if the variant can run.
 pub fn missing(software: &Software, scenario: &Scenario, variant: usize) -> Option<String> {
     let point = &scenario.variants[variant];
     let by_faults = point.faults.iter().find_map(|fault| missing_for(&fault.action));
@@ -65,8 +65,8 @@ fn missing_in_cluster(variant: &Variant) -> Option<String> {
     Some(need.to_owned())
 }
 
-/// A release of Kafka has its own defects and no others. Of variants that differ by one of them, only the one with it is about
-/// that release.
+/// A release of Kafka has its own defects and no others. Of variants that differ by one of them, only the one with it
+/// is about that release.
 fn missing_defects(software: &Software, scenario: &Scenario, variant: &Variant) -> Option<String> {
     let own = software.release().map_or(Defects::NONE, Defects::of);
     let all: BTreeSet<Defect> = scenario.variants.iter().flat_map(|variant| variant.cluster.defects.iter()).collect();

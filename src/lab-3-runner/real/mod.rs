@@ -1,5 +1,5 @@
-//! Runs on real processes: brokers and controllers of Apache Kafka, or our own, with the clients, the faults and the history of
-//! a simulated run. [`play`] is the entrance.
+//! Runs a scenario on real processes: brokers and controllers of Apache Kafka, or our own. The clients, the faults and
+//! the history are those of a simulated run. [`play`] is the entry point.
 //!
 //! | part | what it does |
 //! |---|---|
@@ -50,42 +50,42 @@ pub use self::servers::Software;
 use super::cluster::{Cluster, Configs};
 use super::environment::sim_config;
 use super::recorder::Recorder;
-use super::run::{Facts, Programs, blank_state, run_in_thread, supervise};
+use super::run::{Programs, RunFigures, blank_state, run_in_thread, supervise};
 use super::testbed::{Boot, Testbed};
 
-/// What `faultline serve-node` prints when it begins its work.
+/// The line that `faultline serve-node` prints when it has started.
 pub const NODE_STARTED: &str = "the node has started";
 
-/// How often somebody looks at the disks and the processes. Conditions hold so much later at most.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval at which disks and processes are polled. A condition is noticed at most this much later.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a new broker of Kafka gets to start its fetchers and coordinators, after it has created their logs.
+/// The time that a new Kafka broker gets to start its fetchers and coordinators, after it has created their logs.
 const LOADING: Duration = Duration::from_secs(3);
 
 const INTERNAL_TOPICS: [&str; 2] = [coordinators::OFFSETS_TOPIC, coordinators::TRANSACTION_TOPIC];
 
-/// Plays a variant on real processes, with their files in `directory`. `say` is called when a phase begins.
+/// Runs a variant on real processes, with their files in `directory`. `on_phase` is called when a phase begins.
 pub fn play(
     software: &Software,
     (scenario, variant): (&Scenario, usize),
     simulated: &RunOutcome,
     directory: &Path,
-    say: impl Fn(Phase) + Send + 'static,
+    on_phase: impl Fn(Phase) + Send + 'static,
 ) -> RunOutcome {
     let mut state = blank_state(&scenario.variants[variant]);
     state.ghost.is_outside = true;
     let (seed, placement) = (simulated.seed, placement(simulated));
     let (software, directory) = (software.clone(), directory.to_owned());
-    run_in_thread(state, (scenario, variant), seed, move |variant, duration, recorder| {
+    run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let run = async {
             let processes =
-                Processes::start(&software, variant, seed, placement, directory, recorder.clone(), Box::new(say))
+                Processes::start(&software, variant, seed, placement, directory, recorder.clone(), Box::new(on_phase))
                     .await?;
             let configs = processes.configs.clone();
             let cluster = Cluster::new(processes.clone(), recorder, variant, configs);
             let run = pin!(supervise(cluster, variant.clone(), duration, Programs::default()));
-            let done = match select(run, pin!(processes.watch_over())).await {
+            let done = match select(run, pin!(processes.keep_polling())).await {
                 Either::Left((done, _)) => done,
                 Either::Right((never, _)) => match never {},
             };
@@ -93,14 +93,15 @@ pub fn play(
             Ok::<_, io::Error>(done)
         };
         let done = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, run));
-        done.unwrap_or_else(|error| (End::Unfinished(format!("the cluster to start: {error}")), Facts::default()))
+        done.unwrap_or_else(|error| (End::Unfinished(format!("the cluster to start: {error}")), RunFigures::default()))
     })
 }
 
 type Placement = BTreeMap<TopicPartition, Vec<BrokerId>>;
 
-/// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of `broker(1)`
-/// would not hit the role that the scenario means. A topic that was created after the first fault is left to Kafka.
+/// The first replicas of each partition in a simulated run. Kafka would place them at random, and then a fault of
+/// `broker(1)` would not hit the role that the scenario means. A topic that was created after the first fault is left
+/// to Kafka.
 fn placement(simulated: &RunOutcome) -> Placement {
     let mut placement = Placement::new();
     let first_fault = simulated.faults.iter().map(|fault| simulated.started_at + fault.at.since(Time::ZERO)).min();
@@ -120,7 +121,7 @@ fn placement(simulated: &RunOutcome) -> Placement {
 /// Real processes on this machine. Clients run in this one.
 struct Processes {
     world: RealWorld,
-    /// Of the clients, which write nothing.
+    /// The directory of the clients, which write nothing.
     directory: PathBuf,
     configs: Configs,
     servers: RefCell<servers::Servers>,
@@ -129,22 +130,22 @@ struct Processes {
     placement: Placement,
     watch: RefCell<watch::Watch>,
     recorder: Recorder,
-    /// Those whose logs are watched.
+    /// The topics whose logs are watched.
     topics: Vec<String>,
     failure: RefCell<Option<String>>,
-    /// How many have begun.
+    /// The number of disk faults that have begun.
     disk_faults: Cell<u64>,
-    /// When it was looked last, and how long servers have been starting since the workloads began.
-    looked_at: Cell<Time>,
+    /// The time of the last poll.
+    polled_at: Cell<Time>,
     time_to_start: Cell<Duration>,
-    /// When every replica of the first topics had a log, and how long brokers need after that.
+    /// The time at which every replica of the first topics had a log.
     logs_created_at: Cell<Option<Time>>,
     loading: Duration,
-    say: Box<dyn Fn(Phase)>,
+    on_phase: Box<dyn Fn(Phase)>,
 }
 
 struct Client {
-    /// Until it has ended.
+    /// `None` after the client has ended.
     task: Option<JoinHandle<()>>,
     pause: Rc<Pause>,
 }
@@ -175,7 +176,7 @@ impl Processes {
         placement: Placement,
         directory: PathBuf,
         recorder: Recorder,
-        say: Box<dyn Fn(Phase)>,
+        on_phase: Box<dyn Fn(Phase)>,
     ) -> io::Result<Rc<Processes>> {
         let clients = directory.join("clients");
         let (world, configs) = (RealWorld::new(clients.clone())?, Configs::new(variant));
@@ -187,7 +188,7 @@ impl Processes {
         }
         let watch = watch::Watch::new(servers.metadata_logs());
         Ok(Rc::new(Processes {
-            looked_at: Cell::new(world.now()),
+            polled_at: Cell::new(world.now()),
             world,
             directory: clients,
             configs,
@@ -203,36 +204,36 @@ impl Processes {
             time_to_start: Cell::default(),
             logs_created_at: Cell::default(),
             loading: software.release().map_or(Duration::ZERO, |_| LOADING),
-            say,
+            on_phase,
         }))
     }
 
-    /// Looks again and again, for as long as the run lasts.
-    async fn watch_over(&self) -> Infallible {
+    /// Polls the disks and the processes for as long as the run lasts.
+    async fn keep_polling(&self) -> Infallible {
         loop {
-            self.note_news();
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            self.refresh();
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Tells the recorder what has happened since the last look.
-    fn note_news(&self) {
+    /// Tells the recorder what has happened since the last poll.
+    fn refresh(&self) {
         for client in self.clients.borrow_mut().values_mut() {
             let ended = client.task.as_mut().and_then(|task| task.now_or_never());
             if let Some(ended) = ended {
                 client.task = None;
-                // A panic of a client is one of the run.
+                // A panic of a client is a panic of the run.
                 ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
             }
         }
         let now = self.now();
-        let since = now.since(self.looked_at.replace(now));
+        let since = now.since(self.polled_at.replace(now));
         {
             let mut servers = self.servers.borrow_mut();
             if servers.is_any_starting() {
                 self.time_to_start.set(self.time_to_start.get() + since);
             }
-            if let Err(failure) = servers.look() {
+            if let Err(failure) = servers.poll() {
                 self.failure.borrow_mut().get_or_insert(failure);
             }
         }
@@ -253,7 +254,7 @@ impl Processes {
         self.recorder.notify();
     }
 
-    /// What cannot be done to a process ends the run.
+    /// Fails the run if an operation on a process has failed.
     fn note(&self, machine: &str, done: io::Result<()>) {
         if let Err(error) = done {
             self.failure.borrow_mut().get_or_insert(format!("{machine}: {error}"));
@@ -290,12 +291,12 @@ impl Testbed for Processes {
         Box::pin(async move { tokio::time::sleep(left).await })
     }
 
-    /// It is polled after every look.
+    /// Does nothing, because every poll wakes the supervisor.
     fn wake_by(&self, _deadline: Time) {}
 
-    /// Clients: the servers are there from the beginning.
+    /// Adds a client. The servers exist from the start.
     fn add_machine(&self, name: &str, _listens: bool, boot: Boot) {
-        // Each has random streams of its own.
+        // Each client has its own random streams.
         let world = RealWorld::new(self.directory.clone()).expect("the first one of this directory could be made");
         let endpoint = RealEndpoint::new().dialing(self.network.dial(name));
         let process = boot(World::Real(world), Endpoint::Real(endpoint));
@@ -322,7 +323,7 @@ impl Testbed for Processes {
     }
 
     fn power_off_leaving(&self, name: &str, survivors: Survivors) {
-        // First of all: nobody hears the last words of its operating system.
+        // The network goes first, so that no peer sees the operating system close the connections.
         self.network.set_power(name, false);
         let done = self.servers.borrow_mut().lose_power(name, survivors);
         self.note(name, done);
@@ -413,8 +414,8 @@ impl Testbed for Processes {
         INTERNAL_TOPICS.into_iter().filter_map(new_topic).collect()
     }
 
-    fn look(&self) {
-        self.note_news();
+    fn poll(&self) {
+        self.refresh();
     }
 
     fn has_loaded_topics(&self) -> bool {
@@ -446,6 +447,6 @@ impl Testbed for Processes {
         if phase == Phase::Workload {
             self.time_to_start.set(Duration::ZERO);
         }
-        (self.say)(phase);
+        (self.on_phase)(phase);
     }
 }

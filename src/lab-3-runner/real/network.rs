@@ -1,8 +1,8 @@
 //! The network between real processes. Every connection passes through here, so that links can be cut, slowed down and
 //! listened to. The rules for messages and the arithmetic of links are those of the simulated network.
 //!
-//! Each server has an address of its own on the loopback interface. For each other server there is one more address, which
-//! leads here, so that it is known the two ends of the connection. Clients say who they are.
+//! Each server has its own address on the loopback interface. It reaches each other server at one more address, which
+//! leads here and identifies both ends of the connection. Clients send their names.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,19 +25,19 @@ use tokio::task::spawn_local;
 
 use super::super::nemesis::FRAME_READER;
 
-/// Messages that wait on a link, per connection and direction. Then its sender has to wait.
+/// The number of messages that may wait per connection and direction before the sender is blocked.
 const QUEUED_MAX: usize = 1_024;
 
 /// The system's timers are no more precise than this. A message that is due sooner leaves at once.
 const TIMER_PRECISION: Duration = Duration::from_millis(1);
 
-/// How long to wait when the system refuses to accept a connection.
+/// The delay after the system has refused to accept a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// What a client reads first on a connection that is established.
+/// The first byte that a client reads on an established connection.
 const ESTABLISHED: u8 = b'+';
 
-/// A machine's name as the rules for messages want it.
+/// A machine's name, in the type that message rules use.
 type Machine = Arc<str>;
 
 pub struct Network {
@@ -45,14 +45,14 @@ pub struct Network {
     seed: u64,
     config: SimConfig,
     servers: Vec<Machine>,
-    /// Of all servers: only their addresses differ.
+    /// The port of all servers, which differ only in their addresses.
     port: u16,
-    /// Where clients connect to.
+    /// The address that clients connect to.
     gateway: SocketAddr,
     links: RefCell<BTreeMap<(Machine, Machine), Link>>,
     without_power: RefCell<BTreeSet<Machine>>,
     tap: RefCell<MessageTap>,
-    /// Something can pass that could not before.
+    /// Signals that a link may have opened.
     opened: Notify,
     connections: Cell<u64>,
 }
@@ -70,14 +70,14 @@ struct Leg {
     to: Machine,
 }
 
-/// Server number `to` as number `from` knows it; its own address if that is `None`.
+/// The address at which server `from` reaches server `to`. Without `from`, the address at which `to` listens.
 fn address(from: Option<usize>, to: usize) -> Ipv4Addr {
     let octet = |number: usize| u8::try_from(number).expect("a cluster has fewer than 250 servers");
     Ipv4Addr::new(127, 77, octet(from.map_or(0, |from| from + 1)), octet(to + 1))
 }
 
 impl Network {
-    /// Begins to listen for the servers of these names. To be called on a `LocalSet`.
+    /// Begins to listen for the named servers. It must be called on a `LocalSet`.
     pub async fn open(world: RealWorld, seed: u64, config: SimConfig, servers: &[String]) -> io::Result<Rc<Network>> {
         // A port that is free on every address.
         let port = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await?.local_addr()?.port();
@@ -114,12 +114,12 @@ impl Network {
         self.servers.iter().position(|name| **name == *server)
     }
 
-    /// Where a server has to listen.
+    /// The address at which a server must listen.
     pub fn listen_address(&self, server: &str) -> SocketAddrV4 {
         SocketAddrV4::new(address(None, self.number(server).expect("it is one of the servers")), self.port)
     }
 
-    /// The addresses of all servers as one of them has to know them, in the format of `/etc/hosts`.
+    /// The addresses at which one server reaches all servers, in the format of `/etc/hosts`.
     pub fn hosts(&self, server: &str) -> String {
         let from = self.number(server).expect("it is one of the servers");
         let line = |(to, name): (usize, &Machine)| {
@@ -129,7 +129,7 @@ impl Network {
         self.servers.iter().enumerate().map(line).collect()
     }
 
-    /// How a client connects to servers.
+    /// The function with which a client connects to servers.
     pub fn dial(&self, client: &str) -> Dial {
         let (gateway, client) = (self.gateway, client.to_owned());
         Arc::new(move |to| {
@@ -144,7 +144,7 @@ impl Network {
         })
     }
 
-    /// `ends`: the two ends of the connection. Clients say it themselves.
+    /// `ends` names the two machines of each connection. It is `None` for the gateway, where clients send the names.
     async fn accept(self: Rc<Network>, listener: TcpListener, ends: Option<[Machine; 2]>) {
         loop {
             match listener.accept().await {
@@ -165,26 +165,27 @@ impl Network {
         };
         let Some([from, to]) = ends else { return };
         let Some(server) = self.number(&to) else { return };
-        // A SYN needs the way there, and its answer the way back.
+        // The TCP handshake needs both directions.
         self.until(|| self.is_open(&from, &to) && self.is_open(&to, &from)).await;
         let Ok(mut far) = TcpStream::connect((address(None, server), self.port)).await else { return };
         if is_client && near.write_u8(ESTABLISHED).await.is_err() {
             return;
         }
         for stream in [&mut near, &mut far] {
-            // It is only slower without.
+            // A failure only makes the connection slower.
             let _ = stream.set_nodelay(true);
         }
         let conn = self.connections.replace(self.connections.get() + 2);
         let there = Leg { conn: ConnId(conn), is_request: true, from: from.clone(), to: to.clone() };
         let back = Leg { conn: ConnId(conn + 1), is_request: false, from: to, to: from };
         let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-        select(pin!(self.carry(&there, near_in, far_out)), pin!(self.carry(&back, far_in, near_out))).await;
+        select(pin!(self.forward(&there, near_in, far_out)), pin!(self.forward(&back, far_in, near_out))).await;
         self.tap.borrow_mut().forget(there.conn);
     }
 
-    /// Moves messages until the sender closes the connection or a message is dropped, and all before are delivered.
-    async fn carry(&self, leg: &Leg, reader: OwnedReadHalf, mut writer: OwnedWriteHalf) {
+    /// Forwards messages until the sender closes the connection or a message is dropped. Earlier messages are still
+    /// delivered.
+    async fn forward(&self, leg: &Leg, reader: OwnedReadHalf, mut writer: OwnedWriteHalf) {
         let (queue, mut queued) = mpsc::channel(QUEUED_MAX);
         let reading = async move {
             let mut reader = BufReader::new(reader);
@@ -207,7 +208,7 @@ impl Network {
                     return;
                 }
             }
-            // Nobody hears of the end of a connection either, while nothing passes.
+            // A cut link also holds back the end of the connection.
             self.until(|| self.is_open(&leg.from, &leg.to)).await;
         };
         if let Either::Left(((), writing)) = select(pin!(reading), pin!(writing)).await {
@@ -215,7 +216,7 @@ impl Network {
         }
     }
 
-    /// When a message is to be delivered. `None`: never.
+    /// The time at which a message is delivered, or `None` if it is dropped.
     fn arrival(&self, leg: &Leg, frame: &[u8]) -> Option<Time> {
         let now = self.world.now();
         let Leg { conn, is_request, from, to } = leg;
@@ -237,7 +238,7 @@ impl Network {
         }))
     }
 
-    /// A machine without power says nothing and hears nothing.
+    /// A machine without power neither sends nor receives.
     fn is_open(&self, from: &str, to: &str) -> bool {
         let without_power = self.without_power.borrow();
         !without_power.contains(from) && !without_power.contains(to) && !self.link(from, to, |link| link.is_cut)
@@ -286,7 +287,7 @@ impl Network {
     }
 }
 
-/// The line that a client begins with: its own name, and the server's.
+/// Reads a client's first line, which has its own name and the server's.
 async fn read_ends(stream: &mut TcpStream) -> Option<[Machine; 2]> {
     let mut line = Vec::new();
     loop {
@@ -308,7 +309,8 @@ mod tests {
 
     const FETCH: [u8; 8] = [0, 1, 0, 12, 0, 0, 0, 7];
 
-    /// A broker that answers each request with its number, and a client that asks it once.
+    /// Runs a test with a client that is connected to a broker. The broker responds to each request with its
+    /// correlation id.
     fn with_connection(test: impl AsyncFnOnce(Rc<Network>, TcpStream)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         LocalSet::new().block_on(&runtime, async {

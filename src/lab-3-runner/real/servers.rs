@@ -22,17 +22,17 @@ use super::super::cluster::{Configs, voters};
 use super::durable;
 use super::network::Network;
 
-/// What the servers are.
+/// The program that the servers run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Software {
     /// Apache Kafka: the folder with its jars, and its version.
     Kafka { libs: PathBuf, version: String },
-    /// `faultline serve-node`: this program.
+    /// The path of this program, which runs each server with `faultline serve-node`.
     Faultline(PathBuf),
 }
 
 impl Software {
-    /// Apache Kafka as `tests/kafka/kafka install` leaves it in `home`.
+    /// Finds the Apache Kafka that `tests/kafka/kafka install` has put into `home`.
     pub fn kafka(home: &Path) -> Option<Software> {
         let libs = home.join("libs");
         let names = fs::read_dir(&libs).into_iter().flatten().flatten().map(|entry| entry.file_name());
@@ -43,7 +43,7 @@ impl Software {
         Some(Software::Kafka { version: version.max()?, libs })
     }
 
-    /// As reports call it.
+    /// The name in reports.
     pub fn name(&self) -> String {
         match self {
             Software::Kafka { version, .. } => format!("Kafka {version}"),
@@ -51,7 +51,7 @@ impl Software {
         }
     }
 
-    /// Whose defects it has.
+    /// The Kafka release whose defects it has.
     pub fn release(&self) -> Option<Release> {
         match self {
             Software::Kafka { version, .. } => version.parse().ok(),
@@ -59,9 +59,8 @@ impl Software {
         }
     }
 
-    /// What a server says when it begins its work: everything before is the start of a process, which takes no time in a
-    /// simulation.
-    fn first_words(&self) -> [&'static str; 2] {
+    /// The log lines that show that a server has started. The time before them does not exist in a simulation.
+    fn start_lines(&self) -> [&'static str; 2] {
         match self {
             Software::Kafka { .. } => ["is now STARTING", "Kafka Server started"],
             Software::Faultline(_) => [super::NODE_STARTED; 2],
@@ -76,25 +75,25 @@ struct Server {
     process: Option<Child>,
     /// It was asked to stop, or is meant to be down.
     may_end: bool,
-    /// Where its log began when it was started last. `None`: it has begun its work.
+    /// The length of its log file at its last start. `None` means that it has finished starting.
     starting_from: Option<u64>,
 }
 
 /// The servers of one cluster. Dropping them ends them.
 pub struct Servers {
     software: Software,
-    /// Each server has a folder of its own below.
+    /// Each server has its own folder in this directory.
     directory: PathBuf,
     configs: Configs,
     voters: String,
     log_dirs: Vec<String>,
-    /// To be preloaded.
+    /// The library to preload.
     library: Option<PathBuf>,
     all: BTreeMap<String, Server>,
 }
 
 impl Servers {
-    /// Lays out the directories of a variant's servers, and starts nobody.
+    /// Formats the directories of a variant's servers. It starts no process.
     pub fn new(
         software: &Software,
         directory: PathBuf,
@@ -145,7 +144,7 @@ impl Servers {
         voters(variant, 0).into_iter().map(|(_, address)| address.host).chain(brokers).collect()
     }
 
-    /// As `kafka-storage format` does it.
+    /// Formats a server's directories as `kafka-storage format` does.
     fn format(&self, name: &str, server: &Server) -> io::Result<()> {
         let directory = self.directory(name);
         let disk = World::Real(RealWorld::new(directory.clone())?).disk();
@@ -180,17 +179,17 @@ impl Servers {
         self.all.keys().for_each(|name| self.sync_faults(name).end_all());
     }
 
-    /// What it prints.
+    /// The file with the server's output.
     fn log(&self, name: &str) -> PathBuf {
         self.directory.join(format!("{name}.log"))
     }
 
-    /// Controllers have one.
+    /// A controller has only one log directory.
     fn log_dirs_of(&self, server: &Server) -> &[String] {
         if server.is_controller { &self.log_dirs[..1] } else { &self.log_dirs }
     }
 
-    /// Where the metadata log of each controller is, with its node id.
+    /// The node id, the machine and the metadata log directory of each controller.
     pub fn metadata_logs(&self) -> Vec<(BrokerId, String, PathBuf)> {
         let controllers = self.all.iter().filter(|(_, server)| server.is_controller);
         let log = |(name, server): (&String, &Server)| {
@@ -221,7 +220,7 @@ impl Servers {
         self.all.keys().any(|name| self.is_starting(name))
     }
 
-    /// Starts the process, if it does not run, with the configuration that it is to have now.
+    /// Starts the process with its current configuration, unless it is running.
     pub fn start(&mut self, name: &str, network: &Network) -> io::Result<()> {
         if self.is_running(name) {
             return Ok(());
@@ -261,7 +260,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Its `server.properties`.
+    /// The text of a server's `server.properties`.
     fn properties(&self, name: &str, network: &Network) -> String {
         let (server, listen) = (&self.all[name], network.listen_address(name));
         let (role, listener) =
@@ -281,7 +280,7 @@ impl Servers {
         ];
         lines.extend(server.rack.as_ref().map(|rack| format!("broker.rack={rack}")));
         if let Software::Kafka { .. } = self.software {
-            // Many brokers share one machine. These say how much of it they take, and nothing about what they do.
+            // Many brokers share one machine. These settings limit their resources, and do not change their behaviour.
             lines.extend(
                 ["num.network.threads=2", "num.io.threads=4", "log.cleaner.dedupe.buffer.size=8388608"]
                     .map(str::to_owned),
@@ -296,7 +295,7 @@ impl Servers {
 
     fn signal(&self, name: &str, signal: Signal) {
         if let Some(process) = &self.all[name].process {
-            // An error says that it has ended by itself, which is noticed soon.
+            // An error means that the process has ended, which the next poll notices.
             let _ = kill_process(Pid::from_child(process), signal);
         }
     }
@@ -335,9 +334,9 @@ impl Servers {
         durable::cut(&self.directory(name), survivors)
     }
 
-    /// Notes who has begun its work and who has ended. The error names one that has ended by itself.
-    pub fn look(&mut self) -> Result<(), String> {
-        let first_words = self.software.first_words();
+    /// Notes which servers have finished starting, and which have ended. The error names one that ended unexpectedly.
+    pub fn poll(&mut self) -> Result<(), String> {
+        let start_lines = self.software.start_lines();
         for name in self.all.keys().cloned().collect::<Vec<_>>() {
             let path = self.log(&name);
             // A broker halts when its only log directory fails.
@@ -348,12 +347,12 @@ impl Servers {
             {
                 server.process = None;
                 if !server.may_end && !has_bad_disk {
-                    return Err(format!("{name} has ended by itself ({status}); {}", last_words(&path)));
+                    return Err(format!("{name} has ended by itself ({status}); {}", failure_line(&path)));
                 }
             }
             server.starting_from.take_if(|from| {
-                let said = said_since(&path, *from);
-                first_words.iter().any(|words| said.contains(words))
+                let printed = output_since(&path, *from);
+                start_lines.iter().any(|words| printed.contains(words))
             });
         }
         Ok(())
@@ -417,30 +416,30 @@ fn formatted(libs: &Path, config: &BrokerConfig) -> io::Result<PathBuf> {
     }
     let moved = fs::rename(data.join(METADATA), &kept);
     fs::remove_dir_all(&work)?;
-    // Somebody else may have been quicker.
+    // Another run may have created it first.
     if moved.is_err() && !kept.exists() {
-        let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-        let last = said.lines().last().unwrap_or_default();
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+        let last = printed.lines().last().unwrap_or_default();
         return Err(io::Error::other(format!("kafka-storage cannot format a cluster: {last}")));
     }
     Ok(kept)
 }
 
-fn said_since(log: &Path, from: u64) -> String {
+fn output_since(log: &Path, from: u64) -> String {
     let read = || {
         let mut file = fs::File::open(log)?;
         file.seek(SeekFrom::Start(from))?;
-        let mut said = Vec::new();
-        file.read_to_end(&mut said)?;
-        Ok::<_, io::Error>(String::from_utf8_lossy(&said).into_owned())
+        let mut printed = Vec::new();
+        file.read_to_end(&mut printed)?;
+        Ok::<_, io::Error>(String::from_utf8_lossy(&printed).into_owned())
     };
     read().unwrap_or_default()
 }
 
-/// Why it may have ended, for a person.
-fn last_words(log: &Path) -> String {
-    let said = said_since(log, 0);
+/// The line of a server's log that most likely says why it has ended.
+fn failure_line(log: &Path) -> String {
+    let printed = output_since(log, 0);
     let is_reason = |line: &&str| ["ERROR", "Exception", "error:"].iter().any(|word| line.contains(word));
-    let reason = said.lines().rev().find(is_reason).or(said.lines().next_back()).unwrap_or("it said nothing");
+    let reason = printed.lines().rev().find(is_reason).or(printed.lines().next_back()).unwrap_or("it said nothing");
     format!("{}: {reason}", log.display())
 }

@@ -1,5 +1,5 @@
-//! What can be known of a cluster from outside: its disks. The metadata log of the controllers says who leads, who is in sync
-//! and which brokers are fenced, in the order in which it was decided. The logs of brokers say where they end.
+//! Observes a real cluster through its disks. The controllers' metadata log has the leaders, the ISR and the fenced
+//! brokers, in the order of the decisions. The brokers' logs have the end offsets.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
@@ -29,7 +29,7 @@ struct Controller {
     id: BrokerId,
     machine: String,
     log: PathBuf,
-    /// How much of each file was read.
+    /// The number of bytes that were read from each file.
     read: BTreeMap<PathBuf, u64>,
     records: BTreeMap<Offset, (LeaderEpoch, Option<MetadataRecord>)>,
 }
@@ -43,7 +43,7 @@ struct QuorumState {
 }
 
 impl Watch {
-    /// `logs`: of each controller the node id, the machine, and the directory of its metadata log.
+    /// `logs` has the node id, the machine and the metadata log directory of each controller.
     pub fn new(logs: Vec<(BrokerId, String, PathBuf)>) -> Watch {
         let controller =
             |(id, machine, log)| Controller { id, machine, log, read: BTreeMap::new(), records: BTreeMap::new() };
@@ -55,11 +55,11 @@ impl Watch {
         }
     }
 
-    /// What was committed since the last call: a record is, once most controllers have it.
+    /// Returns the changes that were committed since the last call. A record is committed once a majority has it.
     pub fn changes(&mut self) -> Vec<ControllerEvent> {
         for controller in &mut self.controllers {
             // A file that is being replaced is there the next time.
-            let _ = controller.read_on();
+            let _ = controller.read_new();
         }
         let mut events = Vec::new();
         while let Some((epoch, record)) = self.committed(self.next) {
@@ -92,7 +92,7 @@ impl Watch {
         Some(&active.machine)
     }
 
-    /// Tells the observer where the leader's log of a partition ends, and what all in-sync replicas have. `data_of`: the log
+    /// Tells the ghost the leader's log end offset, and the lowest one in the ISR. `data_of` returns the log
     /// directories of a broker.
     pub fn note_ends<D: Iterator<Item = PathBuf>>(
         &mut self,
@@ -115,7 +115,8 @@ impl Watch {
     }
 }
 
-/// What the metadata image needs for brokers and partitions. The rest may refer to what is not modelled.
+/// Whether the metadata image needs the record for brokers and partitions. Other records may refer to features that are
+/// not modelled.
 fn is_replayed(record: &MetadataRecord) -> bool {
     match record {
         MetadataRecord::RegisterBroker { .. }
@@ -145,7 +146,7 @@ fn segments(log: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl Controller {
-    fn read_on(&mut self) -> io::Result<()> {
+    fn read_new(&mut self) -> io::Result<()> {
         for path in segments(&self.log)? {
             let file = fs::File::open(&path)?;
             let length = file.metadata()?.len();
@@ -170,7 +171,7 @@ impl Controller {
     }
 }
 
-/// How far a partition's log was looked through.
+/// The position up to which a partition's log was scanned.
 struct Tail {
     segment: PathBuf,
     position: u64,
@@ -182,21 +183,21 @@ impl Tail {
         Tail { segment: PathBuf::new(), position: 0, end: Offset::ZERO }
     }
 
-    /// Where the log ends.
+    /// Returns the log end offset.
     fn end(&mut self, log: &Path) -> io::Result<Offset> {
         let last = segments(log)?.pop().ok_or(io::ErrorKind::NotFound)?;
         let file = fs::File::open(&last)?;
-        if last != self.segment || file.metadata()?.len() < self.position || !self.read_on(&file)? {
-            // Another segment, or one that was truncated and may have grown again since.
+        if last != self.segment || file.metadata()?.len() < self.position || !self.read_new(&file)? {
+            // The segment is new, or was truncated and may have grown again since.
             let base = last.file_stem().and_then(|name| name.to_str()?.parse().ok());
             *self = Tail { segment: last, position: 0, end: Offset(base.unwrap_or(0)) };
-            self.read_on(&file)?;
+            self.read_new(&file)?;
         }
         Ok(self.end)
     }
 
-    /// False if what follows is no batch that continues the log.
-    fn read_on(&mut self, file: &fs::File) -> io::Result<bool> {
+    /// Returns false if the next bytes are not a batch that continues the log.
+    fn read_new(&mut self, file: &fs::File) -> io::Result<bool> {
         let length = file.metadata()?.len();
         let mut header = [0; HEADER_BYTES];
         while self.position + HEADER_BYTES as u64 <= length {
@@ -219,7 +220,8 @@ mod tests {
 
     use super::*;
 
-    /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions. Then the broker died.
+    /// Written by a controller of Apache Kafka 4.4.0: one broker, and a topic with two partitions. Then the broker
+    /// died.
     const LOG: &[u8] = include_bytes!("testdata/kafka-4.4-metadata.log");
 
     fn watch(directory: &Path, logs: &[&[u8]]) -> Watch {
@@ -247,7 +249,7 @@ mod tests {
             }
             _ => None,
         });
-        // Once it is fenced, the broker is eligible to lead, and in sync no more.
+        // A fenced broker leaves the ISR, and remains eligible to lead.
         let led = |name: &str, (leader, epoch, in_sync)| (name.to_owned(), leader, PartitionEpoch(epoch), in_sync);
         let (before, after) = ((1, 0, 1), (-1, 1, 0));
         let expected =

@@ -1,9 +1,8 @@
-//! What `faultline serve` asks of its operating system process: nothing in it dies unnoticed, and files do not run out
-//! early.
+//! Sets up logging and panic handling for the process of a server.
 
 use super::super::{Exit, complain};
 
-/// Warnings and errors of brokers and controller go to stderr.
+/// Prints the warnings and errors of brokers and controllers on stderr.
 pub fn log_to_stderr() {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
@@ -14,7 +13,7 @@ pub fn log_to_stderr() {
         .init();
 }
 
-/// A panic anywhere ends the process: what is left would accept requests and never respond.
+/// Makes a panic in any thread end the process, because the rest of it would accept requests and never respond.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
