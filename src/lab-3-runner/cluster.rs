@@ -36,8 +36,6 @@ pub struct Cluster {
     pub controllers: Vec<String>,
     /// The broker and the controller of each combined node. They are two machines that suffer the same faults.
     pub combined: Vec<(String, String)>,
-    /// The rack of each broker, in the order of their ids; empty: none.
-    racks: Vec<String>,
     configs: Configs,
     admins: Rc<Cell<u32>>,
 }
@@ -72,18 +70,8 @@ impl Configs {
 impl Cluster {
     /// Describes the cluster of a variant. The caller starts its servers with `configs`.
     pub(super) fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
-        let (brokers, racks) = (variant.cluster.brokers, variant.cluster.racks.clone());
-        let controllers = controllers(variant.cluster.controllers);
-        Cluster {
-            testbed,
-            recorder,
-            combined: combined(variant),
-            brokers,
-            controllers,
-            racks,
-            configs,
-            admins: Rc::default(),
-        }
+        let (brokers, controllers) = (variant.cluster.brokers, controllers(variant.cluster.controllers));
+        Cluster { testbed, recorder, combined: combined(variant), brokers, controllers, configs, admins: Rc::default() }
     }
 
     /// Adds the controllers and the brokers to a simulated world. They boot at once.
@@ -149,12 +137,6 @@ impl Cluster {
         }
     }
 
-    /// The brokers of a rack.
-    pub fn rack(&self, name: &str) -> Vec<String> {
-        let brokers = self.broker_machines().into_iter().zip(&self.racks);
-        brokers.filter(|(_, rack)| *rack == name).map(|(broker, _)| broker).collect()
-    }
-
     /// The value of `bootstrap.servers`. It has host names, which stay valid when a broker changes its address.
     pub fn bootstrap(&self) -> Vec<HostPort> {
         self.broker_machines().into_iter().map(|m| HostPort::new(m, BROKER_PORT)).collect()
@@ -191,10 +173,13 @@ impl Cluster {
         self.admins.set(self.admins.get() + 1);
         let name = format!("admin-{}", self.admins.get());
         let (bootstrap, recorder, machine) = (self.bootstrap(), self.recorder.clone(), name.clone());
-        let boot = move |world, net| {
+        let boot = move |world: World, net| {
             let (bootstrap, recorder, machine) = (bootstrap.clone(), recorder.clone(), machine.clone());
             let request = request.clone();
-            program(net, move || Some(AdminProcess::new(world, bootstrap, request, recorder, machine)))
+            program(net, move || {
+                let (give_up_at, admin) = (world.now() + ADMIN_TIMEOUT, Admin::new(&world, &machine, bootstrap));
+                Some(AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false })
+            })
         };
         self.testbed.add_machine(&name, false, Box::new(boot));
         name
@@ -270,18 +255,6 @@ struct AdminProcess {
 }
 
 impl AdminProcess {
-    fn new(
-        world: World,
-        bootstrap: Vec<HostPort>,
-        request: AdminRequest,
-        recorder: Recorder,
-        machine: String,
-    ) -> AdminProcess {
-        let give_up_at = world.now() + ADMIN_TIMEOUT;
-        let admin = Admin::new(&world, &machine, bootstrap);
-        AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false }
-    }
-
     fn step(&mut self) {
         let overdue = self.world.now() >= self.give_up_at;
         let result = match self.admin.take_results().next() {

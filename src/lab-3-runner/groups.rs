@@ -501,11 +501,8 @@ impl Groups {
                 let passed: Vec<i64> = passed.into_iter().filter(|offset| *offset >= removed.0).collect();
                 if let Some(first) = passed.first() {
                     let (committed, records, offset) = (group.committed[partition], passed.len(), Offset(*first));
-                    ghost.violate_in_group(
-                        at,
-                        partition,
-                        Breach::Skipped { group: id.clone(), committed, records, offset },
-                    );
+                    let breach = Breach::Skipped { group: id.clone(), committed, records, offset };
+                    ghost.violate_in_group(at, partition, breach);
                 }
             }
         }

@@ -680,13 +680,8 @@ impl MemberProcess {
         for CommitResult { offsets, result, is_retried, .. } in self.consumer.take_commits() {
             // The coordinator applies the offsets to the current incarnation of the topic, whichever one the consumer
             // has read.
-            let offsets = {
-                let state = self.recorder.state();
-                offsets
-                    .into_iter()
-                    .map(|(partition, offset)| (state.topics.latest(partition), offset))
-                    .collect::<Vec<_>>()
-            };
+            let latest = |(partition, offset)| (self.recorder.state().topics.latest(partition), offset);
+            let offsets: Vec<_> = offsets.into_iter().map(latest).collect();
             if is_retried || result.is_err() {
                 let mut state = self.recorder.state();
                 for (partition, offset) in &offsets {

@@ -179,7 +179,7 @@ impl ProgramRecorder {
                     Entry::Vacant(new) => {
                         new.insert(Written::default());
                         self.open.insert((*partition, sent.value), sent.clone());
-                        state.send_invoked(at, self.name, self.process, partition, sent);
+                        state.send_invoked(at, self.process, partition, sent);
                     }
                 }
             }
@@ -197,7 +197,7 @@ impl ProgramRecorder {
                     written.offset.get_or_insert(Offset(offset));
                     if self.open.remove(&(partition, record.value)).is_some() {
                         let offset = Some(Offset(offset));
-                        state.send_acked(at, self.name, self.process, &partition, record, offset, true);
+                        state.send_acked(at, self.process, &partition, record, offset, true);
                     }
                 }
             }
@@ -307,7 +307,7 @@ impl Tap for ProgramRecorder {
     fn ended(&mut self, at: Time, is_orderly: bool) {
         let mut state = self.recorder.state();
         for ((partition, _), sent) in std::mem::take(&mut self.open) {
-            state.send_unacked(at, self.name, self.process, &partition, &sent, "never acknowledged", false);
+            state.send_unacked(at, self.process, &partition, &sent, "never acknowledged", false);
         }
         if is_orderly {
             state.busy.retain(|name| *name != self.name);

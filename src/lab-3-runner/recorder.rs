@@ -95,7 +95,10 @@ pub struct GroupPoll<'a> {
 
 /// A client thread in the history. After an unknown outcome it continues as a new process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ProcessId(pub i64);
+pub struct ProcessId {
+    number: i64,
+    machine: Name,
+}
 
 impl Recorder {
     pub fn new(state: RunState) -> Recorder {
@@ -161,7 +164,7 @@ impl Recorder {
         let process = state.processes;
         state.processes += 1;
         state.push(at, machine, TraceKind::Process { process });
-        ProcessId(process)
+        ProcessId { number: process, machine }
     }
 }
 
@@ -293,11 +296,8 @@ impl RunState {
     fn trace_new_violations(&mut self) {
         while let Some(violation) = self.ghost.violations.get(self.traced_violations) {
             let (name, partition) = (violation.name.to_owned(), violation.partition.clone());
-            self.push(
-                violation.at,
-                "lab",
-                TraceKind::Violated { name, partition, detail: violation.breach.to_string() },
-            );
+            let detail = violation.breach.to_string();
+            self.push(violation.at, "lab", TraceKind::Violated { name, partition, detail });
             self.traced_violations += 1;
         }
     }
@@ -311,7 +311,7 @@ impl RunState {
         value: Option<Value>,
     ) -> &mut HistoryEvent {
         let index = self.history.len() as u64;
-        let event = HistoryEvent::new(process.0, kind, f, value);
+        let event = HistoryEvent::new(process.number, kind, f, value);
         self.history.push(HistoryEvent { index, time: at.as_nanos(), ..event });
         self.history.last_mut().expect("just pushed")
     }
@@ -328,27 +328,18 @@ impl RunState {
         }
     }
 
-    pub fn send_invoked(
-        &mut self,
-        at: Time,
-        machine: Name,
-        process: ProcessId,
-        partition: &TopicPartition,
-        sent: &Sent,
-    ) {
+    pub fn send_invoked(&mut self, at: Time, process: ProcessId, partition: &TopicPartition, sent: &Sent) {
         let key = partition.name;
         self.tallies.entry(*partition).or_default().sent += 1;
-        self.push(at, machine, TraceKind::Sent { partition: key, value: sent.value });
+        self.push(at, process.machine, TraceKind::Sent { partition: key, value: sent.value });
         let op = sent.micro_op(key, None);
         self.event(at, process, EventType::Invoke, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
     /// Records an acknowledgement, with the offset if it is known. `is_promise` is false with acks=0.
-    #[allow(clippy::too_many_arguments)] // one completion
     pub fn send_acked(
         &mut self,
         at: Time,
-        machine: Name,
         process: ProcessId,
         partition: &TopicPartition,
         sent: &Sent,
@@ -361,21 +352,19 @@ impl RunState {
         // With acks=0 the producer counts a record as done once it is sent, and so do conditions.
         self.tallies.entry(*partition).or_default().acked += 1;
         if is_promise {
-            self.push(at, machine, TraceKind::Acked { partition: key, value: sent.value, offset });
+            self.push(at, process.machine, TraceKind::Acked { partition: key, value: sent.value, offset });
         } else {
             let error = "acks=0".to_owned();
-            self.push(at, machine, TraceKind::Unknown { partition: key, value: sent.value, error });
+            self.push(at, process.machine, TraceKind::Unknown { partition: key, value: sent.value, error });
         }
         let op = sent.micro_op(key, offset);
         self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op]))));
     }
 
     /// Records a send without an acknowledgement. `definite` means that the record was certainly not appended.
-    #[allow(clippy::too_many_arguments)] // one completion
     pub fn send_unacked(
         &mut self,
         at: Time,
-        machine: Name,
         process: ProcessId,
         partition: &TopicPartition,
         sent: &Sent,
@@ -388,7 +377,7 @@ impl RunState {
         } else {
             (EventType::Info, TraceKind::Unknown { partition: key, value: sent.value, error: error.to_owned() })
         };
-        self.push(at, machine, trace);
+        self.push(at, process.machine, trace);
         let op = sent.micro_op(key, None);
         self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error =
             Some(error.to_owned());
@@ -398,7 +387,7 @@ impl RunState {
     /// means that it may have reached the first one.
     pub fn sent_again(
         &mut self,
-        ProcessId(process): ProcessId,
+        process: ProcessId,
         sent: &Sent,
         from: &TopicPartition,
         to: &TopicPartition,
@@ -408,7 +397,7 @@ impl RunState {
         let is_of =
             |op: &MicroOp, of: Name| matches!(op, MicroOp::Send { key, value: v, .. } if *key == of && *v == value);
         let invoked = self.history.iter_mut().rev().find(|event| {
-            event.process == process
+            event.process == process.number
                 && event.kind == EventType::Invoke
                 && event.ops().iter().any(|op| is_of(op, from.name))
         });
@@ -438,7 +427,6 @@ impl RunState {
     pub fn transaction_ended(
         &mut self,
         at: Time,
-        machine: Name,
         process: ProcessId,
         Completion { kind, error }: Completion,
         writes: &[Write],
@@ -457,7 +445,7 @@ impl RunState {
                     TraceKind::Failed { partition: partition.name, value, error: reason() }
                 }
             };
-            self.push(at, machine, what);
+            self.push(at, process.machine, what);
         }
         let offset_of = |write: &Write| write.offset.map(|offset| offset.0);
         let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, offset_of(write))).collect();

@@ -18,9 +18,7 @@ use faultline_scenario::{
     Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Topic, Variant, Workload,
 };
 use faultline_trace::breach::Breach;
-#[cfg(feature = "programs")]
-use faultline_trace::outcome::Contents;
-use faultline_trace::outcome::{End, FINAL_READER, RunOutcome};
+use faultline_trace::outcome::{Contents, End, FINAL_READER, RunOutcome};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -51,8 +49,7 @@ const WORKLOAD_MAX: Duration = Duration::from_secs(3600);
 
 /// Without the feature `programs`, no program can replace a workload.
 #[cfg(not(feature = "programs"))]
-#[derive(Clone, Default)]
-pub struct Programs {}
+pub type Programs = BTreeMap<String, std::convert::Infallible>;
 
 /// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
 /// the run becomes the run's outcome.
@@ -63,9 +60,9 @@ pub fn run_one(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
 /// As [`run_one`], with programs in place of the workloads of the same names.
 pub fn run_with(programs: &Programs, scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     // The run's thread must not allocate this, because its memory goes back to the system when it ends.
-    let state = blank_state(&scenario.variants[variant]);
-    #[cfg(feature = "programs")]
-    let state = with_contents(state, !programs.is_empty());
+    let mut state = blank_state(&scenario.variants[variant]);
+    // The tests of programs check the records themselves.
+    state.contents = (!programs.is_empty()).then(Contents::new);
     let programs = programs.clone();
     run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
         simulate(variant, duration, programs, seed, recorder)
@@ -88,18 +85,25 @@ pub(super) fn run_in_thread(
         let state = std::mem::take(&mut *recorder.state());
         (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked())
     });
-    let (end, figures) = match result {
-        Ok((end, figures)) => (end, figures),
-        Err(text) => (End::Panicked(text), RunFigures::default()),
-    };
-    RunOutcome { cpu, asked, ..outcome(seed, end, figures, state, wall_ms) }
-}
-
-/// Keeps the contents of all topics if there are programs, because their tests check the records.
-#[cfg(feature = "programs")]
-fn with_contents(mut state: RunState, has_programs: bool) -> RunState {
-    state.contents = has_programs.then(Contents::new);
-    state
+    let (end, figures) = result.unwrap_or_else(|text| (End::Panicked(text), RunFigures::default()));
+    RunOutcome {
+        seed,
+        end,
+        events: state.trace.len() as u64,
+        groups: state.groups.figures(&state.history),
+        history: state.history,
+        contents: state.contents.unwrap_or_default(),
+        trace: state.trace,
+        faults: state.faults,
+        violations: state.ghost.violations,
+        digest: figures.digest,
+        started_at: figures.started_at,
+        ended_at: figures.ended_at,
+        wall_ms,
+        cpu,
+        asked,
+        messages: figures.messages,
+    }
 }
 
 /// Runs `work` on its own thread. Also returns the elapsed milliseconds.
@@ -213,27 +217,6 @@ pub(super) struct RunFigures {
     messages: u64,
 }
 
-fn outcome(seed: u64, end: End, figures: RunFigures, state: RunState, wall_ms: u64) -> RunOutcome {
-    RunOutcome {
-        seed,
-        end,
-        events: state.trace.len() as u64,
-        groups: state.groups.figures(&state.history),
-        history: state.history,
-        contents: state.contents.unwrap_or_default(),
-        trace: state.trace,
-        faults: state.faults,
-        violations: state.ghost.violations,
-        digest: figures.digest,
-        started_at: figures.started_at,
-        ended_at: figures.ended_at,
-        wall_ms,
-        cpu: None,
-        asked: defect::Asked::default(),
-        messages: figures.messages,
-    }
-}
-
 fn simulate(
     variant: &Variant,
     duration: Option<Duration>,
@@ -243,14 +226,13 @@ fn simulate(
 ) -> (End, RunFigures) {
     let config = sim_config(variant);
     #[cfg(feature = "programs")]
-    if !programs.is_empty() {
-        let main =
-            |sim: Simulation| supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs);
+    let has_programs = !programs.is_empty();
+    let main = |sim| supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs);
+    #[cfg(feature = "programs")]
+    if has_programs {
         return Simulation::block_on_with_programs(seed, config, main);
     }
-    Simulation::block_on(seed, config, |sim| {
-        supervise(Cluster::start(&sim, recorder, variant), variant.clone(), duration, programs)
-    })
+    Simulation::block_on(seed, config, main)
 }
 
 /// Takes one run through its phases. If a phase does not end, the error says what it waited for.
@@ -259,7 +241,6 @@ struct Supervisor {
     cluster: Cluster,
     recorder: Recorder,
     variant: Variant,
-    #[cfg(feature = "programs")]
     programs: Programs,
 }
 
@@ -274,17 +255,9 @@ pub(super) async fn supervise(
         let mut rng = cluster.testbed.rng(&format!("times-{}", workload.name()));
         workload.draw_times(&mut rng);
     }
-    #[cfg(not(feature = "programs"))]
-    let Programs {} = programs;
     let testbed = cluster.testbed.clone();
-    let supervisor = Supervisor {
-        testbed: testbed.clone(),
-        recorder: cluster.recorder.clone(),
-        cluster,
-        variant,
-        #[cfg(feature = "programs")]
-        programs,
-    };
+    let supervisor =
+        Supervisor { testbed: testbed.clone(), recorder: cluster.recorder.clone(), cluster, variant, programs };
     let mut figures = RunFigures::default();
     let end = match supervisor.phases(duration, &mut figures).await {
         Ok(()) => End::Complete,
@@ -304,7 +277,8 @@ impl Supervisor {
         let started_at = self.testbed.now();
         figures.started_at = started_at;
         self.enter(Phase::Workload);
-        if let Some(program) = self.missing_program() {
+        let mut needed = self.variant.workloads.iter().filter_map(Workload::program);
+        if let Some(program) = needed.find(|name| !self.programs.contains_key(*name)) {
             return Err(format!("the program `{program}`: a test has to run it (docs/test-your-client.md)"));
         }
         let clients = self.start_workloads();
@@ -374,15 +348,6 @@ impl Supervisor {
         .await
     }
 
-    /// Finds a program that the scenario needs and the caller has not provided.
-    fn missing_program(&self) -> Option<&str> {
-        let mut programs = self.variant.workloads.iter().filter_map(Workload::program);
-        #[cfg(feature = "programs")]
-        return programs.find(|name| !self.programs.contains_key(*name));
-        #[cfg(not(feature = "programs"))]
-        programs.next()
-    }
-
     fn start_workloads(&self) -> Vec<String> {
         let mut names = Vec::new();
         let mut producers = 0;
@@ -429,12 +394,8 @@ impl Supervisor {
                     let (topic, membership, started_at) = (topic.clone(), membership.clone(), self.testbed.now());
                     let may_miss_others = members_fall_silent(&self.variant);
                     let cluster = &self.variant.cluster;
-                    let forgets = cluster
-                        .links
-                        .iter()
-                        .filter_map(|link| link.forgets_idle)
-                        .chain(cluster.link.forgets_idle)
-                        .min();
+                    let of_links = cluster.links.iter().filter_map(|link| link.forgets_idle);
+                    let forgets = of_links.chain(cluster.link.forgets_idle).min();
                     let loses_idle_connections = forgets.is_some_and(|idle| idle < config.max_poll_interval);
                     let boot = move |world, net| {
                         let partitions = partitions.clone();
@@ -482,7 +443,6 @@ impl Supervisor {
     }
 
     /// Gives programs time to read the remaining records, and then ends them before the final read.
-    #[cfg(feature = "programs")]
     async fn end_programs(&self) {
         const SETTLING: Duration = Duration::from_secs(60);
         if self.programs.is_empty() {
@@ -567,7 +527,6 @@ impl Supervisor {
         }
         self.settle_groups().await;
         self.catch_up().await;
-        #[cfg(feature = "programs")]
         self.end_programs().await;
         Ok(())
     }

@@ -99,98 +99,44 @@ pub trait Testbed {
     fn enter(&self, _phase: Phase) {}
 }
 
-impl Testbed for Simulation {
-    fn now(&self) -> Time {
-        Simulation::now(self)
-    }
+/// Implements methods of [`Testbed`] by calling the inherent methods of [`Simulation`] with the same names.
+macro_rules! delegate {
+    ($(fn $name:ident(&self $(, $argument:ident: $kind:ty)*) $(-> $result:ty)?;)*) => {$(
+        fn $name(&self $(, $argument: $kind)*) $(-> $result)? {
+            Simulation::$name(self $(, $argument)*)
+        }
+    )*};
+}
 
-    fn rng(&self, stream: &str) -> Rng {
-        Simulation::rng(self, stream)
+impl Testbed for Simulation {
+    delegate! {
+        fn now(&self) -> Time;
+        fn rng(&self, stream: &str) -> Rng;
+        fn wake_by(&self, deadline: Time);
+        fn add_machine(&self, name: &str, listens: bool, boot: Boot);
+        fn is_running(&self, name: &str) -> bool;
+        fn start(&self, name: &str);
+        fn kill(&self, name: &str);
+        fn power_off_leaving(&self, name: &str, survivors: Survivors);
+        fn terminate(&self, name: &str);
+        fn pause(&self, name: &str);
+        fn resume(&self, name: &str);
+        fn block(&self, from: &str, to: &str);
+        fn unblock(&self, from: &str, to: &str);
+        fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions);
+        fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId;
+        fn end_disk_fault(&self, machine: &str, fault: FaultId);
+        fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool;
+        fn heal_disks(&self);
+        fn heal(&self);
+        fn add_rule(&self, rule: MessageRule) -> RuleId;
+        fn remove_rule(&self, id: RuleId);
+        fn take_hits(&self) -> Vec<Hit>;
     }
 
     fn sleep_until(&self, at: Time) -> ProcessFuture {
         let sim = self.clone();
         Box::pin(async move { Simulation::sleep_until(&sim, at).await })
-    }
-
-    fn wake_by(&self, deadline: Time) {
-        Simulation::wake_by(self, deadline);
-    }
-
-    fn add_machine(&self, name: &str, listens: bool, boot: Boot) {
-        Simulation::add_machine(self, name, listens, boot);
-    }
-
-    fn is_running(&self, name: &str) -> bool {
-        Simulation::is_running(self, name)
-    }
-
-    fn start(&self, name: &str) {
-        Simulation::start(self, name);
-    }
-
-    fn kill(&self, name: &str) {
-        Simulation::kill(self, name);
-    }
-
-    fn power_off_leaving(&self, name: &str, survivors: Survivors) {
-        Simulation::power_off_leaving(self, name, survivors);
-    }
-
-    fn terminate(&self, name: &str) {
-        Simulation::terminate(self, name);
-    }
-
-    fn pause(&self, name: &str) {
-        Simulation::pause(self, name);
-    }
-
-    fn resume(&self, name: &str) {
-        Simulation::resume(self, name);
-    }
-
-    fn block(&self, from: &str, to: &str) {
-        Simulation::block(self, from, to);
-    }
-
-    fn unblock(&self, from: &str, to: &str) {
-        Simulation::unblock(self, from, to);
-    }
-
-    fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
-        Simulation::set_conditions(self, from, to, conditions);
-    }
-
-    fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
-        Simulation::begin_disk_fault(self, machine, fault, scope)
-    }
-
-    fn end_disk_fault(&self, machine: &str, fault: FaultId) {
-        Simulation::end_disk_fault(self, machine, fault);
-    }
-
-    fn disk_fault_has_struck(&self, machine: &str, fault: FaultId) -> bool {
-        Simulation::disk_fault_has_struck(self, machine, fault)
-    }
-
-    fn heal_disks(&self) {
-        Simulation::heal_disks(self);
-    }
-
-    fn heal(&self) {
-        Simulation::heal(self);
-    }
-
-    fn add_rule(&self, rule: MessageRule) -> RuleId {
-        Simulation::add_rule(self, rule)
-    }
-
-    fn remove_rule(&self, id: RuleId) {
-        Simulation::remove_rule(self, id);
-    }
-
-    fn take_hits(&self) -> Vec<Hit> {
-        Simulation::take_hits(self)
     }
 
     fn on_hit(&self, notify: Rc<dyn Fn()>) {

@@ -242,7 +242,7 @@ impl Writer {
     fn record_end(&mut self, now: Time, completion: Completion) {
         let is_committed = completion.kind == EventType::Ok;
         let mut state = self.recorder.state();
-        state.transaction_ended(now, self.name, self.process, completion, &self.writes, self.sent);
+        state.transaction_ended(now, self.process, completion, &self.writes, self.sent);
         let Some(Value::Ops(ops)) = state.history.last_mut().and_then(|event| event.value.as_mut()) else { return };
         let Some(Reader { consumer, polls }) = &mut self.reader else { return };
         for (sends_before, polled) in polls.drain(..).rev() {

@@ -247,9 +247,9 @@ impl ProduceProcess {
             let is_new = partition.is_none();
             let partition = partition.unwrap_or_else(|| TopicPartition::new(&self.spec.topic, 0));
             if is_new {
-                state.send_invoked(now, self.spec.name, process, &partition, &sent);
+                state.send_invoked(now, process, &partition, &sent);
             }
-            state.send_unacked(now, self.spec.name, process, &partition, &sent, EXITED, false);
+            state.send_unacked(now, process, &partition, &sent, EXITED, false);
         }
         drop(state);
         self.spec.load.records = self.sent;
@@ -295,7 +295,7 @@ impl ProduceProcess {
             let partition = state.topics.latest(partition);
             if let Some((sent, process, chosen)) = self.outstanding.get_mut(id) {
                 state.check_key(now, machine, &partition, sent);
-                state.send_invoked(now, machine, *process, &partition, sent);
+                state.send_invoked(now, *process, &partition, sent);
                 *chosen = Some(partition);
             }
         }
@@ -317,7 +317,7 @@ impl ProduceProcess {
                 None => {
                     // The record failed before a partition was chosen, because the topic's metadata never came.
                     let partition = state.topics.latest(TopicPartition::new(&self.spec.topic, 0));
-                    state.send_invoked(now, machine, process, &partition, &sent);
+                    state.send_invoked(now, process, &partition, &sent);
                     partition
                 }
             };
@@ -325,16 +325,16 @@ impl ProduceProcess {
                 Outcome::Ok { offset } => {
                     is_awaited = !state.ignores_progress;
                     let is_promise = self.spec.config.acks != Acks::Zero;
-                    state.send_acked(now, machine, process, &partition, &sent, offset, is_promise);
+                    state.send_acked(now, process, &partition, &sent, offset, is_promise);
                 }
                 Outcome::Failed { error } => {
                     ended.push((partition, sent.at, error));
-                    state.send_unacked(now, machine, process, &partition, &sent, &error.to_string(), true);
+                    state.send_unacked(now, process, &partition, &sent, &error.to_string(), true);
                 }
                 Outcome::Unknown { error } => {
                     ended.push((partition, sent.at, error));
                     unknown |= process == self.process;
-                    state.send_unacked(now, machine, process, &partition, &sent, &error.to_string(), false);
+                    state.send_unacked(now, process, &partition, &sent, &error.to_string(), false);
                 }
             }
         }
@@ -616,9 +616,7 @@ impl ConsumeProcess {
             self.finished = until.is_empty();
         }
     }
-}
 
-impl ConsumeProcess {
     /// This also runs before the workloads end, because the consumer may later wait for a dead broker and take no step.
     fn note_positions(&mut self, now: Time) {
         let mut state = self.recorder.state();
@@ -638,7 +636,6 @@ impl ConsumeProcess {
             };
         }
         if state.groups.has_ended() {
-            drop(state);
             self.recorder.notify();
         }
     }

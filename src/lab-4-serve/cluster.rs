@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -36,7 +36,6 @@ pub struct Cluster {
     members: Vec<Member>,
     pub ledger: Ledger,
     pub network: Arc<Network>,
-    elected: Elected,
     readiness: Readiness,
     /// Each holds the lock of a directory.
     _locks: Vec<RealWorld>,
@@ -52,9 +51,6 @@ pub struct NodeStatus {
     #[serde(skip)]
     pub address: Option<HostPort>,
 }
-
-/// The number of the controller that was elected last.
-type Elected = Arc<AtomicI32>;
 
 /// A broker or a controller, running or not.
 struct Member {
@@ -74,7 +70,7 @@ struct Member {
 
 #[derive(Clone)]
 enum Role {
-    Controller { config: ControllerConfig, limits: RequestLimits, elected: Elected },
+    Controller { config: ControllerConfig, limits: RequestLimits },
     Broker { options: BrokerOptions, limits: RequestLimits, readiness: Readiness, is_quiet: bool },
 }
 
@@ -106,7 +102,6 @@ impl Cluster {
             members: Vec::new(),
             ledger: Ledger::default(),
             network,
-            elected: Elected::default(),
             readiness: Readiness::of(layout.brokers.keys().copied()),
             _locks: locks,
         };
@@ -125,9 +120,8 @@ impl Cluster {
             format_cluster(root, &configs)?;
         }
         for (number, config) in (1..).zip(configs) {
-            let (limits, elected) = (of_controllers.clone(), cluster.elected.clone());
-            let (id, role) = (config.node_id, Role::Controller { config, limits, elected });
-            cluster.add(NodeName::Controller(number), id, root, &layout, role).await?;
+            let (id, role) = (config.node_id, Role::Controller { config, limits: of_controllers.clone() });
+            cluster.add(NodeName::Controller(number), id, &layout, role).await?;
         }
         let listens = addresses(&settings.listen, layout.brokers.len())?;
         for (index, ((id, log_dirs), listen)) in layout.brokers.clone().into_iter().zip(listens).enumerate() {
@@ -143,7 +137,7 @@ impl Cluster {
             };
             let (limits, readiness) = (of_brokers.clone(), cluster.readiness.clone());
             let role = Role::Broker { options, limits, readiness, is_quiet: settings.is_temporary };
-            cluster.add(NodeName::Broker(id.0), id, root, &layout, role).await?;
+            cluster.add(NodeName::Broker(id.0), id, &layout, role).await?;
         }
         Ok(cluster)
     }
@@ -152,10 +146,8 @@ impl Cluster {
     /// leader.
     pub async fn admit_clients(&self) {
         if tokio::time::timeout(START_TIMEOUT, self.readiness.complete()).await.is_err() {
-            eprintln!(
-                "note: not all brokers are ready after {} s; the others serve clients now",
-                START_TIMEOUT.as_secs()
-            );
+            let seconds = START_TIMEOUT.as_secs();
+            eprintln!("note: not all brokers are ready after {seconds} s; the others serve clients now");
         }
         self.network.faults(|faults| faults.holds_clients = false);
     }
@@ -166,19 +158,12 @@ impl Cluster {
         (members.next().expect("the id of a member"), members.next())
     }
 
-    async fn add(
-        &mut self,
-        name: NodeName,
-        id: BrokerId,
-        root: &Path,
-        layout: &Layout,
-        role: Role,
-    ) -> anyhow::Result<()> {
+    async fn add(&mut self, name: NodeName, id: BrokerId, layout: &Layout, role: Role) -> anyhow::Result<()> {
         let machine = if layout.brokers.contains_key(&id) { NodeName::Broker(id.0) } else { name };
         let names = layout.brokers.get(&id).into_iter().flatten().chain(layout.controllers.get(&id));
         let disk = match self.members.iter().find(|member| member.id == id) {
             Some(controller) => controller.disk.clone(),
-            None => FaultyDisk::new(root.to_owned(), names.map(|name| path_of(root, name)).collect()),
+            None => FaultyDisk::new(layout.root.clone(), names.map(|name| path_of(&layout.root, name)).collect()),
         };
         let (network, ledger) = (self.network.clone(), self.ledger.clone());
         let mut member =
@@ -250,7 +235,7 @@ impl Cluster {
     /// The controller that was elected last, if it is running.
     pub fn active_controller(&self) -> Option<NodeName> {
         let controllers = self.controllers();
-        let elected = self.elected.load(Ordering::Relaxed);
+        let elected = self.ledger.elected.load(Ordering::Relaxed);
         let is_elected = |member: &&Member| member.name == NodeName::Controller(elected);
         // A single controller needs no election.
         let active = if controllers.len() == 1 { controllers.first() } else { controllers.iter().find(is_elected) };
@@ -270,11 +255,6 @@ impl Cluster {
                 .map_or(name, |member| member.machine.to_string())
         };
         names.into_iter().map(machine).collect::<indexmap::IndexSet<_>>().into_iter().collect()
-    }
-
-    /// The names of all nodes of a role, which is `broker` or `controller`.
-    pub fn names(&self, role: &str) -> Vec<String> {
-        self.members.iter().map(|member| member.name.to_string()).filter(|name| name.starts_with(role)).collect()
     }
 
     pub fn nodes(&self) -> Vec<NodeStatus> {
@@ -392,11 +372,10 @@ impl Member {
         let (name, disk, ledger, network) = (self.name, self.disk.clone(), self.ledger.clone(), self.network.clone());
         let machine = self.machine.to_string();
         self.node = Some(match self.role.clone() {
-            Role::Controller { config, limits, elected } => {
+            Role::Controller { config, limits } => {
                 let open = async move || {
                     let (process, net) =
-                        open_controller(&disk, config, limits, election_observer(name, elected, ledger.clone()))
-                            .await?;
+                        open_controller(&disk, config, limits, election_observer(name, ledger.clone())).await?;
                     Ok((process, network.attach(machine, net, ledger)))
                 };
                 Node::start(&name.to_string(), open).await?
@@ -537,11 +516,9 @@ async fn open_broker(
     ledger: Ledger,
 ) -> anyhow::Result<(Broker, RealEndpoint)> {
     let dir = path_of(disk.root(), &options.log_dirs[0]);
-    let has_run = std::fs::read_dir(&dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
+    let mut entries = std::fs::read_dir(&dir).into_iter().flatten().flatten();
+    let has_run = entries.any(|entry| entry.path().is_dir() && entry.file_name() != faultline_log::METADATA_LOG);
+    drop(entries);
     let world = open_world(disk, &options.cluster_id, options.id, &options.log_dirs)?;
     let listen = &options.listen;
     let net = RealEndpoint::bind(listen, limits).await;
@@ -562,13 +539,9 @@ fn format_cluster(root: &Path, configs: &[ControllerConfig]) -> anyhow::Result<(
     let (first, rng) = (&configs[0], RealWorld::new(root.to_owned())?.rng("initial-voters"));
     let voters =
         (first.broker.kraft_version > 0).then(|| faultline_controller::initial_voters(&first.controllers, rng));
+    let disk = FaultyDisk::new(root.to_owned(), Vec::new());
     for config in configs {
-        let world = open_world(
-            &FaultyDisk::new(root.to_owned(), Vec::new()),
-            &config.cluster_id,
-            config.node_id,
-            std::slice::from_ref(&config.log_dir),
-        )?;
+        let world = open_world(&disk, &config.cluster_id, config.node_id, std::slice::from_ref(&config.log_dir))?;
         config.format(&world, voters.clone()).with_context(|| root.display().to_string())?;
     }
     Ok(())
@@ -604,11 +577,11 @@ fn open_world(disk: &Arc<FaultyDisk>, cluster_id: &str, id: BrokerId, log_dirs: 
 }
 
 /// Notes what this controller decides, and when it is elected.
-fn election_observer(name: NodeName, elected: Elected, ledger: Ledger) -> Observer {
+fn election_observer(name: NodeName, ledger: Ledger) -> Observer {
     observer(move |observation| {
         ledger.note(None, observation);
         if let (Observation::Quorum(QuorumEvent::Elected { .. }), NodeName::Controller(number)) = (observation, name) {
-            elected.store(number, Ordering::Relaxed);
+            ledger.elected.store(number, Ordering::Relaxed);
         }
     })
 }

@@ -1,10 +1,10 @@
 //! Connects the nemesis to a server, for `faultline serve --faults FILE`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_protocol::coordinators::{OFFSETS_TOPIC, partition_for};
-use faultline_runner::nemesis::{ClusterView, Entry, Injector, Roles};
+use faultline_runner::nemesis::{ClusterView, Entry, Injector, Roles, Schedule};
 use faultline_scenario::{
     Action, AdminAction, Condition, Counter, DiskAction, Fault, Link, Machines, Messages, ProcessAction, Strike,
     Target, When,
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use super::cluster::Cluster;
 use super::control::{Command, NodeAction};
 use super::layout::Layout;
-use super::network::NetworkFaults;
+use super::network::{CLIENTS, NetworkFaults};
 use super::{Settings, complain};
 
 /// The interval at which times and conditions are checked.
@@ -26,58 +26,51 @@ const TICK: Duration = Duration::from_millis(10);
 
 const REJECTED: &str = "this was rejected when the file was read";
 
-#[derive(Default)]
-pub struct Schedule {
-    entries: Vec<Entry>,
-    /// The clients that faults name, such as `client(billing)`.
-    pub clients: BTreeSet<String>,
+/// Reads the file of faults, if the options name one.
+pub fn load(settings: &Settings) -> anyhow::Result<Schedule> {
+    let mut schedule = Schedule { clients: vec![CLIENTS.to_owned()], awaits_topics: true, ..Schedule::default() };
+    let Some(path) = &settings.options.faults else { return Ok(schedule) };
+    let layout = Layout::of(settings)?;
+    schedule.brokers = layout.brokers.keys().map(|id| format!("broker-{id}")).collect();
+    schedule.controllers = (1..=layout.controllers.len()).map(|number| format!("controller-{number}")).collect();
+    let highest = layout.brokers.keys().next_back().map_or(0, |id| id.0.unsigned_abs());
+    let mut rng = Rng::seed_from_u64(std::process::id().into());
+    for mut fault in faultline_scenario::load_faults(path, (highest, layout.controllers.len() as u32), check)? {
+        // The network knows a client as `client(billing)`, so that no client id is mistaken for a node.
+        let mut qualify = |target: &mut Target| {
+            if let Target::Client(name) = target {
+                *name = format!("client({name})");
+                schedule.clients.push(name.clone());
+            }
+        };
+        fault.action.each_target(&mut qualify);
+        fault.target.iter_mut().for_each(qualify);
+        schedule.entries.push(Entry::new(&fault, &mut rng));
+    }
+    Ok(schedule)
 }
 
-impl Schedule {
-    /// Reads the file of faults, if the options name one.
-    pub fn load(settings: &Settings) -> anyhow::Result<Schedule> {
-        let mut schedule = Schedule::default();
-        let Some(path) = &settings.options.faults else { return Ok(schedule) };
-        let layout = Layout::of(settings)?;
-        let highest = layout.brokers.keys().next_back().map_or(0, |id| id.0.unsigned_abs());
-        let mut rng = Rng::seed_from_u64(std::process::id().into());
-        for mut fault in faultline_scenario::load_faults(path, (highest, layout.controllers.len() as u32), check)? {
-            let mut note = |target: &mut Target| {
-                if let Target::Client(id) = target {
-                    schedule.clients.insert(format!("client({id})"));
-                }
-            };
-            fault.action.each_target(&mut note);
-            fault.target.iter_mut().for_each(note);
-            schedule.entries.push(Entry::new(&fault, &mut rng));
-        }
-        Ok(schedule)
+/// Resolves when it is time for [`advance`], and never after all faults have ended.
+pub async fn tick(schedule: &Schedule) {
+    if schedule.entries.iter().all(Entry::has_ended) {
+        std::future::pending::<()>().await;
     }
+    tokio::time::sleep(TICK).await;
+}
 
-    /// Resolves when it is time for [`Schedule::advance`], and never after all faults have ended.
-    pub async fn tick(&self) {
-        if self.entries.iter().all(Entry::has_ended) {
-            std::future::pending::<()>().await;
-        }
-        tokio::time::sleep(TICK).await;
+/// Begins and ends the faults that are due. Returns the commands for nodes, which the caller must execute.
+pub fn advance(schedule: &mut Schedule, origin: Time, cluster: &Cluster) -> Vec<Command> {
+    let now = real::now();
+    let mut injector = ServerInjector { schedule, cluster, origin, now, commands: Vec::new() };
+    for index in cluster.network.faults(NetworkFaults::take_spent_rules) {
+        injector.finish(index, now);
     }
-
-    /// Begins and ends the faults that are due. Returns the commands for nodes, which the caller must execute.
-    pub fn advance(&mut self, origin: Time, cluster: &Cluster) -> Vec<Command> {
-        let (now, controllers) = (real::now(), cluster.names("controller"));
-        let mut injector =
-            ServerInjector { entries: &mut self.entries, cluster, controllers, origin, now, commands: Vec::new() };
-        for index in cluster.network.faults(NetworkFaults::take_spent_rules) {
-            injector.finish(index, now);
-        }
-        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and
-        // periods.
-        for at in injector.deadline().filter(|at| *at < now).into_iter().chain([now]) {
-            injector.now = at;
-            injector.advance(at);
-        }
-        injector.commands
+    // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and periods.
+    for at in injector.deadline().filter(|at| *at < now).into_iter().chain([now]) {
+        injector.now = at;
+        injector.advance(at);
     }
+    injector.commands
 }
 
 /// Rejects the faults that a server cannot inject, with the reason.
@@ -105,9 +98,8 @@ fn check(fault: &Fault) -> Result<(), &'static str> {
 
 /// Applies the faults of one tick to the cluster.
 struct ServerInjector<'a> {
-    entries: &'a mut [Entry],
+    schedule: &'a mut Schedule,
     cluster: &'a Cluster,
-    controllers: Vec<String>,
     origin: Time,
     now: Time,
     commands: Vec<Command>,
@@ -136,24 +128,16 @@ impl ServerInjector<'_> {
 
     /// Process faults are left out, because the outcomes of their commands are printed.
     fn announce(&self, index: usize, event: &str) {
-        let Fault { action, text, .. } = &self.entries[index].fault;
+        let Fault { action, text, .. } = &self.schedule.entries[index].fault;
         if !matches!(action, Action::Process(_)) {
             eprintln!("{} {} {event}, {:.1} s after the start", text.0, text.1, self.seconds());
-        }
-    }
-
-    fn machines_now(&self, target: &Target) -> Vec<String> {
-        match target {
-            // The network knows a client as `client(billing)`, so that no client id is mistaken for a node.
-            Target::Client(_) => vec![target.to_string()],
-            _ => self.cluster.machines(self.resolve(target)),
         }
     }
 }
 
 impl Injector for ServerInjector<'_> {
-    fn entries_mut(&mut self) -> &mut [Entry] {
-        self.entries
+    fn schedule_mut(&mut self) -> &mut Schedule {
+        self.schedule
     }
 
     fn origin(&self) -> Time {
@@ -161,30 +145,24 @@ impl Injector for ServerInjector<'_> {
     }
 
     fn machines(&self, target: &Target, _: bool) -> Vec<String> {
-        let machines = self.machines_now(target);
+        let machines = self.cluster.machines(self.resolve(target));
         if machines.is_empty() {
             complain(&format!("fault at {:.1} s: nobody is `{target}` now", self.seconds()));
         }
         machines
     }
 
-    fn begin_disk_action(
-        &mut self,
-        index: usize,
-        what: &DiskAction,
-        on: &DiskScope,
-        machines: &[String],
-    ) -> Vec<String> {
+    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String> {
         let DiskAction::Fault(fault) = what else { unreachable!("{REJECTED}") };
         for machine in machines {
             let begun = self.cluster.disk(machine).map(|disk| FaultId(disk.begin(fault.clone(), on.clone())));
-            self.entries[index].disk_faults.extend(begun.map(|id| (machine.clone(), id)));
+            self.schedule.entries[index].disk_faults.extend(begun.map(|id| (machine.clone(), id)));
         }
         machines.to_vec()
     }
 
-    fn end_disk_action(&mut self, index: usize, _: &DiskAction, _: &[String]) {
-        for (machine, id) in self.entries[index].disk_faults.drain(..) {
+    fn mend_disks(&mut self, index: usize, _: &DiskAction, _: &[String]) {
+        for (machine, id) in self.schedule.entries[index].disk_faults.drain(..) {
             self.cluster.disk(&machine).expect("the fault began on this machine").end(id.0);
         }
     }
@@ -198,37 +176,19 @@ impl Injector for ServerInjector<'_> {
     }
 
     fn on_end(&mut self, index: usize, _: Time) {
-        if self.entries[index].fault.action.lasts() {
+        if self.schedule.entries[index].fault.action.lasts() {
             self.announce(index, "ended");
         }
     }
 }
 
 impl ClusterView for ServerInjector<'_> {
-    const AWAITS_TOPICS: bool = true;
-
-    fn entries(&self) -> &[Entry] {
-        self.entries
-    }
-
-    fn brokers(&self) -> Vec<String> {
-        self.cluster.names("broker")
-    }
-
-    fn controllers(&self) -> &[String] {
-        &self.controllers
-    }
-
-    fn clients(&self) -> Vec<String> {
-        self.cluster.network.clients().collect()
+    fn schedule(&self) -> &Schedule {
+        self.schedule
     }
 
     fn active_controller(&self) -> Option<String> {
         self.cluster.active_controller().map(|name| name.to_string())
-    }
-
-    fn rack(&self, _: &str) -> Vec<String> {
-        unreachable!("{REJECTED}")
     }
 
     fn coordinator_partition(&self, group: &str) -> String {
@@ -297,7 +257,7 @@ impl Machines for ServerInjector<'_> {
     }
 
     fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect) {
-        let rule = messages.rule(effect, &|target| self.machines_now(target));
+        let rule = messages.rule(effect, &|target| self.cluster.machines(self.resolve(target)));
         self.cluster.network.faults(|faults| faults.rules.insert(fault, rule));
     }
 

@@ -16,8 +16,10 @@ use uuid::Uuid;
 
 use super::Settings;
 
-/// Directory names are relative to the data directory. A combined node is among both the controllers and the brokers.
+/// Directory names are relative to `root`. A combined node is among both the controllers and the brokers.
+#[derive(Default)]
 pub struct Layout {
+    pub root: PathBuf,
     pub cluster_id: String,
     pub controllers: BTreeMap<BrokerId, String>,
     pub brokers: BTreeMap<BrokerId, Vec<String>>,
@@ -35,12 +37,8 @@ struct Found {
 impl Layout {
     /// Finds the existing nodes, and adds those that the options ask for. It writes nothing.
     pub fn of(settings: &Settings) -> anyhow::Result<Layout> {
-        let mut layout = Layout {
-            cluster_id: CLUSTER_ID.to_owned(),
-            controllers: BTreeMap::new(),
-            brokers: BTreeMap::new(),
-            image: None,
-        };
+        let mut layout =
+            Layout { root: settings.data_dir.clone(), cluster_id: CLUSTER_ID.to_owned(), ..Layout::default() };
         if !settings.is_temporary && settings.data_dir.is_dir() {
             layout.read(settings)?;
         }

@@ -24,12 +24,12 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, anyhow};
+use faultline_runner::nemesis::Schedule;
 use futures_util::future::{Either, select};
 use tokio::runtime::Runtime;
 
 use self::cluster::Cluster;
 use self::control::{Control, NodeName};
-use self::faults::Schedule;
 use self::network::Network;
 pub use self::options::{Options, Settings, host_port};
 use self::page::Page;
@@ -57,7 +57,7 @@ pub fn serve(
     stop: impl AsyncFnMut() -> io::Result<()>,
 ) -> anyhow::Result<Ending> {
     settings.options.validate()?;
-    let schedule = Schedule::load(settings)?;
+    let schedule = faults::load(settings)?;
     let ending = runtime()?.block_on(run(settings, schedule, started, stop));
     if settings.is_temporary {
         // The directory may not have been created.
@@ -72,7 +72,7 @@ async fn run(
     started: impl FnOnce(&str),
     mut stop: impl AsyncFnMut() -> io::Result<()>,
 ) -> anyhow::Result<Ending> {
-    let cluster = Cluster::start(settings, Network::new(schedule.clients.clone())).await;
+    let cluster = Cluster::start(settings, Network::new(&schedule.clients)).await;
     let mut cluster = cluster.map_err(|error| match is_locked(&error) {
         true => anyhow!(
             "a server is already running in {}; stop it, or choose another directory with --data-dir",
@@ -128,11 +128,12 @@ async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, mu
     let started_at = faultline_world::real::now();
     loop {
         page.show(cluster.nodes());
-        let event = match select(pin!(cluster.next_end()), select(pin!(control.next()), pin!(schedule.tick()))).await {
-            Either::Left((index, _)) => Event::NodeEnded(index),
-            Either::Right((Either::Left((command, _)), _)) => Event::Command(command),
-            Either::Right((Either::Right(_), _)) => Event::Tick,
-        };
+        let event =
+            match select(pin!(cluster.next_end()), select(pin!(control.next()), pin!(faults::tick(&schedule)))).await {
+                Either::Left((index, _)) => Event::NodeEnded(index),
+                Either::Right((Either::Left((command, _)), _)) => Event::Command(command),
+                Either::Right((Either::Right(_), _)) => Event::Tick,
+            };
         match event {
             Event::NodeEnded(index) => {
                 if let Some(name) = cluster.on_node_ended(index).await {
@@ -141,7 +142,7 @@ async fn supervise(cluster: &mut Cluster, control: &mut Control, page: &Page, mu
             }
             Event::Command(command) => cluster.execute(command).await,
             Event::Tick => {
-                for command in schedule.advance(started_at, cluster) {
+                for command in faults::advance(&mut schedule, started_at, cluster) {
                     cluster.execute(command).await;
                 }
             }

@@ -34,8 +34,8 @@ pub struct Network {
     faults: Mutex<NetworkFaults>,
     /// The node that has opened a connection from this address to this port, until its first request arrives.
     dialers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
-    /// The clients that faults name, such as `client(billing)`.
-    clients: BTreeSet<String>,
+    /// The clients that faults name, such as `client(billing)`, and [`CLIENTS`].
+    pub clients: BTreeSet<String>,
     changed: Notify,
 }
 
@@ -55,12 +55,8 @@ pub struct NetworkFaults {
 }
 
 impl Network {
-    pub fn new(clients: BTreeSet<String>) -> Arc<Network> {
-        Arc::new(Network { clients, ..Network::default() })
-    }
-
-    pub fn clients(&self) -> impl Iterator<Item = String> {
-        self.clients.iter().cloned().chain([CLIENTS.to_owned()])
+    pub fn new(clients: &[String]) -> Arc<Network> {
+        Arc::new(Network { clients: clients.iter().cloned().collect(), ..Network::default() })
     }
 
     /// Reads or changes the faults.

@@ -48,11 +48,9 @@ pub struct Settings {
 
 impl Options {
     pub(crate) fn validate(&self) -> anyhow::Result<()> {
-        for (what, count, max) in [
-            ("brokers", self.brokers, 64),
-            ("controllers", self.controllers, 5),
-            ("log directories", self.log_dirs, 16),
-        ] {
+        let Options { brokers, controllers, log_dirs, .. } = *self;
+        let limits = [("brokers", brokers, 64), ("controllers", controllers, 5), ("log directories", log_dirs, 16)];
+        for (what, count, max) in limits {
             ensure!((1..=max).contains(&count.unwrap_or(1)), "the number of {what} must be from 1 to {max}");
         }
         ensure!(self.racks.iter().all(|rack| !rack.trim().is_empty()), "a rack needs a name");

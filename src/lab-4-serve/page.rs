@@ -104,7 +104,8 @@ impl Page {
     }
 
     fn change_link(&self, action: NodeAction, one: &str, other: &str) -> anyhow::Result<String> {
-        let ends: Vec<String> = if one == CLIENTS { self.network.clients().collect() } else { vec![one.to_owned()] };
+        let ends: Vec<String> =
+            if one == CLIENTS { Vec::from_iter(self.network.clients.clone()) } else { vec![one.to_owned()] };
         let links: Vec<_> =
             ends.into_iter().flat_map(|end| [(end.clone(), other.to_owned()), (other.to_owned(), end)]).collect();
         let done = self.network.faults(|faults| match action {

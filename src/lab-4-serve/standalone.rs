@@ -110,16 +110,7 @@ impl Setup {
 
     async fn open_controller(self) -> anyhow::Result<(Controller, RealEndpoint)> {
         let (world, net) = (self.world()?, self.endpoint().await?);
-        let config = ControllerConfig {
-            node_id: self.id,
-            listen: self.advertised,
-            controllers: self.voters,
-            cluster_id: CLUSTER_ID.to_owned(),
-            is_address_temporary: false,
-            broker: self.config,
-            log_dir: self.log_dirs[0].clone(),
-            are_brokers_dead: false,
-        };
+        let config = ControllerConfig::new(self.id, &self.voters, self.config, &self.log_dirs[0]);
         Ok((Controller::open(world, config, no_observer()).context("the controller does not start")?, net))
     }
 

@@ -12,6 +12,7 @@ use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::ops::Range;
+use std::sync::atomic::AtomicI32;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,6 +39,8 @@ pub const INTERNAL: &str = "__";
 /// Collects the observations of all nodes. Clones share the data.
 #[derive(Clone, Default)]
 pub struct Ledger {
+    /// The number of the controller that was elected last.
+    pub elected: Arc<AtomicI32>,
     partitions: Arc<Mutex<BTreeMap<TopicPartition, Traffic>>>,
     /// The groups of each client id.
     groups: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,

@@ -14,7 +14,7 @@ use super::{Injector, Nemesis};
 impl Nemesis {
     /// Applies an action to the disks of `machines`, and returns the affected places for the trace. A lasting fault
     /// fires only with its first effect (see [`Nemesis::note_disk_hits`]).
-    pub(super) fn break_disks(
+    pub(super) fn apply_disk_action(
         &mut self,
         index: usize,
         what: &DiskAction,
@@ -25,7 +25,7 @@ impl Nemesis {
             DiskAction::Fault(fault) => {
                 for machine in machines {
                     let begun = self.cluster.testbed.begin_disk_fault(machine, fault.clone(), on.clone());
-                    self.entries[index].disk_faults.push((machine.clone(), begun));
+                    self.schedule.entries[index].disk_faults.push((machine.clone(), begun));
                 }
                 machines.to_vec()
             }
@@ -58,8 +58,8 @@ impl Nemesis {
 
     /// Forgets the faults of a replaced disk, and ends each entry that has no other disk fault left.
     fn forget_disk_faults(&mut self, machine: &str, over: &[FaultId], now: Time) {
-        for index in 0..self.entries.len() {
-            let faults = &mut self.entries[index].disk_faults;
+        for index in 0..self.schedule.entries.len() {
+            let faults = &mut self.schedule.entries[index].disk_faults;
             let before = faults.len();
             faults.retain(|(of, fault)| of != machine || !over.contains(fault));
             if faults.is_empty() && before > 0 {
@@ -70,14 +70,14 @@ impl Nemesis {
 
     /// Records the disk faults that have had their first effect. They count as fired from their start.
     pub(super) fn note_disk_hits(&mut self) {
-        for index in 0..self.entries.len() {
-            let entry = &self.entries[index];
+        for index in 0..self.schedule.entries.len() {
+            let entry = &self.schedule.entries[index];
             let Some(at) = entry.idle_since else { continue };
             let testbed = &self.cluster.testbed;
             if entry.disk_faults.iter().any(|(machine, fault)| testbed.disk_fault_has_struck(machine, *fault)) {
                 let fired = FiredFault { index, at, ended_at: None, resolved: entry.resolved.clone(), refused: None };
                 self.cluster.recorder.state().faults.push(fired);
-                self.entries[index].idle_since = None;
+                self.schedule.entries[index].idle_since = None;
             }
         }
     }

@@ -112,10 +112,8 @@ impl Machines for Nemesis {
     }
 
     fn stop_aiming(&mut self, fault: usize) {
-        let of_fault: Vec<_> = self.rules.iter().filter(|(_, of)| **of == fault).map(|(id, _)| *id).collect();
-        for id in of_fault {
+        for (id, _) in self.rules.extract_if(.., |_, of| *of == fault) {
             self.cluster.testbed.remove_rule(id);
-            self.rules.remove(&id);
         }
     }
 

@@ -46,7 +46,7 @@ impl Nemesis {
     }
 
     fn note_hit(&mut self, index: usize, hit: &Hit) {
-        let Some((messages, effect)) = message_fault(&self.entries[index].fault.action) else { return };
+        let Some((messages, effect)) = message_fault(&self.schedule.entries[index].fault.action) else { return };
         let direction = match messages.direction {
             Direction::Request => "request",
             Direction::Response => "response",
@@ -56,7 +56,7 @@ impl Nemesis {
             MessageEffect::Delay(by) => format!("held {what} back for {by:?}"),
             MessageEffect::Drop => format!("dropped {what}, and their connection"),
         };
-        let resolved = match &self.entries[index].resolved {
+        let resolved = match &self.schedule.entries[index].resolved {
             named if named.is_empty() => vec![hit.from.to_string(), hit.to.to_string()],
             named => named.clone(),
         };

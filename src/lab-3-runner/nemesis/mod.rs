@@ -26,7 +26,7 @@ use faultline_world::sim::{DiskScope, Load, RuleId, Survivors};
 pub use self::links::LinkFaults;
 pub(crate) use self::messages::{FRAME_READER, needs_frame_reader};
 use self::schedule::EntryState;
-pub use self::schedule::{Entry, Injector};
+pub use self::schedule::{Entry, Injector, Schedule};
 pub use self::view::{ClusterView, Roles};
 use super::cluster::{AdminRequest, Cluster};
 use super::recorder::RunState;
@@ -34,8 +34,7 @@ use super::recorder::RunState;
 /// The fault injector of one run of a scenario. It records in the trace what it does.
 pub(crate) struct Nemesis {
     cluster: Cluster,
-    entries: Vec<Entry>,
-    clients: Vec<String>,
+    schedule: Schedule,
     topics: Vec<Topic>,
     /// The number of partitions of `__consumer_offsets`.
     offsets_partitions: i32,
@@ -63,6 +62,9 @@ impl Nemesis {
     pub fn new(cluster: Cluster, variant: &Variant, clients: Vec<String>, started_at: Time) -> Nemesis {
         let mut times = cluster.testbed.rng("fault-times");
         let entries = variant.faults.iter().map(|fault| Entry::new(fault, &mut times)).collect();
+        let (brokers, controllers) = (cluster.broker_machines(), cluster.controllers.clone());
+        let racks = variant.cluster.racks.clone();
+        let schedule = Schedule { entries, brokers, racks, controllers, clients, awaits_topics: false };
         let has_message_faults = needs_frame_reader(variant);
         if has_message_faults {
             let recorder = cluster.recorder.clone();
@@ -70,8 +72,7 @@ impl Nemesis {
         }
         Nemesis {
             cluster,
-            entries,
-            clients,
+            schedule,
             topics: variant.topics.clone(),
             offsets_partitions: variant.cluster.config.groups.offsets_topic_num_partitions,
             transaction_partitions: variant.cluster.config.transactions.topic_num_partitions,
@@ -101,12 +102,12 @@ impl Nemesis {
 
     /// Whether nothing is left that starts or ends by the clock.
     pub fn is_idle(&self) -> bool {
-        self.restarts.is_empty() && !self.entries.iter().any(Entry::is_timed)
+        self.restarts.is_empty() && !self.schedule.entries.iter().any(Entry::is_timed)
     }
 
     /// The schedule has nothing left to begin or to end.
     pub fn is_over(&self) -> bool {
-        self.entries.iter().all(Entry::has_ended) && self.shutting_down.is_empty() && self.restarts.is_empty()
+        self.schedule.entries.iter().all(Entry::has_ended) && self.shutting_down.is_empty() && self.restarts.is_empty()
     }
 
     /// Boots the machines that are due to restart after a controlled shutdown. Returns whether all of them have.
@@ -121,11 +122,11 @@ impl Nemesis {
         let now = self.cluster.testbed.now();
         self.forget_rules();
         self.note_disk_hits();
-        for index in 0..self.entries.len() {
-            if matches!(self.entries[index].state, EntryState::Started(_)) {
+        for index in 0..self.schedule.entries.len() {
+            if matches!(self.schedule.entries[index].state, EntryState::Started(_)) {
                 self.finish(index, now);
             }
-            self.entries[index].disk_faults.clear();
+            self.schedule.entries[index].disk_faults.clear();
         }
         self.heal_links();
         self.heal_machines();
@@ -224,8 +225,8 @@ impl Nemesis {
 }
 
 impl Injector for Nemesis {
-    fn entries_mut(&mut self) -> &mut [Entry] {
-        &mut self.entries
+    fn schedule_mut(&mut self) -> &mut Schedule {
+        &mut self.schedule
     }
 
     /// The schedule stands still while servers start, because real ones need seconds for that.
@@ -242,19 +243,13 @@ impl Injector for Nemesis {
         self.controller_in(from) == Some(to) || self.controller_in(to) == Some(from)
     }
 
-    fn begin_disk_action(
-        &mut self,
-        index: usize,
-        what: &DiskAction,
-        on: &DiskScope,
-        machines: &[String],
-    ) -> Vec<String> {
-        self.break_disks(index, what, on, machines)
+    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String> {
+        self.apply_disk_action(index, what, on, machines)
     }
 
-    fn end_disk_action(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
+    fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]) {
         self.note_disk_hits();
-        for (machine, fault) in std::mem::take(&mut self.entries[index].disk_faults) {
+        for (machine, fault) in std::mem::take(&mut self.schedule.entries[index].disk_faults) {
             self.cluster.testbed.end_disk_fault(&machine, fault);
         }
         if *what == DiskAction::Replace {
@@ -273,18 +268,18 @@ impl Injector for Nemesis {
         let mut state = self.cluster.recorder.state();
         state.push(now, "lab", TraceKind::FaultStarted { index, targets: places.to_vec() });
         let at = Time::from_nanos(now.as_nanos() - self.started_at.as_nanos());
-        if messages::message_fault(&self.entries[index].fault.action).is_some() {
+        if messages::message_fault(&self.schedule.entries[index].fault.action).is_some() {
             // It fires when it hits its first message.
-        } else if self.entries[index].disk_faults.is_empty() {
+        } else if self.schedule.entries[index].disk_faults.is_empty() {
             state.faults.push(FiredFault { index, at, ended_at: None, resolved: places.to_vec(), refused: None });
         } else {
             // It fires with the first operation on the disk that it has an effect on.
-            self.entries[index].idle_since = Some(at);
+            self.schedule.entries[index].idle_since = Some(at);
         }
     }
 
     fn on_end(&mut self, index: usize, now: Time) {
-        let targets = self.entries[index].resolved.clone();
+        let targets = self.schedule.entries[index].resolved.clone();
         let mut state = self.cluster.recorder.state();
         state.push(now, "lab", TraceKind::FaultEnded { index, targets });
         let at = Time::from_nanos(now.as_nanos() - self.started_at.as_nanos());
@@ -295,30 +290,12 @@ impl Injector for Nemesis {
 }
 
 impl ClusterView for Nemesis {
-    const AWAITS_TOPICS: bool = false;
-
-    fn entries(&self) -> &[Entry] {
-        &self.entries
-    }
-
-    fn brokers(&self) -> Vec<String> {
-        self.cluster.broker_machines()
-    }
-
-    fn controllers(&self) -> &[String] {
-        &self.cluster.controllers
-    }
-
-    fn clients(&self) -> Vec<String> {
-        self.clients.clone()
+    fn schedule(&self) -> &Schedule {
+        &self.schedule
     }
 
     fn active_controller(&self) -> Option<String> {
         self.cluster.active_controller(&self.cluster.recorder.state())
-    }
-
-    fn rack(&self, name: &str) -> Vec<String> {
-        self.cluster.rack(name)
     }
 
     fn coordinator_partition(&self, key: &str) -> String {

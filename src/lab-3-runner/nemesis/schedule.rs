@@ -8,6 +8,20 @@ use faultline_world::{Rng, Time};
 
 use super::view::ClusterView;
 
+/// The faults for one cluster, and the machines that their targets can mean.
+#[derive(Default)]
+pub struct Schedule {
+    pub entries: Vec<Entry>,
+    pub brokers: Vec<String>,
+    /// The rack of each broker, or nothing if they have no racks.
+    pub racks: Vec<String>,
+    /// The controllers, in the order of their numbers.
+    pub controllers: Vec<String>,
+    pub clients: Vec<String>,
+    /// Clients create the topics later, so a condition on a leader waits until its partition exists.
+    pub awaits_topics: bool,
+}
+
 /// One fault of a schedule, and its progress.
 pub struct Entry {
     pub fault: Fault,
@@ -83,20 +97,14 @@ impl Entry {
 
 /// Injects the faults of a schedule into one kind of cluster. Faults are identified by their index in the schedule.
 pub trait Injector: Machines + ClusterView + Sized {
-    fn entries_mut(&mut self) -> &mut [Entry];
+    fn schedule_mut(&mut self) -> &mut Schedule;
     /// The time from which `at` counts.
     fn origin(&self) -> Time;
     /// Resolves a target to the machines that a fault hits, which differ from its roles in a combined node.
     fn machines(&self, target: &Target, is_for_messages: bool) -> Vec<String>;
     /// Returns the places that it has changed. A fault that has changed none is skipped.
-    fn begin_disk_action(
-        &mut self,
-        index: usize,
-        what: &DiskAction,
-        on: &DiskScope,
-        machines: &[String],
-    ) -> Vec<String>;
-    fn end_disk_action(&mut self, index: usize, what: &DiskAction, machines: &[String]);
+    fn break_disks(&mut self, index: usize, what: &DiskAction, on: &DiskScope, machines: &[String]) -> Vec<String>;
+    fn mend_disks(&mut self, index: usize, what: &DiskAction, machines: &[String]);
     fn administer(&mut self, index: usize, action: &AdminAction);
     fn on_start(&mut self, index: usize, now: Time, places: &[String]);
     fn on_end(&mut self, index: usize, now: Time);
@@ -109,26 +117,26 @@ pub trait Injector: Machines + ClusterView + Sized {
     /// Starts, switches and ends every fault that is due.
     fn advance(&mut self, now: Time) {
         // A fault may be the condition of another one, so this repeats until nothing changes.
-        while (0..self.entries().len()).any(|index| step(self, index, now)) {}
+        while (0..self.schedule().entries.len()).any(|index| step(self, index, now)) {}
     }
 
     /// The next time at which a fault starts, switches or ends by the clock.
     fn deadline(&self) -> Option<Time> {
-        let (origin, entries) = (self.origin(), self.entries().iter());
+        let (origin, entries) = (self.origin(), self.schedule().entries.iter());
         let switches = entries.clone().filter_map(|entry| Some(entry.switch()?.at));
         switches.chain(entries.filter_map(|entry| entry.start_or_end(origin))).min()
     }
 
     /// Marks a fault as ended. It undoes nothing.
     fn finish(&mut self, index: usize, now: Time) {
-        self.entries_mut()[index].state = EntryState::Ended;
+        self.schedule_mut().entries[index].state = EntryState::Ended;
         self.on_end(index, now);
     }
 
     /// Marks all running network faults as ended, after the network was healed.
     fn finish_network_faults(&mut self, now: Time) {
-        for index in 0..self.entries().len() {
-            let entry = &self.entries()[index];
+        for index in 0..self.schedule().entries.len() {
+            let entry = &self.schedule().entries[index];
             if entry.fault.action.is_of_network() && matches!(entry.state, EntryState::Started(_)) {
                 self.finish(index, now);
             }
@@ -138,7 +146,7 @@ pub trait Injector: Machines + ClusterView + Sized {
 
 /// Returns whether the fault has changed its state.
 fn step(injector: &mut impl Injector, index: usize, now: Time) -> bool {
-    let entry = &injector.entries()[index];
+    let entry = &injector.schedule().entries[index];
     match entry.state {
         EntryState::Waiting => {
             let (is_due, wait) = match &entry.fault.when {
@@ -148,7 +156,7 @@ fn step(injector: &mut impl Injector, index: usize, now: Time) -> bool {
             if !is_due {
                 return false;
             }
-            injector.entries_mut()[index].state = EntryState::Armed(now + wait);
+            injector.schedule_mut().entries[index].state = EntryState::Armed(now + wait);
         }
         EntryState::Armed(at) if at <= now => begin(injector, index, now),
         EntryState::Started(Some(until)) if until <= now => end(injector, index, now),
@@ -159,13 +167,13 @@ fn step(injector: &mut impl Injector, index: usize, now: Time) -> bool {
 }
 
 fn begin(injector: &mut impl Injector, index: usize, now: Time) {
-    let fault = injector.entries()[index].fault.clone();
+    let fault = injector.schedule().entries[index].fault.clone();
     let targets = fault.target.as_ref().map(|target| injector.machines(target, false)).unwrap_or_default();
     let is_for_messages = matches!(fault.action.subject(), Subject::Messages(_));
     let (mut links, resolved) = fault.links(&targets, &|target| injector.machines(target, is_for_messages));
     links.retain(|link| !injector.is_within_node(link));
     let places = match &fault.action {
-        Action::Disk { what, on } => injector.begin_disk_action(index, what, on, &targets),
+        Action::Disk { what, on } => injector.break_disks(index, what, on, &targets),
         Action::Process(_) | Action::Clock(_) | Action::Network(_) | Action::Admin(_) => resolved.clone(),
     };
     let hits_nothing = match fault.action.subject() {
@@ -176,11 +184,11 @@ fn begin(injector: &mut impl Injector, index: usize, now: Time) {
     };
     if hits_nothing {
         // Nothing is recorded, so the verdict says that the fault never fired.
-        injector.entries_mut()[index].state = EntryState::Ended;
+        injector.schedule_mut().entries[index].state = EntryState::Ended;
         return;
     }
     injector.on_start(index, now, &places);
-    let entry = &mut injector.entries_mut()[index];
+    let entry = &mut injector.schedule_mut().entries[index];
     (entry.resolved, entry.links) = (resolved, links);
     entry.state = EntryState::Started(fault.duration.map(|duration| now + duration));
     entry.next_switch = fault.action.cycle().map(|cycle| Switch {
@@ -200,10 +208,10 @@ fn begin(injector: &mut impl Injector, index: usize, now: Time) {
 
 /// Switches a fault with a cycle off or on. The fault ends after its last period.
 fn switch(injector: &mut impl Injector, index: usize, now: Time) {
-    let entry = &injector.entries()[index];
+    let entry = &injector.schedule().entries[index];
     let (Some(due), Some(cycle)) = (entry.next_switch, entry.fault.action.cycle()) else { return };
     set_active(injector, index, !due.is_on);
-    injector.entries_mut()[index].next_switch = Some(match due.is_on {
+    injector.schedule_mut().entries[index].next_switch = Some(match due.is_on {
         true => Switch { at: now + (cycle.period - cycle.on()), is_on: false, periods_left: due.periods_left },
         false => Switch { at: now + cycle.on(), is_on: true, periods_left: due.periods_left.map(|left| left - 1) },
     });
@@ -214,10 +222,10 @@ fn switch(injector: &mut impl Injector, index: usize, now: Time) {
 
 /// Undoes a fault whose duration is over.
 fn end(injector: &mut impl Injector, index: usize, now: Time) {
-    let entry = &injector.entries()[index];
+    let entry = &injector.schedule().entries[index];
     if let Action::Disk { what, on: _ } = &entry.fault.action {
         let (what, machines) = (what.clone(), entry.resolved.clone());
-        injector.end_disk_action(index, &what, &machines);
+        injector.mend_disks(index, &what, &machines);
     } else if entry.next_switch.is_none_or(|switch| switch.is_on) {
         set_active(injector, index, false);
     }
@@ -225,7 +233,7 @@ fn end(injector: &mut impl Injector, index: usize, now: Time) {
 }
 
 fn set_active(injector: &mut impl Injector, index: usize, is_active: bool) {
-    let entry = &injector.entries()[index];
+    let entry = &injector.schedule().entries[index];
     let (action, machines, links) = (entry.fault.action.clone(), entry.resolved.clone(), entry.links.clone());
     let strike = Strike { fault: index, machines: &machines, links: &links };
     if is_active { action.begin(&strike, injector) } else { action.end(&strike, injector) }

@@ -4,7 +4,7 @@ use faultline_protocol::BrokerId;
 use faultline_scenario::{CONTROLLERS, Condition, Counter, Target};
 use faultline_trace::machine_of;
 
-use super::schedule::{Entry, EntryState};
+use super::schedule::{EntryState, Schedule};
 
 /// The controller's latest decision about a partition.
 pub struct Roles<'a> {
@@ -15,16 +15,8 @@ pub struct Roles<'a> {
 
 /// The facts that conditions and targets refer to. Machines are identified by their names.
 pub trait ClusterView {
-    /// Whether clients create the topics later. A condition on a leader then waits until its partition exists.
-    const AWAITS_TOPICS: bool;
-
-    fn entries(&self) -> &[Entry];
-    fn brokers(&self) -> Vec<String>;
-    /// The controllers, in the order of their numbers.
-    fn controllers(&self) -> &[String];
-    fn clients(&self) -> Vec<String>;
+    fn schedule(&self) -> &Schedule;
     fn active_controller(&self) -> Option<String>;
-    fn rack(&self, name: &str) -> Vec<String>;
     /// The partition whose leader coordinates this group or transactional id.
     fn coordinator_partition(&self, key: &str) -> String;
     /// Returns `None` if the partition does not exist.
@@ -49,15 +41,15 @@ pub trait ClusterView {
                 self.with_roles(partition, |roles| compare.holds(roles.isr.len() as u64, *value)) == Some(true)
             }
             Condition::Leader { partition, negated, broker } if partition == CONTROLLERS => {
-                let named = broker.checked_sub(1).map(|index| &self.controllers()[index as usize]);
+                let named = broker.checked_sub(1).map(|index| &self.schedule().controllers[index as usize]);
                 (self.active_controller().as_ref() == named) != *negated
             }
             Condition::Leader { partition, negated, broker } => {
                 let leader = self.with_roles(partition, |roles| roles.leader.as_ref().map_or(0, number));
-                (leader.is_some() || !Self::AWAITS_TOPICS) && (leader.unwrap_or(0) == *broker) != *negated
+                (leader.is_some() || !self.schedule().awaits_topics) && (leader.unwrap_or(0) == *broker) != *negated
             }
             Condition::Fault { index, ended } => {
-                let entry = &self.entries()[index - 1];
+                let entry = &self.schedule().entries[index - 1];
                 match entry.state {
                     EntryState::Waiting | EntryState::Armed(_) => false,
                     EntryState::Started(_) => !ended,
@@ -69,25 +61,26 @@ pub trait ClusterView {
 
     /// The brokers, controllers and clients that a target means now.
     fn resolve(&self, target: &Target) -> Vec<String> {
-        let brokers = |partition: &str, choose: fn(Roles<'_>) -> Vec<BrokerId>| -> Vec<String> {
+        let Schedule { entries, brokers, racks, controllers, clients, awaits_topics: _ } = self.schedule();
+        let replicas = |partition: &str, choose: fn(Roles<'_>) -> Vec<BrokerId>| -> Vec<String> {
             self.with_roles(partition, choose).into_iter().flatten().map(machine_of).collect()
         };
         match target {
             Target::Broker(id) => vec![format!("broker-{id}")],
-            Target::Brokers => self.brokers(),
+            Target::Brokers => brokers.clone(),
             Target::Controller => self.active_controller().into_iter().collect(),
-            Target::ControllerNode(number) => vec![self.controllers()[*number as usize - 1].clone()],
-            Target::Controllers => self.controllers().to_vec(),
+            Target::ControllerNode(number) => vec![controllers[*number as usize - 1].clone()],
+            Target::Controllers => controllers.clone(),
             Target::Client(name) => vec![name.clone()],
             Target::Coordinator(key) => self.resolve(&Target::Leader(self.coordinator_partition(key))),
-            Target::Rack(rack) => self.rack(rack),
-            Target::Machines => [self.brokers(), self.controllers().to_vec(), self.clients()].concat(),
-            Target::SameAs(index) => self.entries()[index - 1].resolved.clone(),
+            Target::Rack(rack) => brokers.iter().zip(racks).filter(|of| of.1 == rack).map(|of| of.0.clone()).collect(),
+            Target::Machines => brokers.iter().chain(controllers).chain(clients).cloned().collect(),
+            Target::SameAs(index) => entries[index - 1].resolved.clone(),
             Target::Leader(of) if of == CONTROLLERS => self.resolve(&Target::Controller),
-            Target::Leader(partition) => brokers(partition, |roles| roles.leader.into_iter().collect()),
-            Target::Isr(partition) => brokers(partition, |roles| roles.isr.to_vec()),
+            Target::Leader(partition) => replicas(partition, |roles| roles.leader.into_iter().collect()),
+            Target::Isr(partition) => replicas(partition, |roles| roles.isr.to_vec()),
             Target::Follower(of, nth) => {
-                let all = if of == CONTROLLERS { self.controllers().to_vec() } else { brokers(of, sorted_replicas) };
+                let all = if of == CONTROLLERS { controllers.clone() } else { replicas(of, sorted_replicas) };
                 let leader = self.resolve(&Target::Leader(of.clone()));
                 let (skipped, taken) = nth.map_or((0, usize::MAX), |nth| (nth - 1, 1));
                 all.into_iter().filter(|machine| !leader.contains(machine)).skip(skipped).take(taken).collect()

@@ -58,7 +58,7 @@ pub struct ServeArgs {
     /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are spread
     /// over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
     /// read in the rack of their client.rack.
-    #[arg(long, value_name = "RACK,…", value_delimiter = ',', value_parser = rack)]
+    #[arg(long, value_name = "RACK,…", value_delimiter = ',')]
     racks: Vec<String>,
     /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given several times.
     /// Unless set here, offsets.topic.replication.factor and transaction.state.log.replication.factor are the number of
@@ -119,10 +119,6 @@ pub struct ServeNodeArgs {
     hosts: PathBuf,
 }
 
-fn rack(text: &str) -> anyhow::Result<String> {
-    Ok(text.trim().to_owned())
-}
-
 fn property(text: &str) -> anyhow::Result<(String, String)> {
     let (key, value) = text.split_once('=').with_context(|| format!("expected KEY=VALUE, not `{text}`"))?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
@@ -132,6 +128,7 @@ impl ServeArgs {
     fn settings(self) -> Settings {
         let ServeArgs { brokers, controllers, combined, log_dirs, racks, config, faults, .. } = self;
         let ServeArgs { listen, controller_listen, data_dir, page, temporary, .. } = self;
+        let racks = racks.iter().map(|rack| rack.trim().to_owned()).collect();
         let options = Options { brokers, controllers, combined, log_dirs, racks, config, faults };
         match temporary {
             true => Settings { listen, controller_listen, page, ..Settings::temporary(options) },
