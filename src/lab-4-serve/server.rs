@@ -82,7 +82,10 @@ mod tests {
         for (options, expected) in [
             (Options { brokers: Some(0), ..Options::default() }, "brokers must be from 1 to 64"),
             (Options { controllers: Some(6), ..Options::default() }, "controllers must be from 1 to 5"),
-            (Options { controllers: Some(3), combined: true, ..Options::default() }, "needs a broker"),
+            (
+                Options { brokers: Some(1), controllers: Some(3), combined: true, ..Options::default() },
+                "needs a broker",
+            ),
             (Options { racks: vec![String::new()], ..Options::default() }, "a rack needs a name"),
             (Options { faults: Some("missing.toml".into()), ..Options::default() }, "missing.toml cannot be read"),
             (config("num.partitions", "many"), "num.partitions"),
