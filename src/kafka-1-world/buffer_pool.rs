@@ -1,34 +1,34 @@
-//! Short runs of bytes without an allocation for each: frames and record batches, of which most are some hundred bytes long.
+//! A buffer pool that saves an allocation per frame or record batch. Most of them are a few hundred bytes long.
 
 use std::cell::RefCell;
 
 use bytes::{Bytes, BytesMut};
 
-/// What short ones are cut from: its memory is used again once none of them is left.
-const SHEET_BYTES: usize = 16 * 1024;
-/// Longer ones have their own memory, so that few bytes keep hold of many others.
-const SHORT_BYTES_MAX: usize = SHEET_BYTES / 16;
+/// The size of the slab that short results share. Its memory is reused once all of them are dropped.
+const SLAB_BYTES: usize = 16 * 1024;
+/// Longer results get their own allocation, which limits how much memory one result can pin.
+const SHORT_BYTES_MAX: usize = SLAB_BYTES / 16;
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
 thread_local! {
-    /// Where it is written, and what it is cut from.
-    static BUFFERS: RefCell<(Vec<u8>, BytesMut)> = RefCell::new((Vec::new(), BytesMut::with_capacity(SHEET_BYTES)));
+    /// The scratch buffer for encoding, and the current slab.
+    static BUFFERS: RefCell<(Vec<u8>, BytesMut)> = RefCell::new((Vec::new(), BytesMut::with_capacity(SLAB_BYTES)));
 }
 
-/// What `write` writes into an empty buffer. It must not itself call this.
+/// Runs `write` on an empty, reused buffer and returns the bytes. It is not reentrant.
 pub fn encode_pooled(write: impl FnOnce(&mut Vec<u8>)) -> Bytes {
-    BUFFERS.with_borrow_mut(|(buffer, sheet)| {
+    BUFFERS.with_borrow_mut(|(buffer, slab)| {
         buffer.clear();
         write(buffer);
-        take(buffer, sheet)
+        take(buffer, slab)
     })
 }
 
 #[inline(never)]
-fn take(buffer: &mut Vec<u8>, sheet: &mut BytesMut) -> Bytes {
+fn take(buffer: &mut Vec<u8>, slab: &mut BytesMut) -> Bytes {
     if buffer.len() <= SHORT_BYTES_MAX {
-        sheet.extend_from_slice(buffer);
-        return sheet.split().freeze();
+        slab.extend_from_slice(buffer);
+        return slab.split().freeze();
     }
     // The buffer keeps its memory, unless that is large.
     if buffer.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(buffer) } else { std::mem::take(buffer).into() }

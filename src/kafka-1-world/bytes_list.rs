@@ -1,20 +1,20 @@
-//! Bytes in pieces: what a file read hands out, and what a connection carries.
+//! A byte sequence in several pieces, as file reads return it and connections carry it.
 
 use bytes::Bytes;
 
-/// A run of bytes that lie in several places of memory, in order; none of them is copied when it is made, cloned, or
-/// put behind another. A read of a file yields the pieces of the page cache, and a frame is its envelope with those
-/// pieces between (Kafka's `FileRecords` and `MultiRecordsSend`): so what is stored gets to the socket uncopied.
+/// A byte sequence stored in several pieces. Creating, cloning and appending copy no bytes.
 ///
-/// The pieces are a snapshot: they are never written to while somebody holds them. What a file's truncation or
-/// overwriting takes away stays in the chains that were read before. Kafka's sendfile looks at the file once more when
-/// the socket takes the bytes, and closes the connection if the file has been cut below them
-/// (`FileRecords.writeTo`); there reading and sending are not one step. So it is with the large reads of a real file.
+/// A file read yields pieces of the page cache, and a frame puts its envelope around them. So stored records reach the
+/// socket without a copy, like Kafka's `FileRecords` in a `MultiRecordsSend`.
+///
+/// The pieces are a snapshot: truncating or overwriting a file does not change lists that were read earlier. Large
+/// reads of a real file are the exception. As with Kafka's `FileRecords.writeTo`, the connection closes if the file is
+/// truncated before they are sent.
 #[derive(Clone, Default, Debug)]
 pub struct BytesList {
-    /// All of it, as long as it is in one piece.
+    /// The first piece, which is usually the only one.
     first: Bytes,
-    /// Never empty ones. Behind a pointer: most chains have none, and are moved a dozen times on their way.
+    /// The other pieces, none of them empty. They are boxed because most lists have none and are moved often.
     rest: Option<Box<Rest>>,
 }
 
@@ -26,7 +26,8 @@ impl BytesList {
         BytesList { first: Bytes::new(), rest: None }
     }
 
-    /// How many bytes there are.
+    /// The total length in bytes.
+    #[inline]
     pub fn len(&self) -> usize {
         if self.rest.is_none() { self.first.len() } else { self.len_of_many() }
     }
@@ -40,7 +41,8 @@ impl BytesList {
         self.first.is_empty()
     }
 
-    /// Puts a piece behind the last.
+    /// Appends a piece.
+    #[inline]
     pub fn push(&mut self, piece: Bytes) {
         if self.first.is_empty() {
             self.first = piece;
@@ -49,7 +51,8 @@ impl BytesList {
         }
     }
 
-    /// Puts all pieces of `other` behind the last.
+    /// Appends all pieces of `other`.
+    #[inline]
     pub fn append(&mut self, other: BytesList) {
         self.push(other.first);
         match other.rest {
@@ -59,7 +62,7 @@ impl BytesList {
         }
     }
 
-    /// Makes room for so many more pieces.
+    /// Reserves room for `pieces` more pieces.
     pub fn reserve(&mut self, pieces: usize) {
         self.rest_mut().reserve_exact(pieces);
     }
@@ -69,12 +72,12 @@ impl BytesList {
         std::iter::once(&self.first).chain(self.rest())
     }
 
-    /// The first piece: of a frame at least the header, which is never a part of a file.
+    /// The first piece. In a frame it holds at least the header, which never comes from a file.
     pub fn front(&self) -> &[u8] {
         &self.first
     }
 
-    /// The pieces behind the first.
+    /// The pieces after the first.
     pub fn rest(&self) -> &[Bytes] {
         self.rest.as_ref().map_or(&[], |rest| &rest.0)
     }
@@ -83,13 +86,12 @@ impl BytesList {
         &mut self.rest.get_or_insert_default().0
     }
 
-    /// Reads from the beginning on.
+    /// Returns a reader positioned at the start.
     pub fn reader(&self) -> BytesListReader<'_> {
         BytesListReader { piece: &self.first, rest: self.rest().iter() }
     }
 
-    /// The bytes in one piece: as they lie if there is one, otherwise copied once. A receiver does this, as Kafka's
-    /// (`NetworkReceive`) copies from the socket into a buffer of its own.
+    /// Returns contiguous bytes, copying only if there are several pieces. Kafka's `NetworkReceive` also copies once.
     pub fn to_bytes(&self) -> Bytes {
         if self.rest.is_none() {
             return self.first.clone();
@@ -97,14 +99,15 @@ impl BytesList {
         self.to_vec().into()
     }
 
-    /// A copy of the bytes: for who keeps parts of them for long, where they may be those of a file.
+    /// Copies the bytes. Use this to keep data for long, because the pieces may belong to a file.
     pub fn to_vec(&self) -> Vec<u8> {
         let mut gathered = Vec::with_capacity(self.len());
         self.pieces().for_each(|piece| gathered.extend_from_slice(piece));
         gathered
     }
 
-    /// As [`BytesList::to_bytes`].
+    /// Like [`BytesList::to_bytes`], but consumes the list.
+    #[inline]
     pub fn into_bytes(self) -> Bytes {
         if self.rest.is_none() { self.first } else { self.to_bytes() }
     }
@@ -117,7 +120,8 @@ pub struct BytesListReader<'a> {
 }
 
 impl BytesListReader<'_> {
-    /// Fills `buffer` with what comes next; false, at the end, if there is not so much.
+    /// Fills `buffer` with the next bytes. Returns false, and stops at the end, if too few are left.
+    #[inline]
     pub fn read(&mut self, mut buffer: &mut [u8]) -> bool {
         loop {
             let here = self.piece.len().min(buffer.len());
@@ -132,7 +136,8 @@ impl BytesListReader<'_> {
         }
     }
 
-    /// Passes over so many bytes, to the end at most.
+    /// Skips `bytes` bytes, or all that are left.
+    #[inline]
     pub fn skip(&mut self, mut bytes: usize) {
         while bytes > self.piece.len() {
             bytes -= self.piece.len();
@@ -155,7 +160,7 @@ impl From<Vec<u8>> for BytesList {
     }
 }
 
-/// Equal bytes, wherever they are cut.
+/// Compares the bytes and ignores the piece boundaries.
 impl PartialEq for BytesList {
     fn eq(&self, other: &BytesList) -> bool {
         self.len() == other.len() && self.to_bytes() == other.to_bytes()
@@ -168,17 +173,17 @@ impl Eq for BytesList {}
 mod tests {
     use super::*;
 
-    fn chain(pieces: &[&'static str]) -> BytesList {
-        let mut chain = BytesList::new();
-        pieces.iter().for_each(|piece| chain.push(Bytes::from_static(piece.as_bytes())));
-        chain
+    fn list_of(pieces: &[&'static str]) -> BytesList {
+        let mut list = BytesList::new();
+        pieces.iter().for_each(|piece| list.push(Bytes::from_static(piece.as_bytes())));
+        list
     }
 
     #[test]
     fn pieces_stay_where_they_are() {
         let (head, tail) = (Bytes::from(vec![1; 100]), Bytes::from(vec![2; 100]));
         let mut whole = BytesList::from(head.clone());
-        whole.append(chain(&["", "between", ""]));
+        whole.append(list_of(&["", "between", ""]));
         whole.push(tail.clone());
         let pieces: Vec<*const u8> = whole.pieces().map(|piece| piece.as_ptr()).collect();
         assert_eq!((pieces.len(), pieces[0], pieces[2]), (3, head.as_ptr(), tail.as_ptr()));
@@ -187,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_reader_goes_over_the_cuts() {
-        let whole = chain(&["ab", "c", "defg", "h"]);
+        let whole = list_of(&["ab", "c", "defg", "h"]);
         let (mut reader, mut three) = (whole.reader(), [0; 3]);
         reader.skip(1);
         assert!(reader.read(&mut three));
@@ -200,9 +205,9 @@ mod tests {
 
     #[test]
     fn where_it_is_cut_does_not_matter() {
-        assert_eq!(chain(&["or", "ders"]), chain(&["order", "s"]));
-        assert_ne!(chain(&["or", "ders"]), chain(&["or", "derz"]));
-        assert_eq!(&chain(&["", "or", "", "ders"]).into_bytes()[..], b"orders");
-        assert!(chain(&["", ""]).is_empty() && BytesList::new().into_bytes().is_empty());
+        assert_eq!(list_of(&["or", "ders"]), list_of(&["order", "s"]));
+        assert_ne!(list_of(&["or", "ders"]), list_of(&["or", "derz"]));
+        assert_eq!(&list_of(&["", "or", "", "ders"]).into_bytes()[..], b"orders");
+        assert!(list_of(&["", ""]).is_empty() && BytesList::new().into_bytes().is_empty());
     }
 }

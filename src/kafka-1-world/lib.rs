@@ -1,18 +1,15 @@
-//! The door to everything outside a process: time, network, disk, randomness.
+//! The interface to everything outside a process: time, network, disk and randomness.
 //!
-//! The product (`log`, `replica`, `broker`, `controller`, `client`) reaches the outside only through
-//! the [`World`] handle it is given, so the same code runs over the simulated world ([`sim`]) and the
-//! real one ([`real`]: tokio, `std::fs` and the operating system's clock).
+//! The log, brokers, controllers and clients reach the outside only through a [`World`] and an [`Endpoint`]. So the
+//! same code runs in the simulator ([`sim`]) and on tokio, `std::fs` and the system clock ([`real`]).
 //!
-//! A *process* is one [`Process`] value: a synchronous state machine that owns its state and handles
-//! one [`Event`] at a time. [`run`] is the only loop; it is the whole asynchronous part.
-//! What it is not: it knows nothing of Kafka, except that messages are length-prefixed frames.
+//! A [`Process`] is a synchronous state machine that owns its state and handles one [`Event`] at a time. [`run`] drives
+//! it. This crate knows nothing about Kafka, except that messages are length-prefixed frames.
 
+mod buffer_pool;
 mod bytes_list;
 pub mod name;
 mod path;
-// A web page has no real world: the types in its place have no values, so nothing ever reaches their match arms.
-mod buffer_pool;
 #[cfg_attr(target_family = "wasm", path = "wasm_stub.rs")]
 pub mod real;
 pub mod sim;
@@ -63,7 +60,7 @@ impl fmt::Debug for HostPort {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ConnId(pub u64);
 
-/// What the outside tells a process.
+/// An input to a process from the network, the disk or the operator.
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A peer connected to our listener.
@@ -74,7 +71,7 @@ pub enum Event {
     Frame(ConnId, BytesList),
     /// The connection is gone: refused, reset, or closed by the peer. No further event for this id.
     Closed(ConnId),
-    /// The disk continues after a stall, or is as fast as ever again: an [`IoWait`] may be over.
+    /// The disk is no longer stalled or slow, so an [`IoWait`] may be over.
     IoReady,
     /// The operator asks for an orderly stop (SIGTERM).
     Terminate,
@@ -89,6 +86,7 @@ pub enum World {
 
 impl World {
     /// Monotonic time since this world began.
+    #[inline]
     pub fn now(&self) -> Time {
         match self {
             World::Sim(w) => w.now(),
@@ -97,6 +95,7 @@ impl World {
     }
 
     /// This machine's wall clock, milliseconds since the Unix epoch. May jump.
+    #[inline]
     pub fn wall_clock_ms(&self) -> i64 {
         match self {
             World::Sim(w) => w.wall_clock_ms(),
@@ -112,7 +111,7 @@ impl World {
         }
     }
 
-    /// Like [`World::rng`], but no other call gets the same one: for what no two parts of a process may draw alike.
+    /// Like [`World::rng`], but every call returns a different stream, so two parts of a process never draw alike.
     pub fn fresh_rng(&self, stream: &str) -> Rng {
         let before = match self {
             World::Sim(w) => w.fresh_streams(),
@@ -149,6 +148,7 @@ impl Endpoint {
 
     /// Queues one frame. Frames of a connection arrive in order, or the connection is `Closed`.
     /// Sending on a connection that is gone is a no-op.
+    #[inline]
     pub fn send(&mut self, conn: ConnId, frame: impl Into<BytesList>) {
         match self {
             Endpoint::Sim(e) => e.send(conn, frame.into()),
@@ -156,8 +156,9 @@ impl Endpoint {
         }
     }
 
-    /// The process is done with the last frame of an accepted connection, and its next one may come. A real connection is
-    /// muted until then, so that a peer cannot fill our memory; in the simulated world frames come as they arrive.
+    /// Allows the next frame of an accepted connection. A real connection is muted after each frame, so that a peer
+    /// cannot fill our memory. Simulated connections are never muted.
+    #[inline]
     pub fn unmute(&mut self, conn: ConnId) {
         match self {
             Endpoint::Sim(_) => {}
@@ -174,8 +175,7 @@ impl Endpoint {
         }
     }
 
-    /// Where the peer of a connection is that was [`Event::Accepted`]: its address, in the simulated world its machine's
-    /// name. Empty once the connection is gone.
+    /// The peer of an accepted connection: its IP address (empty once closed), or its machine's name in a simulation.
     pub fn peer_host(&self, conn: ConnId) -> String {
         match self {
             Endpoint::Sim(e) => e.peer_host(conn),
@@ -197,11 +197,11 @@ impl Endpoint {
 pub trait Process {
     /// Called once, before any event.
     fn start(&mut self, net: &mut Endpoint);
-    /// One event from outside.
+    /// Handles one event.
     fn on_event(&mut self, event: Event, net: &mut Endpoint);
     /// [`Process::deadline`] was reached. May be called early or more often; it looks at the clock itself.
     fn on_timer(&mut self, net: &mut Endpoint);
-    /// When [`Process::on_timer`] wants to be called next.
+    /// The time at which [`Process::on_timer`] should be called next.
     fn deadline(&self) -> Option<Time>;
     /// True once the process wants to exit. Its connections are then closed in an orderly way.
     fn is_finished(&self) -> bool {
@@ -224,8 +224,8 @@ pub async fn run(process: &mut impl Process, net: &mut Endpoint) {
     }
 }
 
-/// The loop of [`run`] in the simulated world, up to where it waits: a future for each event would cost as much as half of
-/// what the network does for it. `deadline`: the process's own, after whatever it did last.
+/// Runs the loop of [`run`] in a simulation until the process must wait. It is not async, because a future per event
+/// would add half to the network's cost. `deadline` caches [`Process::deadline`] between calls.
 #[inline]
 pub fn poll_process(process: &mut impl Process, net: &mut Endpoint, deadline: &mut Option<Time>) -> Poll<()> {
     while !process.is_finished() {
@@ -239,18 +239,18 @@ pub fn poll_process(process: &mut impl Process, net: &mut Endpoint, deadline: &m
     Poll::Ready(())
 }
 
-/// How long I/O that was done would have taken. Calls return at once, and act at once; the caller holds
-/// the response back until the I/O is over, as a thread of a real process would block.
+/// The delay that completed I/O would have caused. Disk calls take effect and return at once. The caller then holds
+/// back its response until the wait is over, as a blocked thread would.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IoWait {
-    /// Not before this, as long as the disk is slow.
+    /// The wait lasts until this time, unless the disk stops being slow first.
     pub until: Time,
-    /// And not while the disk does nothing at all.
+    /// The wait also lasts as long as the disk is stalled.
     pub is_stalled: bool,
 }
 
 impl IoWait {
-    /// What is over when both are.
+    /// Combines two waits into one that ends when both have ended.
     pub fn both(one: Option<IoWait>, other: Option<IoWait>) -> Option<IoWait> {
         let (Some(a), Some(b)) = (one, other) else { return one.or(other) };
         Some(IoWait { until: a.until.max(b.until), is_stalled: a.is_stalled || b.is_stalled })
@@ -313,7 +313,7 @@ impl Disk {
         }
     }
 
-    /// Removes a directory with all that is in it.
+    /// Removes a directory and its contents.
     pub fn remove_dir_all(&self, path: &str) -> io::Result<()> {
         match self {
             Disk::Sim(d) => d.remove_dir_all(path),
@@ -330,7 +330,8 @@ impl Disk {
         }
     }
 
-    /// What the process has to wait for since it asked last: `None` unless a fault makes the disk slow.
+    /// Takes the wait accumulated since the last call. It is `None` unless a fault slows the disk.
+    #[inline]
     pub fn take_wait(&self) -> Option<IoWait> {
         match self {
             Disk::Sim(d) => d.take_wait(),
@@ -349,8 +350,7 @@ impl Disk {
         done
     }
 
-    /// Whether that I/O is over at `now`. While the disk is stalled nobody knows when it will be; [`Event::IoReady`] comes when
-    /// the stall ends. Once nothing makes the disk slow any more, what was waiting for it takes no time.
+    /// Whether `wait` is over at `now`. It ends early once no fault slows the disk, which [`Event::IoReady`] announces.
     pub fn is_over(&self, now: Time, wait: IoWait) -> bool {
         match self {
             Disk::Sim(d) => (now >= wait.until || !d.is_slow()) && !(wait.is_stalled && d.is_stalled()),
@@ -358,7 +358,7 @@ impl Disk {
         }
     }
 
-    /// When that I/O is over, for all that is known; while it waits for a stall to end, that has no time.
+    /// The expected end of `wait`, or `None` while it depends on a stall, whose end is unknown.
     pub fn over_at(&self, wait: IoWait) -> Option<Time> {
         let is_stalled = match self {
             Disk::Sim(d) => d.is_stalled(),
@@ -375,7 +375,7 @@ impl Disk {
         }
     }
 
-    /// Where a directory is, and how much room there is. A simulated disk is never full.
+    /// Returns a directory's location and free space. A simulated disk reports no size.
     pub fn volume(&self, path: &str) -> Volume {
         match self {
             Disk::Sim(_) => Volume { path: path.to_owned(), bytes: None },
@@ -384,12 +384,12 @@ impl Disk {
     }
 }
 
-/// What a directory is in.
+/// The volume that holds a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
-    /// The directory's absolute path; on a simulated disk as the caller names it.
+    /// The directory's absolute path. A simulated disk returns the path that the caller gave.
     pub path: String,
-    /// The size of the volume and what is free of it, if the system tells.
+    /// The total and the free bytes of the volume, if the system reports them.
     pub bytes: Option<(u64, u64)>,
 }
 
@@ -401,6 +401,7 @@ pub enum File {
 
 impl File {
     /// Length in bytes, as the page cache sees it.
+    #[inline]
     pub fn len(&self) -> u64 {
         match self {
             File::Sim(f) => f.len(),
@@ -412,8 +413,7 @@ impl File {
         self.len() == 0
     }
 
-    /// Up to `bytes_max` bytes from `position`: fewer at the end of the file, none beyond it. Copied where the page
-    /// cache has them in several pieces.
+    /// Reads up to `bytes_max` bytes from `position`, fewer at the end of the file. The result may be a copy.
     pub fn read_at(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         match self {
             File::Sim(f) => f.read_pieces(position, bytes_max).map(BytesList::into_bytes),
@@ -421,9 +421,9 @@ impl File {
         }
     }
 
-    /// As [`File::read_at`], as the bytes lie in the page cache: none is copied, except that the real world copies less
-    /// than 64 KiB. They are for who looks at them now, or sends them: when the real file has been truncated below them,
-    /// to read them ends the process.
+    /// Like [`File::read_at`], but without copying (except for real reads below 64 KiB). Use or send the bytes at once:
+    /// they may be memory-mapped, and reading them after the file was truncated kills the process.
+    #[inline]
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         match self {
             File::Sim(f) => f.read_pieces(position, bytes_max),
@@ -439,7 +439,8 @@ impl File {
         }
     }
 
-    /// Appends both, one behind the other, as one write (`writev`); returns the position written to.
+    /// Appends both slices in one write (`writev`) and returns the position written to.
+    #[inline]
     pub fn append_both(&mut self, first: &[u8], second: &[u8]) -> io::Result<u64> {
         match self {
             File::Sim(f) => f.append_both(first, second),
@@ -455,7 +456,7 @@ impl File {
         }
     }
 
-    /// Cuts the file to `len` bytes. No-op if it is not longer.
+    /// Truncates the file to `len` bytes. No-op if it is not longer.
     pub fn truncate(&mut self, len: u64) -> io::Result<()> {
         match self {
             File::Sim(f) => f.truncate(len),

@@ -12,7 +12,7 @@ pub(super) fn components(path: &str) -> io::Result<Vec<&str>> {
     Ok(path.split('/').filter(|name| !name.is_empty() && *name != ".").collect())
 }
 
-/// The directory along `path` and its last name. `InvalidInput` if there is none.
+/// Splits `path` into its parent's components and its last name. `InvalidInput` for the root.
 pub(super) fn split_last(path: &str) -> io::Result<(Vec<&str>, &str)> {
     let mut names = components(path)?;
     match names.pop() {

@@ -30,8 +30,8 @@ impl Time {
         self.0 / 1_000_000
     }
 
-    /// The earliest of those that there are. Processes ask for it after every event: this is a few instructions, where a
-    /// chain of iterators is a few dozen.
+    /// The earliest of the given times. Processes call this after every event, and the fold takes a few instructions
+    /// where `flatten().min()` takes a few dozen.
     pub fn earliest<const N: usize>(times: [Option<Time>; N]) -> Option<Time> {
         const NEVER: Time = Time(u64::MAX);
         let earliest = times.into_iter().fold(NEVER, |earliest, time| earliest.min(time.unwrap_or(NEVER)));
@@ -46,14 +46,16 @@ impl Time {
 
 impl Add<Duration> for Time {
     type Output = Time;
+    #[inline]
     fn add(self, d: Duration) -> Time {
-        // Never as 128 bits: this is everywhere.
+        // This hot path avoids the 128-bit arithmetic of `as_nanos`.
         let nanos = d.as_secs().saturating_mul(1_000_000_000).saturating_add(u64::from(d.subsec_nanos()));
         Time(self.0.saturating_add(nanos))
     }
 }
 
 impl AddAssign<Duration> for Time {
+    #[inline]
     fn add_assign(&mut self, d: Duration) {
         *self = *self + d;
     }
@@ -62,6 +64,7 @@ impl AddAssign<Duration> for Time {
 impl Sub for Time {
     type Output = Duration;
     /// Saturating, as [`Time::since`].
+    #[inline]
     fn sub(self, earlier: Time) -> Duration {
         self.since(earlier)
     }

@@ -1,4 +1,5 @@
-//! The real world where there is none: a web page has neither sockets nor files. These types have no values.
+//! Replaces `real` in WebAssembly, which has neither sockets nor files. These types have no values, so the match arms
+//! for the real world are unreachable.
 
 use std::io;
 
@@ -6,7 +7,7 @@ use bytes::Bytes;
 
 use super::{BytesList, ConnId, Event, HostPort, IoWait, Rng, Time, Volume};
 
-macro_rules! nowhere {
+macro_rules! stub {
     ($type:ident { $(fn $name:ident($($argument:ty),*) $(-> $result:ty)?;)* }) => {
         #[derive(Clone, Copy)]
         pub enum $type {}
@@ -17,7 +18,7 @@ macro_rules! nowhere {
     };
 }
 
-nowhere!(RealWorld {
+stub!(RealWorld {
     fn now() -> Time;
     fn wall_clock_ms() -> i64;
     fn rng(&str) -> Rng;
@@ -25,7 +26,7 @@ nowhere!(RealWorld {
     fn disk() -> RealDisk;
 });
 
-nowhere!(RealEndpoint {
+stub!(RealEndpoint {
     fn connect(&HostPort) -> ConnId;
     fn send(ConnId, BytesList);
     fn unmute(ConnId);
@@ -39,7 +40,7 @@ impl RealEndpoint {
     }
 }
 
-nowhere!(RealDisk {
+stub!(RealDisk {
     fn open(&str) -> io::Result<RealFile>;
     fn create(&str) -> io::Result<RealFile>;
     fn exists(&str) -> bool;
@@ -55,7 +56,7 @@ nowhere!(RealDisk {
     fn volume(&str) -> Volume;
 });
 
-nowhere!(RealFile {
+stub!(RealFile {
     fn len() -> u64;
     fn read_at(u64, usize) -> io::Result<Bytes>;
     fn read_pieces(u64, usize) -> io::Result<Bytes>;

@@ -18,21 +18,21 @@ use crate::{IoWait, Volume, path};
 /// The files below one directory. Cheap to clone.
 #[derive(Clone)]
 pub struct RealDisk {
-    medium: Arc<FaultyDisk>,
+    disk: Arc<FaultyDisk>,
 }
 
 impl RealDisk {
-    pub(super) fn new(medium: Arc<FaultyDisk>) -> RealDisk {
-        RealDisk { medium }
+    pub(super) fn new(disk: Arc<FaultyDisk>) -> RealDisk {
+        RealDisk { disk }
     }
 
     fn resolve(&self, path: &str) -> io::Result<PathBuf> {
-        let mut resolved = self.medium.root().to_path_buf();
+        let mut resolved = self.disk.root().to_path_buf();
         resolved.extend(path::components(path)?);
         Ok(resolved)
     }
 
-    /// As [`RealDisk::resolve`], for what may not be the root itself.
+    /// Like [`RealDisk::resolve`], but rejects the root.
     fn resolve_entry(&self, path: &str) -> io::Result<PathBuf> {
         path::split_last(path)?;
         self.resolve(path)
@@ -51,13 +51,13 @@ impl RealDisk {
 
     fn open_with(&self, options: &mut OpenOptions, path: PathBuf) -> io::Result<RealFile> {
         let file = options.read(true).open(&path)?;
-        Ok(RealFile { inode: file.metadata()?.ino(), file, path, medium: self.medium.clone() })
+        Ok(RealFile { inode: file.metadata()?.ino(), file, path, disk: self.disk.clone() })
     }
 
     /// See [`Disk::create`](super::super::Disk::create).
     pub fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.resolve_entry(path)?;
-        self.medium.strike(Operation::Write { bytes: 0 }, &path)?;
+        self.disk.apply_faults(Operation::Write { bytes: 0 }, &path)?;
         let file = self.open_with(OpenOptions::new().write(true).create(true).truncate(true), path)?;
         file.changes_from(0);
         Ok(file)
@@ -65,17 +65,17 @@ impl RealDisk {
 
     /// See [`Disk::take_wait`](super::super::Disk::take_wait).
     pub fn take_wait(&self) -> Option<IoWait> {
-        self.medium.condition().faults.take_wait()
+        self.disk.condition().faults.take_wait()
     }
 
     /// See [`Disk::restore_wait`](super::super::Disk::restore_wait).
     pub fn restore_wait(&self, wait: Option<IoWait>) {
-        self.medium.condition().faults.restore_wait(wait);
+        self.disk.condition().faults.restore_wait(wait);
     }
 
-    /// Whether a fault makes it slow.
+    /// Whether a fault slows the disk.
     pub fn is_slow(&self) -> bool {
-        self.medium.condition().faults.is_slow()
+        self.disk.condition().faults.is_slow()
     }
 
     /// See [`Disk::exists`](super::super::Disk::exists).
@@ -119,7 +119,7 @@ impl RealDisk {
     /// See [`Disk::volume`](super::super::Disk::volume).
     pub fn volume(&self, path: &str) -> Volume {
         let found = self.resolve(path).and_then(std::fs::canonicalize);
-        let path = found.unwrap_or_else(|_| self.medium.root().join(path));
+        let path = found.unwrap_or_else(|_| self.disk.root().join(path));
         let room = rustix::fs::statvfs(&path).ok();
         let bytes = room.map(|room| (room.f_blocks * room.f_frsize, room.f_bavail * room.f_frsize));
         Volume { path: path.to_string_lossy().into_owned(), bytes }
@@ -131,15 +131,15 @@ impl RealDisk {
     }
 }
 
-/// Smaller reads are faster copied than mapped.
+/// Copying is faster than mapping for smaller reads.
 const MAPPED_BYTES_MIN: usize = 64 << 10;
 
-/// A part of a file in the page cache.
+/// A memory-mapped range of a file.
 struct Mapped {
-    /// Where the mapping begins: at a whole page.
+    /// The start of the mapping, which is page-aligned.
     start: *mut c_void,
     mapped_bytes: usize,
-    /// Where the part begins.
+    /// The offset of the requested range within the mapping.
     skip: usize,
 }
 
@@ -147,7 +147,7 @@ impl Mapped {
     fn new(file: &fs::File, position: u64, bytes: usize) -> io::Result<Mapped> {
         let skip = (position % rustix::param::page_size() as u64) as usize;
         let mapped_bytes = skip + bytes;
-        // SAFETY: the kernel chooses an address where nothing is.
+        // SAFETY: the kernel chooses an unused address.
         let start =
             unsafe { mmap(null_mut(), mapped_bytes, ProtFlags::READ, MapFlags::SHARED, file, position - skip as u64) }?;
         Ok(Mapped { start, mapped_bytes, skip })
@@ -163,7 +163,7 @@ impl AsRef<[u8]> for Mapped {
 
 impl Drop for Mapped {
     fn drop(&mut self) {
-        // SAFETY: nobody else has the mapping. The call fails for addresses only that are not the kernel's.
+        // SAFETY: `self` owns the mapping. The call can only fail for an address that `mmap` did not return.
         let _ = unsafe { munmap(self.start, self.mapped_bytes) };
     }
 }
@@ -177,15 +177,15 @@ unsafe impl Sync for Mapped {}
 pub struct RealFile {
     file: fs::File,
     inode: u64,
-    /// When it was opened.
+    /// The path at the time the file was opened.
     path: PathBuf,
-    medium: Arc<FaultyDisk>,
+    disk: Arc<FaultyDisk>,
 }
 
 impl RealFile {
-    /// A power loss before the next sync leaves no more than this of the file.
+    /// Records that a power loss before the next sync truncates the file to at most `position` bytes.
     fn changes_from(&self, position: u64) {
-        let mut condition = self.medium.condition();
+        let mut condition = self.disk.condition();
         let durable_bytes = condition.durable_bytes.entry(self.inode).or_insert(position);
         *durable_bytes = position.min(*durable_bytes);
     }
@@ -199,11 +199,11 @@ impl RealFile {
     pub fn read_at(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         let available = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; available.min(bytes_max)];
-        self.medium.strike(Operation::Read { bytes: bytes.len() as u64 }, &self.path)?;
+        self.disk.apply_faults(Operation::Read { bytes: bytes.len() as u64 }, &self.path)?;
         let mut filled = 0;
         while filled < bytes.len() {
             match self.file.read_at(&mut bytes[filled..], position + filled as u64) {
-                // Cut by another handle meanwhile.
+                // Another handle has truncated the file.
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -214,14 +214,14 @@ impl RealFile {
         Ok(bytes.into())
     }
 
-    /// See [`File::read_pieces`](super::super::File::read_pieces). A response to a slow reader so takes no memory but the page
-    /// cache's, as with Kafka's sendfile.
+    /// See [`File::read_pieces`](super::super::File::read_pieces). A response to a slow reader uses only the page
+    /// cache, as with Kafka's sendfile.
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<Bytes> {
         let available = usize::try_from(self.len().saturating_sub(position)).unwrap_or(usize::MAX);
         match available.min(bytes_max) {
             few @ ..MAPPED_BYTES_MIN => self.read_at(position, few),
             bytes => {
-                self.medium.strike(Operation::Read { bytes: bytes as u64 }, &self.path)?;
+                self.disk.apply_faults(Operation::Read { bytes: bytes as u64 }, &self.path)?;
                 Mapped::new(&self.file, position, bytes).map(Bytes::from_owner)
             }
         }
@@ -230,7 +230,7 @@ impl RealFile {
     /// See [`File::append`](super::super::File::append).
     pub fn append(&mut self, data: &[u8]) -> io::Result<u64> {
         let position = self.len();
-        self.medium.strike(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
+        self.disk.apply_faults(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
         self.changes_from(position);
         self.file.write_all_at(data, position)?;
         Ok(position)
@@ -241,7 +241,7 @@ impl RealFile {
         if position > self.len() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
         }
-        self.medium.strike(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
+        self.disk.apply_faults(Operation::Write { bytes: data.len() as u64 }, &self.path)?;
         self.changes_from(self.len());
         self.file.write_all_at(data, position)
     }
@@ -253,9 +253,9 @@ impl RealFile {
 
     /// See [`File::sync`](super::super::File::sync).
     pub fn sync(&mut self) -> io::Result<()> {
-        if !self.medium.strike(Operation::Sync, &self.path)?.lied {
+        if !self.disk.apply_faults(Operation::Sync, &self.path)?.lied {
             self.file.sync_all()?;
-            self.medium.condition().durable_bytes.remove(&self.inode);
+            self.disk.condition().durable_bytes.remove(&self.inode);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | acceptor | the listener | with the endpoint |
 //! | connector, one per outgoing connection | the attempt | when it is established, fails or is closed |
-//! | conversation, one per connection | both halves of the socket | when either side closes or fails |
+//! | `run_connection`, one per connection | both halves of the socket | when either side closes or fails |
 //!
 //! All of them feed the endpoint's one inbox and wait while it is full, so a process that lags behind makes its peers'
 //! sockets fill up. A connection's socket is handed over through the inbox, so nothing of it overtakes its `Accepted`.
@@ -32,26 +32,26 @@ use tokio_util::task::TaskTracker;
 use super::request_limits::{FRAME_BYTES_MAX, RequestLimits, read_frame};
 use crate::{BytesList, ConnId, Event, HostPort, Time};
 
-/// Arrivals that wait for the process. A few per connection of a small cluster.
+/// The capacity of the inbox: a few arrivals per connection of a small cluster.
 const INBOX_LEN_MAX: usize = 256;
 
-/// Frames that wait for one connection's socket. A client has five requests in flight unless told otherwise, so only a
-/// peer that does not read gets there; its connection is closed.
+/// The most frames queued for one socket before its connection is closed. A client has five requests in flight by
+/// default, so only a peer that does not read reaches this.
 const OUTBOX_LEN_MAX: usize = 1_024;
 
-/// How long a peer may accept no bytes at all: `connections.max.idle.ms`.
+/// The longest time that a peer may accept no bytes (`connections.max.idle.ms`).
 const WRITE_STALL_MAX: Duration = Duration::from_secs(600);
 
-/// How long the acceptor rests when the operating system refuses to accept, as when file descriptors run out.
+/// The back-off after `accept` fails, for example because file descriptors ran out.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// How often the acceptor says that it refuses connections.
+/// The shortest interval between two warnings about refused connections.
 const REFUSAL_NOTE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What is read at once of small frames. A connection keeps a buffer of this size.
+/// The size of each connection's read buffer.
 const READ_BYTES: usize = 4 << 10;
 
-/// What the endpoint's tasks report.
+/// A report from one of the endpoint's tasks.
 enum Arrival {
     Accepted(ConnId, TcpStream),
     Connected(ConnId, TcpStream),
@@ -59,7 +59,7 @@ enum Arrival {
     Closed(ConnId),
 }
 
-/// What a conversation does for the process, in order.
+/// A command from the process to a connection's task.
 enum Outgoing {
     Frame(BytesList),
     /// Continue reading.
@@ -72,23 +72,23 @@ struct Conn {
     /// Taken when the connection is established: until then frames wait here.
     queued: Option<mpsc::Receiver<Outgoing>>,
     connector: Option<AbortHandle>,
-    /// Of the peer.
+    /// The peer's host.
     host: String,
 }
 
-/// A connection that is being made.
+/// A connection attempt in progress.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
-/// How a process gets to the address of another.
+/// Opens a TCP connection to an address.
 pub type Dial = Arc<dyn Fn(HostPort) -> Dialing + Send + Sync>;
 
-/// Ends when a frame may pass. An error closes the connection instead.
+/// Resolves when a frame may pass. An error closes the connection instead.
 pub type Passing<'a> = Pin<Box<dyn Future<Output = io::Result<()>> + Send + 'a>>;
 
 /// Delays or drops the frames of one accepted connection. `None`: the frame passes at once.
 pub trait Gate: Send + Sync {
     fn request(&self, frame: &[u8]) -> Option<Passing<'_>>;
-    /// The response to the last request has this length.
+    /// Decides on the response to the last request, which is `bytes` long.
     fn response(&self, bytes: usize) -> Option<Passing<'_>>;
 }
 
@@ -103,7 +103,7 @@ pub struct RealEndpoint {
     inbox: mpsc::Sender<Arrival>,
     terminate: Arc<Notify>,
     acceptor: Option<(AbortHandle, SocketAddr)>,
-    intake: Arc<RequestLimits>,
+    limits: Arc<RequestLimits>,
     gates: Option<Gates>,
     conversations: TaskTracker,
     dial: Dial,
@@ -122,7 +122,7 @@ impl TerminateHandle {
     }
 }
 
-/// Never reused within the operating system's process.
+/// Returns an id that is unique within the operating system's process.
 fn next_id() -> ConnId {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     ConnId(NEXT.fetch_add(1, Ordering::Relaxed))
@@ -135,40 +135,40 @@ impl RealEndpoint {
         RealEndpoint::with(RequestLimits::default())
     }
 
-    fn with(intake: RequestLimits) -> RealEndpoint {
+    fn with(limits: RequestLimits) -> RealEndpoint {
         let (inbox, arrivals) = mpsc::channel(INBOX_LEN_MAX);
-        let (conns, terminate, intake) = (BTreeMap::new(), Arc::default(), Arc::new(intake));
+        let (conns, terminate, limits) = (BTreeMap::new(), Arc::default(), Arc::new(limits));
         let (gates, conversations) = (None, TaskTracker::new());
         let dial: Dial = Arc::new(|to| Box::pin(async move { TcpStream::connect((to.host.as_str(), to.port)).await }));
-        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, intake, gates, conversations, dial }
+        RealEndpoint { conns, arrivals, inbox, terminate, acceptor: None, limits, gates, conversations, dial }
     }
 
-    /// An endpoint that also accepts connections at `listen` (port 0: any free one), and as much from them as `intake`
-    /// allows. An error is that of binding.
-    pub async fn bind(HostPort { host, port }: &HostPort, intake: RequestLimits) -> io::Result<RealEndpoint> {
-        let mut endpoint = RealEndpoint::with(intake);
+    /// An endpoint that also accepts connections at `listen` (port 0: any free one), within `limits`. Fails if the
+    /// address cannot be bound.
+    pub async fn bind(HostPort { host, port }: &HostPort, limits: RequestLimits) -> io::Result<RealEndpoint> {
+        let mut endpoint = RealEndpoint::with(limits);
         let listener = TcpListener::bind((host.as_str(), *port)).await?;
         let address = listener.local_addr()?;
-        let acceptor = accept(listener, endpoint.inbox.clone(), endpoint.intake.files_max);
+        let acceptor = accept(listener, endpoint.inbox.clone(), endpoint.limits.files_max);
         endpoint.acceptor = Some((tokio::spawn(acceptor).abort_handle(), address));
         Ok(endpoint)
     }
 
-    /// The same, but connections are made like this: machines may have names that only the caller knows.
+    /// Opens connections with `dial`, for host names that only the caller can resolve.
     #[must_use]
     pub fn dialing(mut self, dial: Dial) -> RealEndpoint {
         self.dial = dial;
         self
     }
 
-    /// The same, but every accepted connection passes a gate.
+    /// Sends the frames of every accepted connection through a gate.
     #[must_use]
     pub fn behind(mut self, gates: Gates) -> RealEndpoint {
         self.gates = Some(gates);
         self
     }
 
-    /// Where it listens, if it does.
+    /// The listening address, if there is one.
     pub fn local_addr(&self) -> Option<SocketAddr> {
         self.acceptor.as_ref().map(|(_, address)| *address)
     }
@@ -177,7 +177,7 @@ impl RealEndpoint {
         TerminateHandle { terminate: self.terminate.clone() }
     }
 
-    /// The conversations: after the endpoint was dropped they end when everything is written.
+    /// Tracks the connection tasks. After the endpoint is dropped, they end once everything is written.
     pub fn conversations(&self) -> TaskTracker {
         self.conversations.clone()
     }
@@ -194,21 +194,21 @@ impl RealEndpoint {
 
     /// See [`Endpoint::send`](super::super::Endpoint::send).
     pub fn send(&mut self, id: ConnId, frame: BytesList) {
-        self.hand_over(id, Outgoing::Frame(frame));
+        self.enqueue(id, Outgoing::Frame(frame));
     }
 
     /// See [`Endpoint::unmute`](super::super::Endpoint::unmute).
     pub fn unmute(&mut self, id: ConnId) {
-        self.hand_over(id, Outgoing::Unmute);
+        self.enqueue(id, Outgoing::Unmute);
     }
 
-    fn hand_over(&mut self, id: ConnId, outgoing: Outgoing) {
+    fn enqueue(&mut self, id: ConnId, outgoing: Outgoing) {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         match conn.outbox.try_send(outgoing) {
-            // A closed outbox: the conversation is over and its `Closed` is on its way.
+            // The connection's task has ended, and its `Closed` is on its way.
             Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => {}
-            // Dropping our sender lets the conversation end as soon as its socket takes the rest; the process must
-            // hear of it too, without waiting for a place in the inbox that it alone can empty.
+            // Dropping our sender ends the connection's task once the socket has taken the rest. A new task reports
+            // `Closed`, because the process would deadlock waiting for room in its own inbox.
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let (closed, _) = mpsc::channel(1);
                 conn.outbox = closed;
@@ -255,21 +255,21 @@ impl RealEndpoint {
         }
     }
 
-    /// Takes note of an arrival; none if the process closed the connection meanwhile.
+    /// Turns an arrival into an event, or into `None` if the process has closed the connection.
     fn admit(&mut self, arrival: Arrival) -> Option<Event> {
         match arrival {
             Arrival::Accepted(id, stream) => {
                 let (outbox, queued) = mpsc::channel(OUTBOX_LEN_MAX);
                 let host = stream.peer_addr().map_or_else(|_| String::new(), |address| address.ip().to_string());
                 self.conns.insert(id, Conn { outbox, queued: None, connector: None, host });
-                self.converse(id, stream, queued, Some(self.intake.clone()));
+                self.run_connection(id, stream, queued, Some(self.limits.clone()));
                 Some(Event::Accepted(id))
             }
             Arrival::Connected(id, stream) => {
                 let conn = self.conns.get_mut(&id)?;
                 conn.connector = None;
                 let queued = conn.queued.take().expect("a connection is established once");
-                self.converse(id, stream, queued, None);
+                self.run_connection(id, stream, queued, None);
                 Some(Event::Connected(id))
             }
             Arrival::Frame(id, frame) => self.conns.contains_key(&id).then_some(Event::Frame(id, frame)),
@@ -277,16 +277,16 @@ impl RealEndpoint {
         }
     }
 
-    fn converse(
+    fn run_connection(
         &self,
         id: ConnId,
         stream: TcpStream,
         outbox: mpsc::Receiver<Outgoing>,
-        intake: Option<Arc<RequestLimits>>,
+        limits: Option<Arc<RequestLimits>>,
     ) {
-        let gates = self.gates.as_ref().filter(|_| intake.is_some());
+        let gates = self.gates.as_ref().filter(|_| limits.is_some());
         let gate = gates.zip(stream.peer_addr().ok()).map(|(gates, peer)| gates(id, peer));
-        self.conversations.spawn(converse(id, stream, outbox, self.inbox.clone(), intake, gate));
+        self.conversations.spawn(run_connection(id, stream, outbox, self.inbox.clone(), limits, gate));
     }
 }
 
@@ -301,21 +301,20 @@ impl Drop for RealEndpoint {
     }
 }
 
-/// `files_max`: a connection is refused when so many files are open. The rest is for logs, which must not run out of
-/// them because of idle clients.
+/// Accepts connections while fewer than `files_max` files are open, so idle clients cannot starve the logs of files.
 async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: i32) {
-    let mut said_at: Option<tokio::time::Instant> = None;
-    let mut say = |reason: &dyn std::fmt::Display| {
-        if said_at.is_none_or(|at| at.elapsed() >= REFUSAL_NOTE_INTERVAL) {
-            said_at = Some(tokio::time::Instant::now());
+    let mut warned_at: Option<tokio::time::Instant> = None;
+    let mut warn = |reason: &dyn std::fmt::Display| {
+        if warned_at.is_none_or(|at| at.elapsed() >= REFUSAL_NOTE_INTERVAL) {
+            warned_at = Some(tokio::time::Instant::now());
             tracing::warn!("connections are refused: {reason}");
         }
     };
     loop {
         match listener.accept().await {
-            // The system gives out the lowest free number: all below this one are open.
+            // The system assigns the lowest free descriptor, so all lower ones are open.
             Ok((stream, _)) if stream.as_raw_fd() >= files_max => {
-                say(&format_args!("{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"));
+                warn(&format_args!("{files_max} files are open, and the rest of `ulimit -n` is reserved for logs"));
             }
             Ok((stream, _)) => {
                 if inbox.send(Arrival::Accepted(next_id(), stream)).await.is_err() {
@@ -323,7 +322,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Arrival>, files_max: 
                 }
             }
             Err(error) => {
-                say(&error);
+                warn(&error);
                 tokio::time::sleep(ACCEPT_RETRY).await;
             }
         }
@@ -343,24 +342,24 @@ async fn connect(id: ConnId, dialing: Dialing, inbox: mpsc::Sender<Arrival>) {
 }
 
 /// Moves frames both ways until the peer closes, either direction fails, or our side has closed and all is written.
-/// `intake`: of an accepted connection.
-async fn converse(
+/// Only accepted connections have `limits`.
+async fn run_connection(
     id: ConnId,
     stream: TcpStream,
     outbox: mpsc::Receiver<Outgoing>,
     inbox: mpsc::Sender<Arrival>,
-    intake: Option<Arc<RequestLimits>>,
+    limits: Option<Arc<RequestLimits>>,
     gate: Option<Box<dyn Gate>>,
 ) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "cannot set TCP_NODELAY");
     }
     let (reader, writer) = stream.into_split();
-    let turn = Notify::new();
-    let muted = intake.as_deref().map(|intake| (intake, &turn));
+    let unmuted = Notify::new();
+    let muted = limits.as_deref().map(|limits| (limits, &unmuted));
     let is_closed_by_us = {
         let reading = pin!(read_frames(id, reader, &inbox, muted, gate.as_deref()));
-        let writing = pin!(write_frames(writer, outbox, &turn, gate.as_deref()));
+        let writing = pin!(write_frames(writer, outbox, &unmuted, gate.as_deref()));
         match select(reading, writing).await {
             Either::Left((result, _)) => {
                 if let Err(error) = result {
@@ -390,32 +389,32 @@ async fn read_frames(
     gate: Option<&dyn Gate>,
 ) -> io::Result<()> {
     let mut reader = BufReader::with_capacity(READ_BYTES, reader);
-    while let Some(frame) = read_frame(&mut reader, muted.map(|(intake, _)| intake)).await? {
+    while let Some(frame) = read_frame(&mut reader, muted.map(|(limits, _)| limits)).await? {
         if let Some(passing) = gate.and_then(|gate| gate.request(&frame)) {
             passing.await?;
         }
         if inbox.send(Arrival::Frame(id, frame.into())).await.is_err() {
-            // The endpoint was dropped: what it sent before is still being written.
+            // The endpoint was dropped, but its earlier frames are still being written.
             std::future::pending::<()>().await;
         }
-        if let Some((_, turn)) = muted {
-            turn.notified().await;
+        if let Some((_, unmuted)) = muted {
+            unmuted.notified().await;
         }
     }
     Ok(())
 }
 
-/// Ends with `Ok` when our side has closed and everything is written. The pieces of a frame go to the socket as they are
-/// (`writev`): those of a file may be mapped, and only the kernel can tell if the file has been cut below them.
+/// Ends with `Ok` when our side has closed and everything is written. Pieces go to the socket uncopied (`writev`),
+/// because they may be mapped from a file, and only the kernel can safely detect that it was truncated.
 async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     mut outbox: mpsc::Receiver<Outgoing>,
-    turn: &Notify,
+    unmuted: &Notify,
     gate: Option<&dyn Gate>,
 ) -> io::Result<()> {
     while let Some(outgoing) = outbox.recv().await {
         let Outgoing::Frame(frame) = outgoing else {
-            turn.notify_one();
+            unmuted.notify_one();
             continue;
         };
         if frame.len() > FRAME_BYTES_MAX {
@@ -430,7 +429,7 @@ async fn write_frames(
     bounded(writer.shutdown()).await
 }
 
-/// Linux takes so many pieces at once (`IOV_MAX`).
+/// The most pieces that Linux accepts in one call (`IOV_MAX`).
 const PIECES_MAX: usize = 1_024;
 
 async fn write_all(writer: &mut (impl AsyncWrite + Unpin), length: &[u8], frame: &BytesList) -> io::Result<()> {
@@ -441,7 +440,7 @@ async fn write_all(writer: &mut (impl AsyncWrite + Unpin), length: &[u8], frame:
             return Ok(());
         }
         let mut left = &mut slices[..];
-        // Drops what is empty, too.
+        // This drops leading empty slices.
         IoSlice::advance_slices(&mut left, 0);
         while !left.is_empty() {
             let written = bounded(writer.write_vectored(left)).await?;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
-use crate::sim::disk::fault::{Counts, Faults, Operation, Struck, eio, no_space};
+use crate::sim::disk::fault::{Counts, FaultEffects, Faults, Operation, eio, no_space};
 use crate::sim::{DiskFault, DiskScope};
 
 pub struct FaultyDisk {
@@ -19,7 +19,7 @@ pub struct FaultyDisk {
 #[derive(Default)]
 pub(super) struct Condition {
     pub faults: Faults,
-    /// How many bytes of a file are synced, if not all. The key is the inode, because files are renamed.
+    /// The synced length of each file that has unsynced data. The key is the inode, because files are renamed.
     pub durable_bytes: BTreeMap<u64, u64>,
     has_failed: bool,
 }
@@ -33,12 +33,12 @@ impl FaultyDisk {
         &self.root
     }
 
-    /// Whether [`FaultyDisk::begin`] can do this. The others need a simulated page cache or clock.
+    /// Whether [`FaultyDisk::begin`] supports this fault. The others need a simulated page cache or clock.
     pub fn supports(fault: &DiskFault) -> bool {
         !matches!(fault, DiskFault::ReadShort | DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Stall)
     }
 
-    /// Returns the id for [`FaultyDisk::end`].
+    /// Begins a fault and returns the id for [`FaultyDisk::end`].
     pub fn begin(&self, fault: DiskFault, scope: DiskScope) -> u64 {
         let used = self.used_bytes(&|path| scope.matches(path));
         self.condition().faults.begin(fault, scope, used)
@@ -57,7 +57,7 @@ impl FaultyDisk {
         self.condition().has_failed
     }
 
-    /// Truncates every file to what was synced. No process may be using the medium.
+    /// Truncates every file to its synced length. No process may be using the disk.
     pub fn lose_power(&self) -> io::Result<()> {
         let durable_bytes = std::mem::take(&mut self.condition().durable_bytes);
         for (path, file) in self.files() {
@@ -73,24 +73,24 @@ impl FaultyDisk {
     }
 
     /// Applies the faults to an operation that is about to happen.
-    pub(super) fn strike(&self, operation: Operation, path: &Path) -> io::Result<Struck> {
+    pub(super) fn apply_faults(&self, operation: Operation, path: &Path) -> io::Result<FaultEffects> {
         let mut condition = self.condition();
         if condition.faults.is_empty() {
-            return Ok(Struck::default());
+            return Ok(FaultEffects::default());
         }
         let (faults, path) = (&mut condition.faults, self.name_of(path));
-        let result = faults.strike(super::now(), operation, &path).and_then(|struck| match operation {
+        let result = faults.apply_faults(super::now(), operation, &path).and_then(|effects| match operation {
             Operation::Write { bytes } if !faults.has_space(&path, bytes, |counts| self.used_bytes(counts)) => {
                 Err(no_space())
             }
-            Operation::Sync if struck.sync_failed => Err(eio()),
-            Operation::Read { .. } | Operation::Write { .. } | Operation::Sync => Ok(struck),
+            Operation::Sync if effects.sync_failed => Err(eio()),
+            Operation::Read { .. } | Operation::Write { .. } | Operation::Sync => Ok(effects),
         });
         condition.has_failed |= result.is_err();
         result
     }
 
-    /// A file of faults knows only one log directory, `data`.
+    /// Maps a real path into `data`, the only log directory that a fault file knows.
     fn name_of(&self, path: &Path) -> String {
         let below = self.log_dirs.iter().find_map(|log_dir| path.strip_prefix(log_dir).ok());
         format!("data/{}", below.unwrap_or(path).display())

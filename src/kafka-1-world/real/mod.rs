@@ -25,7 +25,7 @@ use super::{Rng, Time, streams};
 #[expect(clippy::disallowed_types, reason = "here is where world::World::now gets its time")]
 type OsInstant = std::time::Instant;
 
-/// When this process's monotonic time began: one for all worlds and endpoints, so that they agree on what a `Time` is.
+/// The origin of monotonic time. All worlds and endpoints of a process share it, so their `Time`s are comparable.
 fn epoch() -> OsInstant {
     static EPOCH: OnceLock<OsInstant> = OnceLock::new();
     *EPOCH.get_or_init(OsInstant::now)
@@ -39,28 +39,27 @@ pub fn now() -> Time {
 /// A process's handle to the machine it really runs on. Cheap to clone.
 #[derive(Clone)]
 pub struct RealWorld {
-    medium: Arc<FaultyDisk>,
+    disk: Arc<FaultyDisk>,
     seed: u64,
     fresh_streams: Arc<AtomicU64>,
-    /// The operating system releases it with the process, however that ends.
+    /// The lock on the data directory. The operating system releases it however the process ends.
     lock: Option<Arc<fs::File>>,
 }
 
 impl RealWorld {
-    /// A world whose disk is `data_dir`, which is created if need be. An error is that of creating it, or of reading
-    /// the operating system's randomness.
+    /// A world whose disk is `data_dir`. Fails if the directory cannot be created or `/dev/urandom` cannot be read.
     pub fn new(data_dir: PathBuf) -> io::Result<RealWorld> {
         RealWorld::on(FaultyDisk::new(data_dir, Vec::new()))
     }
 
-    /// The same on a medium that the caller keeps, in order to break it.
-    pub fn on(medium: Arc<FaultyDisk>) -> io::Result<RealWorld> {
+    /// Like [`RealWorld::new`], on a disk that the caller keeps in order to inject faults.
+    pub fn on(disk: Arc<FaultyDisk>) -> io::Result<RealWorld> {
         epoch();
-        fs::create_dir_all(medium.root())?;
+        fs::create_dir_all(disk.root())?;
         let mut seed = [0; 8];
         fs::File::open("/dev/urandom")?.read_exact(&mut seed)?;
         let seed = u64::from_ne_bytes(seed);
-        Ok(RealWorld { medium, seed, fresh_streams: Arc::default(), lock: None })
+        Ok(RealWorld { disk, seed, fresh_streams: Arc::default(), lock: None })
     }
 
     /// Time since the first world or endpoint of this process was made.
@@ -82,19 +81,19 @@ impl RealWorld {
         streams::fork(self.seed, &[stream])
     }
 
-    /// How many calls came before.
+    /// Counts this call and returns the number of earlier ones.
     pub fn fresh_streams(&self) -> u64 {
         self.fresh_streams.fetch_add(1, Ordering::Relaxed)
     }
 
     pub fn disk(&self) -> RealDisk {
-        RealDisk::new(self.medium.clone())
+        RealDisk::new(self.disk.clone())
     }
 
-    /// Locks the data directory, as Kafka locks a log directory: by its file `.lock` (`LogManager.lockLogDirs`,
-    /// `FileLock`), for as long as this world lives. `ResourceBusy` if another process has it, be it Kafka's.
+    /// Locks the data directory's `.lock` file while this world lives, like Kafka's `LogManager.lockLogDirs`.
+    /// `ResourceBusy` if another process, including a Kafka broker, holds the lock.
     pub fn lock(mut self) -> io::Result<RealWorld> {
-        let path = self.medium.root().join(".lock");
+        let path = self.disk.root().join(".lock");
         let file = fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::new(io::ErrorKind::ResourceBusy, "another process has locked the file .lock"))?;

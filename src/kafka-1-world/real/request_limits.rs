@@ -1,4 +1,4 @@
-//! How much of what peers send is in memory at once: Kafka's `socket.request.max.bytes` and `queued.max.request.bytes`
+//! Memory limits for incoming requests: Kafka's `socket.request.max.bytes` and `queued.max.request.bytes`
 //! (`NetworkReceive`, `SimpleMemoryPool`).
 
 use std::io;
@@ -10,20 +10,19 @@ use bytes::{BufMut, Bytes};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The most that `socket.request.max.bytes` can be here. A longer frame closes its connection.
+/// The upper bound of `socket.request.max.bytes`. A longer frame closes its connection.
 pub(super) const FRAME_BYTES_MAX: usize = 100 << 20;
 
-/// Every connection may have a frame of this size at any time. So heartbeats, fetches and small batches never wait for
-/// those who fill the memory.
+/// Frames up to this size bypass the pools, so heartbeats, fetches and small batches never wait for large requests.
 const FREE_BYTES: usize = 16 << 10;
 
-/// Frames up to this size have memory of their own: most are no longer than `max.request.size`.
+/// Frames up to this size have their own pool. Most requests are no longer than `max.request.size`.
 const MEDIUM_BYTES: usize = 2 << 20;
 
-/// A peer that sends nothing for so long in the middle of a frame loses its connection, if others wait for the memory.
+/// A peer that stalls this long in the middle of a frame loses its connection, if others wait for the memory.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
-/// What an endpoint accepts. Clones share their memory.
+/// Limits on the size and total memory of an endpoint's requests. Clones share their memory pools.
 #[derive(Clone, Debug)]
 pub struct RequestLimits {
     frame_bytes_max: fn([u8; 2]) -> usize,
@@ -40,8 +39,8 @@ impl Default for RequestLimits {
 }
 
 impl RequestLimits {
-    /// A frame may have `request_bytes_max`, and all frames together `queued_bytes_max`. A quarter of that is for frames
-    /// of medium size, as far as the longest frame still fits into the rest.
+    /// Limits one frame to `request_bytes_max` and all frames together to `queued_bytes_max`. Up to a quarter of the
+    /// total is reserved for medium frames, provided that the longest frame fits into the rest.
     pub fn new(request_bytes_max: usize, queued_bytes_max: usize) -> RequestLimits {
         let request_bytes_max = request_bytes_max.min(FRAME_BYTES_MAX);
         let large = (queued_bytes_max - queued_bytes_max / 4).max(request_bytes_max);
@@ -49,8 +48,8 @@ impl RequestLimits {
         RequestLimits { frame_bytes_max: |_| usize::MAX, request_bytes_max, files_max: i32::MAX, medium, large }
     }
 
-    /// The same, but stricter. `frame_bytes_max`: how long a frame may be that begins with these two bytes. `files_max`:
-    /// connections are refused while so many files are open.
+    /// Adds two limits. `frame_bytes_max` maps the first two bytes of a frame to its maximum length. Connections are
+    /// refused while `files_max` files are open.
     #[must_use]
     pub fn limited(self, frame_bytes_max: fn([u8; 2]) -> usize, files_max: i32) -> RequestLimits {
         RequestLimits { frame_bytes_max, files_max, ..self }
@@ -85,7 +84,7 @@ impl Pool {
     }
 }
 
-/// Counts somebody who waits, until it is dropped.
+/// Counts one waiter until it is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl Waiting<'_> {
@@ -101,7 +100,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// A frame that gives its memory back when nobody refers to it any more.
+/// A frame that returns its memory to the pool when its last reference is dropped.
 struct Counted {
     frame: Vec<u8>,
     _memory: OwnedSemaphorePermit,
@@ -113,10 +112,10 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-/// The next frame, without its length; `None` when the peer has closed. `intake`: what it has to keep to.
+/// Reads the next frame without its length prefix, or `None` if the peer has closed. `InvalidData` if it is too long.
 pub async fn read_frame(
     reader: &mut (impl AsyncBufRead + Unpin),
-    intake: Option<&RequestLimits>,
+    limits: Option<&RequestLimits>,
 ) -> io::Result<Option<Bytes>> {
     if reader.fill_buf().await?.is_empty() {
         return Ok(None);
@@ -127,10 +126,10 @@ pub async fn read_frame(
     if length <= FRAME_BYTES_MAX {
         reader.read_exact(&mut first[..first_bytes]).await?;
     }
-    if length > intake.map_or(FRAME_BYTES_MAX, |intake| (intake.frame_bytes_max)(first).min(intake.request_bytes_max)) {
+    if length > limits.map_or(FRAME_BYTES_MAX, |limits| (limits.frame_bytes_max)(first).min(limits.request_bytes_max)) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")));
     }
-    let pool = intake.and_then(|intake| intake.pool(length));
+    let pool = limits.and_then(|limits| limits.pool(length));
     let memory = match pool {
         Some(pool) => Some(pool.take(length).await),
         None => None,
@@ -172,49 +171,49 @@ mod tests {
     use super::*;
 
     /// A peer, and what becomes of its next frame.
-    fn peer(intake: &Arc<RequestLimits>) -> (DuplexStream, JoinHandle<io::Result<Option<Bytes>>>) {
+    fn peer(limits: &Arc<RequestLimits>) -> (DuplexStream, JoinHandle<io::Result<Option<Bytes>>>) {
         let (peer, ours) = duplex(1 << 20);
-        let intake = intake.clone();
-        (peer, tokio::spawn(async move { read_frame(&mut BufReader::new(ours), Some(&intake)).await }))
+        let limits = limits.clone();
+        (peer, tokio::spawn(async move { read_frame(&mut BufReader::new(ours), Some(&limits)).await }))
     }
 
     #[tokio::test]
     async fn half_a_frame_keeps_its_memory_until_others_need_it() {
-        let intake = Arc::new(RequestLimits::default());
-        let (mut greedy, half) = peer(&intake);
+        let limits = Arc::new(RequestLimits::default());
+        let (mut greedy, half) = peer(&limits);
         greedy.write_u32(FRAME_BYTES_MAX as u32).await.unwrap();
         greedy.write_all(&[0; 1_000]).await.unwrap();
-        while intake.large.free.available_permits() > 0 {
+        while limits.large.free.available_permits() > 0 {
             tokio::task::yield_now().await;
         }
         // Those who need less have memory of their own.
         for bytes in [FREE_BYTES, MEDIUM_BYTES / 4] {
-            let (mut modest, whole) = peer(&intake);
+            let (mut modest, whole) = peer(&limits);
             modest.write_u32(bytes as u32).await.unwrap();
             modest.write_all(&vec![1; bytes]).await.unwrap();
             assert_eq!(whole.await.unwrap().unwrap().unwrap(), vec![1; bytes]);
         }
         assert!(!half.is_finished());
-        let (mut second, whole) = peer(&intake);
+        let (mut second, whole) = peer(&limits);
         second.write_u32(MEDIUM_BYTES as u32 + 1).await.unwrap();
         second.write_all(&[2; 2]).await.unwrap();
         assert_eq!(half.await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
         second.write_all(&[2; MEDIUM_BYTES - 1]).await.unwrap();
         let frame = whole.await.unwrap().unwrap().unwrap();
-        assert!(intake.large.free.available_permits() < FRAME_BYTES_MAX >> 10);
+        assert!(limits.large.free.available_permits() < FRAME_BYTES_MAX >> 10);
         let part = frame.slice(..1);
         drop(frame);
-        assert!(intake.large.free.available_permits() < FRAME_BYTES_MAX >> 10, "a part keeps all of it");
+        assert!(limits.large.free.available_permits() < FRAME_BYTES_MAX >> 10, "a part keeps all of it");
         drop(part);
-        assert_eq!(intake.large.free.available_permits(), FRAME_BYTES_MAX >> 10);
+        assert_eq!(limits.large.free.available_permits(), FRAME_BYTES_MAX >> 10);
     }
 
     #[tokio::test]
     async fn the_first_bytes_decide_how_long_a_frame_may_be() {
-        let intake = Arc::new(RequestLimits::default().limited(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX));
+        let limits = Arc::new(RequestLimits::default().limited(|first| if first == [0, 7] { 10 } else { 3 }, i32::MAX));
         for (frame, is_read) in [(&b"\0\x0734567891"[..], true), (b"\0\x01345", false), (b"\0\x013", true), (b"", true)]
         {
-            let (mut peer, read) = peer(&intake);
+            let (mut peer, read) = peer(&limits);
             peer.write_u32(frame.len() as u32).await.unwrap();
             peer.write_all(frame).await.unwrap();
             assert_eq!(read.await.unwrap().is_ok_and(|read| read.unwrap() == frame), is_read, "{frame:?}");

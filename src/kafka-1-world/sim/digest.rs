@@ -11,7 +11,7 @@ use crate::BytesList;
 pub(super) struct Digest(AtomicU64);
 
 impl Digest {
-    /// Mixes one happening in: what, on which machine, and the rest of what tells it from others.
+    /// Mixes in one event: its kind, its machine, and the words that distinguish it from others.
     pub(super) fn record<const N: usize>(&self, kind: Kind, machine: MachineId, words: [u64; N]) {
         let mut state = fold(self.value(), u64::from(machine.0) << 32 | kind as u64);
         for word in words {
@@ -26,7 +26,7 @@ impl Digest {
     }
 }
 
-/// What happened.
+/// The kind of an event in the digest.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     ProcessStarted = 1,
@@ -53,10 +53,10 @@ pub(super) enum Kind {
     IoReady,
 }
 
-/// Stands for the bytes of a frame, a write or a name. Most are short: a hash that is faster over many bytes has more code, and
-/// that is what costs (see docs/performance.md, "What a run costs").
+/// Hashes a frame, a write or a name. Most are short, so small code matters more than throughput (see
+/// docs/performance.md, "What a run costs").
 ///
-/// This is the hash of rustc-hash 2 for machines of 64 bits. The crate has another one for 32 bits, and a run must have the
+/// This is the 64-bit hash of rustc-hash 2. That crate hashes differently on 32-bit targets, but a run must have the
 /// same digest everywhere.
 #[inline(never)]
 pub(super) fn fingerprint(bytes: &[u8]) -> u64 {
@@ -82,9 +82,9 @@ pub(super) fn fingerprint(bytes: &[u8]) -> u64 {
     (mix(a, b) ^ len as u64).wrapping_mul(0xf135_7aea_2e62_a9c5).rotate_left(26)
 }
 
-/// Stands for bytes in pieces, and for where they are cut.
-pub(super) fn fingerprint_of(chain: &BytesList) -> u64 {
-    chain.rest().iter().fold(fingerprint(chain.front()), |state, piece| fold(state, fingerprint(piece)))
+/// Hashes the bytes of a list and its piece boundaries.
+pub(super) fn fingerprint_of(list: &BytesList) -> u64 {
+    list.rest().iter().fold(fingerprint(list.front()), |state, piece| fold(state, fingerprint(piece)))
 }
 
 /// The multiply-fold step of wyhash, with two secret words of xxh3.

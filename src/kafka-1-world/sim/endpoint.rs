@@ -24,6 +24,7 @@ impl SimEndpoint {
     }
 
     /// See [`Endpoint::send`](super::super::Endpoint::send).
+    #[inline]
     pub fn send(&mut self, conn: ConnId, frame: BytesList) {
         self.core.network.borrow_mut().send(self.machine, conn, frame);
     }
@@ -43,7 +44,8 @@ impl SimEndpoint {
         poll_fn(move |_| self.poll_next(deadline))
     }
 
-    /// As [`SimEndpoint::next`]; a task that must wait is polled again when there is something to see.
+    /// Polls for [`SimEndpoint::next`]. The scheduler polls a waiting task again at its next event or deadline.
+    #[inline]
     pub fn poll_next(&mut self, deadline: Option<Time>) -> Poll<Option<Event>> {
         self.core.network.borrow_mut().poll_next(self.machine, self.incarnation, deadline)
     }

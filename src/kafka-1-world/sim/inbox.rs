@@ -1,4 +1,4 @@
-//! What is on its way to one receiver, by time of arrival.
+//! The queue of values in flight to one receiver, ordered by arrival time.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ pub(super) struct Due<T> {
 
 /// The queue of one receiving task. Senders push into it directly, with the time of arrival.
 pub(super) struct Inbox<T> {
-    /// By time of arrival, then in the order of pushing. What is pushed nearly always arrives last, or before a few.
+    /// Ordered by arrival time, then by push order. A new value nearly always belongs at or near the back.
     queue: VecDeque<Due<T>>,
     receiver: Task,
     is_waiting: bool,
@@ -41,7 +41,7 @@ impl<T> Inbox<T> {
         self.queue.insert(place, due);
     }
 
-    /// The receiver runs: until it waits again, a push need not wake it.
+    /// Marks the receiver as running, so that pushes do not wake it until it waits again.
     pub(super) fn wake(&mut self) {
         self.is_waiting = false;
     }
@@ -62,7 +62,7 @@ impl<T> Inbox<T> {
         self.wait_until(Time::earliest([arrival, deadline]), scheduler);
     }
 
-    /// Arranges for the receiver to be woken at `until`, or by what is pushed from now on.
+    /// Arranges for the receiver to be woken at `until`, or by a value that is pushed later.
     pub(super) fn wait_until(&mut self, until: Option<Time>, scheduler: &mut Scheduler) {
         self.is_waiting = true;
         if let Some(at) = until {
@@ -70,7 +70,7 @@ impl<T> Inbox<T> {
         }
     }
 
-    /// Takes out what `chosen` chooses, in order of arrival.
+    /// Removes and returns the values that `chosen` selects, in order of arrival.
     pub(super) fn extract(&mut self, mut chosen: impl FnMut(&Due<T>) -> bool) -> Vec<Due<T>> {
         let (extracted, kept): (VecDeque<_>, _) =
             std::mem::take(&mut self.queue).into_iter().partition(|due| chosen(due));

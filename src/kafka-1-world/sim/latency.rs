@@ -54,7 +54,7 @@ fn nanos(duration: Duration) -> u64 {
 #[derive(Clone, Copy)]
 pub(super) struct Uniform {
     min: u64,
-    /// How many values there are.
+    /// The number of possible values.
     span: u64,
 }
 

@@ -1,4 +1,4 @@
-//! One directed link: when what is sent on it arrives, and what it holds back while it is cut.
+//! One directed link. It computes arrival times, and holds packets back while it is blocked.
 
 use std::time::Duration;
 
@@ -7,15 +7,14 @@ use super::model::{LinkConditions, LinkModel, Ppm};
 use super::net::Packet;
 use crate::{ConnId, Event, Rng, Time, streams};
 
-/// How long a sender waits before it sends again what a cut link or a dead machine swallowed: Linux's smallest
-/// retransmission timeout. There its exponential back-off is not modelled: a scenario that heals a link wants traffic
-/// soon. A lossy link has it.
+/// The delay before resending a packet that a blocked link or a dead machine lost: Linux's minimum retransmission
+/// timeout. Only lossy links back off exponentially, because a scenario that heals a link expects traffic soon.
 pub(super) const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 /// Linux's longest retransmission timeout (`TCP_RTO_MAX`).
 const RETRANSMISSION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
-/// Linux's `tcp_retries2`. There the connection would be given up; here the segment gets through.
+/// Linux's `tcp_retries2`. Linux would then abort the connection, but here the segment gets through.
 const RETRANSMISSIONS_MAX: u32 = 15;
-/// What fits into one segment on Ethernet, and the headers of IP and TCP on it.
+/// The payload of one Ethernet segment, and the size of its IP and TCP headers.
 const SEGMENT_BYTES: usize = 1_460;
 const HEADER_BYTES: usize = 40;
 
@@ -31,18 +30,17 @@ pub(super) struct Link {
     rng: Rng,
     draw: Draw,
     model: LinkModel,
-    /// What makes it more than a latency; none on most links.
+    /// Delay, jitter, a bandwidth limit or loss. Most links have none.
     impairment: Option<Box<Impairment>>,
-    /// How often it became impaired: each time with streams of its own.
+    /// The number of times the link became impaired. Each episode has its own random streams.
     episodes: u32,
     pub(super) is_blocked: bool,
-    /// In order of sending per connection.
+    /// Held packets, in sending order per connection.
     pub(super) held: Vec<Held>,
 }
 
 impl Link {
-    /// `names` are those of the sending and the receiving machine; with `seed` they name its streams, so that other
-    /// machines and other links never move them.
+    /// The link's random streams depend only on `seed` and the `names` of sender and receiver, not on other links.
     pub(super) fn new(seed: u64, names: [&str; 2], model: LinkModel) -> Link {
         let mut link = Link {
             rng: streams::fork(seed, &["link", names[0], names[1]]),
@@ -57,7 +55,7 @@ impl Link {
         link
     }
 
-    /// What is sent from now on meets these conditions, apart from what the link is like anyway.
+    /// Applies `conditions`, on top of the link's model, to packets sent from now on.
     pub(super) fn set_conditions(&mut self, seed: u64, names: [&str; 2], conditions: LinkConditions) {
         let LinkModel { latency: _, jitter, bandwidth, loss, forgets_idle: _ } = self.model;
         let conditions = conditions.and(LinkConditions { delay: Duration::ZERO, jitter, bandwidth, loss });
@@ -75,19 +73,19 @@ impl Link {
         impairment.conditions = conditions;
     }
 
-    /// Whether a connection is forgotten on this way that has been silent since then.
+    /// Whether the link has dropped a connection that has been idle since `silent_since`.
     pub(super) fn has_forgotten(&self, silent_since: Time, now: Time) -> bool {
         self.model.forgets_idle.is_some_and(|limit| now.since(silent_since) > limit)
     }
 
-    /// Keeps a packet until the link is whole again.
+    /// Holds a packet until the link is unblocked.
     #[cold]
     pub(super) fn hold(&mut self, packet: Held) {
         assert!(self.is_blocked);
         self.held.push(packet);
     }
 
-    /// When a packet arrives that is sent `now`, `lateness` later than it would.
+    /// The arrival time of a packet sent `now`, with an extra delay of `lateness`.
     pub(super) fn arrival(&mut self, now: Time, packet: &Packet, lateness: Duration) -> Time {
         let at = self.arrival_of(now, || payload_bytes(packet));
         if lateness.is_zero() { at } else { at + lateness }
@@ -103,7 +101,7 @@ impl Link {
     }
 }
 
-/// When messages arrive on a directed link, for somebody who carries real ones.
+/// The timing model of a directed link, for a caller that carries real messages.
 pub struct LinkTiming {
     seed: u64,
     names: [String; 2],
@@ -111,17 +109,18 @@ pub struct LinkTiming {
 }
 
 impl LinkTiming {
-    /// `names`: of the sending and the receiving machine.
+    /// `names` are those of the sending and the receiving machine.
     pub fn new(seed: u64, names: [String; 2], model: LinkModel) -> LinkTiming {
         let link = Link::new(seed, [&names[0], &names[1]], model);
         LinkTiming { seed, names, link }
     }
 
-    /// What is sent from now on meets these conditions, in addition to what the link is always like.
+    /// Applies `conditions`, on top of the link's model, to messages sent from now on.
     pub fn set_conditions(&mut self, conditions: LinkConditions) {
         self.link.set_conditions(self.seed, [&self.names[0], &self.names[1]], conditions);
     }
 
+    /// Draws the arrival time of a message of `bytes` bytes that is sent `now`.
     pub fn arrival(&mut self, now: Time, bytes: usize) -> Time {
         self.link.arrival_of(now, || bytes)
     }
@@ -130,7 +129,7 @@ impl LinkTiming {
 /// A link's state beyond its latency.
 struct Impairment {
     conditions: LinkConditions,
-    /// When the sender's queue is empty.
+    /// The time at which the sender's queue drains.
     free_at: Time,
     jitter_rng: Rng,
     loss_rng: Rng,
@@ -150,7 +149,7 @@ impl Impairment {
             at += Duration::from_nanos(Uniform::new(Duration::ZERO, jitter).draw(&mut self.jitter_rng));
         }
         if loss != Ppm(0) {
-            // The segments of a packet are sent together: it is whole when the last of them has got through.
+            // The segments of a packet are sent together, so the slowest one determines its arrival.
             at += (0..segments).map(|_| retransmission(loss, &mut self.loss_rng)).max().unwrap_or_default();
         }
         at
@@ -163,17 +162,17 @@ fn payload_bytes(packet: &Packet) -> usize {
         Packet::Event(
             Event::Accepted(_) | Event::Connected(_) | Event::Closed(_) | Event::IoReady | Event::Terminate,
         )
-        | Packet::Knock => 0,
+        | Packet::Probe => 0,
     }
 }
 
-/// How long `bytes` take at `bandwidth` bytes per second.
+/// The time needed to send `bytes` at `bandwidth` bytes per second.
 pub(super) fn transmission(bytes: usize, bandwidth: u64) -> Duration {
     let nanos = bytes as u128 * 1_000_000_000 / u128::from(bandwidth.max(1));
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// How much later a segment gets through that is lost with this probability each time, with TCP's doubling timeouts.
+/// Draws the delay of a segment whose every attempt is lost with probability `loss`. The timeout doubles, as in TCP.
 fn retransmission(loss: Ppm, rng: &mut Rng) -> Duration {
     let (mut late, mut timeout) = (Duration::ZERO, RETRANSMISSION_TIMEOUT);
     for _ in 0..RETRANSMISSIONS_MAX {

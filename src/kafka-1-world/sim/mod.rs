@@ -1,11 +1,10 @@
 //! The simulated world: time, network, disk and randomness as a function of one seed.
 //!
-//! A run is one loop on one thread (`scheduler` has the order in which processes continue). The laboratory turns the world through
-//! [`Simulation`]; processes see it through `World` and `Endpoint` only. Programs of others, whose code reads clocks and
-//! draws numbers as it likes, run on madsim, which answers them (`programs`).
+//! A run is one loop on one thread, in the order that `scheduler` decides. The supervisor controls the world through
+//! [`Simulation`]. Processes see it only through `World` and `Endpoint`. Third-party programs read clocks and random
+//! numbers directly, so they run on madsim, which intercepts those calls (`programs`).
 //!
-//! Equal seeds give equal runs, whatever else the host's process does. Draws are taken from streams named by their use
-//! (a link, a process).
+//! Equal seeds give equal runs, whatever else the host process does. Each link and process has its own random streams.
 
 mod digest;
 pub(super) mod disk;
@@ -56,10 +55,10 @@ pub use self::tap::{Hit, RuleId, Tap as MessageTap};
 use self::wall_clock::WallClock;
 use super::{Endpoint, Rng, Time, World, streams};
 
-/// The name under which the supervisor draws, as a machine does under its own.
+/// The name that takes the place of a machine name in the supervisor's random streams.
 const SUPERVISOR: &str = "lab";
 
-/// What all handles to one simulated world share.
+/// The state that all handles to one simulated world share.
 struct Core {
     seed: u64,
     clock: Clock,
@@ -95,11 +94,13 @@ pub struct SimWorld {
 }
 
 impl SimWorld {
+    #[inline]
     pub fn now(&self) -> Time {
         self.core.clock.now()
     }
 
-    /// What this machine's wall clock shows; it may be wrong.
+    /// Reads this machine's wall clock, which may be wrong.
+    #[inline]
     pub fn wall_clock_ms(&self) -> i64 {
         self.wall_clock.read_ms(self.now())
     }
@@ -108,7 +109,7 @@ impl SimWorld {
         self.core.rng(&self.machine, self.incarnation, stream)
     }
 
-    /// How many calls came before.
+    /// Counts this call and returns the number of earlier ones.
     pub fn fresh_streams(&self) -> u64 {
         self.fresh_streams.fetch_add(1, Ordering::Relaxed)
     }
@@ -118,49 +119,49 @@ impl SimWorld {
     }
 }
 
-/// What the lab turns: machines, links and time of one simulated world. Cheap to clone. Machines are named as they
-/// were added; an unknown name is a panic.
+/// The supervisor's handle to the machines, links and time of one simulated world. It is cheap to clone. Methods panic
+/// if they are given the name of a machine that was never added.
 #[derive(Clone)]
 pub struct Simulation {
     core: Rc<Core>,
     tasks: Rc<Tasks>,
 }
 
-/// A process's whole life on its machine, from boot to exit. All that it may wait for is its endpoint and the clock.
+/// A process from boot to exit. It may wait only for its endpoint and the clock.
 pub type ProcessFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 type Boot = Rc<dyn Fn(World, Endpoint) -> ProcessFuture>;
 
-/// What runs in a simulated world.
+/// The tasks of a simulated world.
 struct Tasks {
-    /// Who is running.
+    /// The running task.
     current: Cell<Task>,
-    /// By machine.
+    /// Indexed by machine.
     programs: RefCell<Vec<Program>>,
-    /// Where programs of others run beside ours.
+    /// The link to madsim, if third-party programs run in this world.
     #[cfg(feature = "programs")]
-    beside: RefCell<Option<programs::Beside>>,
+    bridge: RefCell<Option<programs::MadsimBridge>>,
 }
 
 struct Program {
     boot: Boot,
-    /// None while it is being polled, too.
+    /// `None` if no process runs, and also while it is being polled.
     process: Option<ProcessFuture>,
 }
 
-/// Drops every process when the simulation is over, however it ends: they hold handles to it.
-struct EndOfAll(Rc<Tasks>);
+/// Drops every process when the simulation ends or panics. This breaks the reference cycle through their handles.
+struct ProcessGuard(Rc<Tasks>);
 
-impl Drop for EndOfAll {
+impl Drop for ProcessGuard {
     fn drop(&mut self) {
         drop(self.0.programs.take());
     }
 }
 
-/// Set when the supervisor is to continue at once: something has told it to.
-struct Call(AtomicBool);
+/// A flag that the supervisor's waker sets, so that the supervisor is polled next.
+struct WakeFlag(AtomicBool);
 
-impl Wake for Call {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -168,47 +169,47 @@ impl Wake for Call {
 
 // The world as a whole.
 impl Simulation {
-    /// Runs `main` (the supervisor: nemesis and judge) in a fresh simulated world to its end; processes that still run
-    /// are then no more. A panic in any process or in `main` unwinds out of this, and so does waiting for what never comes.
+    /// Runs the supervisor `main` to completion in a new simulated world, then drops all remaining processes. Panics if
+    /// a process or `main` panics, or if all tasks wait forever.
     pub fn block_on<T, F: Future<Output = T>>(seed: u64, config: SimConfig, main: impl FnOnce(Simulation) -> F) -> T {
         let (simulation, _end) = Simulation::new(seed, &config);
         simulation.run(main(simulation.clone()))
     }
 
-    fn new(seed: u64, config: &SimConfig) -> (Simulation, EndOfAll) {
+    fn new(seed: u64, config: &SimConfig) -> (Simulation, ProcessGuard) {
         let tasks = Rc::new(Tasks {
             current: Cell::new(Task::Supervisor),
             programs: RefCell::default(),
             #[cfg(feature = "programs")]
-            beside: RefCell::default(),
+            bridge: RefCell::default(),
         });
-        (Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() }, EndOfAll(tasks))
+        (Simulation { core: Rc::new(Core::new(seed, config)), tasks: tasks.clone() }, ProcessGuard(tasks))
     }
 
-    /// Continues with the task that is due next, until the supervisor has ended.
+    /// Polls the task that is due next, until the supervisor has finished.
     fn run<T>(&self, main: impl Future<Output = T>) -> T {
         let mut main = pin!(main);
-        let call = Arc::new(Call(AtomicBool::new(true)));
-        let waker = Waker::from(call.clone());
+        let woken = Arc::new(WakeFlag(AtomicBool::new(true)));
+        let waker = Waker::from(woken.clone());
         loop {
-            let task = if call.0.load(Ordering::Relaxed) {
+            let task = if woken.0.load(Ordering::Relaxed) {
                 Task::Supervisor
             } else {
                 self.core.network().scheduler.advance().expect("somebody waits for something that comes")
             };
-            if let Poll::Ready(result) = self.step(task, main.as_mut(), &call, &waker) {
+            if let Poll::Ready(result) = self.step(task, main.as_mut(), &woken, &waker) {
                 return result;
             }
         }
     }
 
-    /// Lets whose turn it is run until it waits.
+    /// Runs `task` until it waits.
     #[inline]
-    fn step<T>(&self, task: Task, main: Pin<&mut impl Future<Output = T>>, call: &Call, waker: &Waker) -> Poll<T> {
+    fn step<T>(&self, task: Task, main: Pin<&mut impl Future<Output = T>>, woken: &WakeFlag, waker: &Waker) -> Poll<T> {
         self.tasks.current.set(task);
         match task {
             Task::Supervisor => {
-                call.0.store(false, Ordering::Relaxed);
+                woken.0.store(false, Ordering::Relaxed);
                 return main.poll(&mut Context::from_waker(waker));
             }
             Task::Kernels => self.core.network().run_kernels(),
@@ -217,9 +218,9 @@ impl Simulation {
         Poll::Pending
     }
 
-    /// Lets a machine's process run until it waits.
+    /// Runs a machine's process until it waits.
     fn poll_machine(&self, machine: MachineId) {
-        if !self.core.network().is_going_on(machine) {
+        if !self.core.network().is_runnable(machine) {
             return;
         }
         let process = self.tasks.programs.borrow_mut()[machine.index()].process.take();
@@ -245,7 +246,7 @@ impl Simulation {
         .await;
     }
 
-    /// Has the running task polled again at `deadline`, or before.
+    /// Schedules the running task to be polled again no later than `deadline`.
     pub fn wake_by(&self, deadline: Time) {
         self.core.network().scheduler.arm(self.tasks.current.get(), deadline);
     }
@@ -286,11 +287,11 @@ impl Simulation {
 
     fn forget_process(&self, machine: MachineId) {
         let process = self.tasks.programs.borrow_mut()[machine.index()].process.take();
-        // Whatever it holds goes when nothing is borrowed any more.
+        // The process is dropped after the borrow has ended, because its destructors may use the simulation.
         drop(process);
     }
 
-    /// The process is running (paused counts as running).
+    /// Whether the process is running. A paused process counts as running.
     pub fn is_running(&self, name: &str) -> bool {
         let network = self.core.network();
         network.machine(network.find(name)).is_running
@@ -308,8 +309,7 @@ impl Simulation {
         self.power_off_choosing(name, &mut |pending| vec![false; pending.changes.len()]);
     }
 
-    /// As [`Simulation::power_off`], but of what was not synced some may have reached the medium: what does is drawn
-    /// from a stream of the machine's.
+    /// Like [`Simulation::power_off`], but some unsynced changes survive, drawn from the machine's random stream.
     pub fn power_off_leaving(&self, name: &str, survivors: Survivors) {
         let mut rng = {
             let network = self.core.network();
@@ -319,7 +319,7 @@ impl Simulation {
         self.power_off_choosing(name, &mut |pending| survivors.choose(pending, &mut rng));
     }
 
-    /// As [`Simulation::power_off`], but `choose` says what survives of the pending changes.
+    /// Like [`Simulation::power_off`], but `choose` decides which unsynced changes survive.
     pub fn power_off_choosing(&self, name: &str, choose: &mut Chooser<'_>) {
         let machine = self.find(name);
         {
@@ -355,13 +355,13 @@ impl Simulation {
         network.terminate(machine);
     }
 
-    /// Where others find a machine. Its name, which always leads to it, unless the simulation has addresses.
+    /// The machine's address if the simulation has addresses, otherwise its name. The name always resolves.
     pub fn address_of(&self, name: &str) -> String {
         let network = self.core.network();
         network.address_of(network.find(name))
     }
 
-    /// Gives a machine another address. Nobody responds at the last one any more; what is connected stays so.
+    /// Gives a machine a new address. The old one stops responding, but established connections stay open.
     pub fn change_address(&self, name: &str) {
         let mut network = self.core.network();
         let machine = network.find(name);
@@ -375,7 +375,7 @@ impl Simulation {
         network.restore_addresses(machine);
     }
 
-    /// Reads a machine's disk, as its page cache holds it, from outside, for the omniscient observer. Read-only.
+    /// A read-only view of a machine's page cache, for the observer.
     pub fn disk(&self, name: &str) -> SimDisk {
         let network = self.core.network();
         SimDisk { disk: network.machine(network.find(name)).disk.clone(), incarnation: None }
@@ -420,7 +420,7 @@ impl Simulation {
         network.unblock(from, to);
     }
 
-    /// What faults add to the directed link, for what is sent on it from now on; it replaces what was set before.
+    /// Replaces the conditions that faults add to the directed link. They apply to packets sent from now on.
     pub fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
         let mut network = self.core.network();
         let (from, to) = (network.find(from), network.find(to));
@@ -433,9 +433,9 @@ impl Simulation {
     }
 }
 
-// Messages. All of it panics unless the simulation has a [`FrameReader`].
+// Message rules. These methods panic unless the simulation has a `FrameReader`.
 impl Simulation {
-    /// From now on the rule does what it says to the messages that it names. Of several that fit, the oldest does.
+    /// Applies the rule to matching messages from now on. If several rules match, the oldest wins.
     pub fn add_rule(&self, rule: MessageRule) -> RuleId {
         self.tap(|tap| tap.add(rule))
     }
@@ -445,12 +445,12 @@ impl Simulation {
         self.tap(|tap| tap.remove(id));
     }
 
-    /// What rules did since the last call.
+    /// Takes the hits of all rules since the last call.
     pub fn take_hits(&self) -> Vec<Hit> {
         self.tap(tap::Tap::take_hits)
     }
 
-    /// Has `notify` called at every hit, while the network is locked: it may wake a task, no more.
+    /// Calls `notify` at every hit. The network is borrowed during the call, so `notify` may only wake a task.
     pub fn on_hit(&self, notify: impl Fn() + 'static) {
         self.tap(|tap| tap.on_hit(Rc::new(notify)));
     }
@@ -462,7 +462,7 @@ impl Simulation {
 
 // Processes and wall clocks.
 impl Simulation {
-    /// What faults add to the load of the machine's processes; it replaces what was set before.
+    /// Replaces the load that faults add to the machine's processes.
     pub fn set_load(&self, name: &str, load: Load) {
         let mut network = self.core.network();
         let machine = network.find(name);
@@ -474,12 +474,12 @@ impl Simulation {
         self.wall_clock(name).step(by_ns);
     }
 
-    /// Makes the machine's wall clock gain so much more, or lose; what it has gained stays.
+    /// Adds `ppm` to the drift of the machine's wall clock. The error accumulated so far remains.
     pub fn add_clock_drift(&self, name: &str, ppm: i64) {
         self.wall_clock(name).add_drift(ppm, self.now());
     }
 
-    /// Stops the machine's wall clock. After as many thaws it jumps to where it would be.
+    /// Stops the machine's wall clock. Once every freeze has been thawed, the clock jumps to where it would have been.
     pub fn freeze_clock(&self, name: &str) {
         self.wall_clock(name).freeze(self.now());
     }

@@ -1,5 +1,4 @@
-//! The parameters of a simulated world as plain data: what its links, its machines and its frames are like. What a
-//! scenario sets, the supervisor hands over in a [`SimConfig`]; nothing here acts.
+//! The parameters of a simulated world as plain data. The supervisor builds a [`SimConfig`] from the scenario.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +16,7 @@ impl Ppm {
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// The share of what either of two independent causes hits.
+    /// The probability that at least one of two independent events occurs.
     pub(super) fn either(self, other: Ppm) -> Ppm {
         let (one, a, b) = (u64::from(Ppm::ONE.0), u64::from(self.0), u64::from(other.0));
         Ppm((one - (one - a) * (one - b) / one) as u32)
@@ -32,7 +31,7 @@ pub enum Latency {
         min: Duration,
         max: Duration,
     },
-    /// `min` is the way itself; what is added to it is exponential, so that the mean of both together is `mean`.
+    /// A fixed `min` plus an exponential delay, with an overall mean of `mean`.
     Exponential {
         min: Duration,
         mean: Duration,
@@ -46,7 +45,7 @@ pub enum Latency {
 }
 
 impl Latency {
-    /// No packet is faster.
+    /// The smallest possible latency.
     pub fn least(self) -> Duration {
         match self {
             Latency::Fixed(min) | Latency::Uniform { min, .. } | Latency::Exponential { min, .. } => min,
@@ -55,18 +54,18 @@ impl Latency {
     }
 }
 
-/// What one directed link is like when nothing is wrong with it.
+/// The properties of a healthy directed link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LinkModel {
     pub latency: Latency,
-    /// Up to so much more per packet, uniform; zero: none.
+    /// The upper bound of a uniform extra delay per packet.
     pub jitter: Duration,
     /// Bytes per second, first come first served; `None`: unlimited.
     pub bandwidth: Option<u64>,
     /// Share of segments that the sender must retransmit.
     pub loss: Ppm,
-    /// A firewall or load balancer on the way forgets a connection that has been silent for so long, and tells nobody: what is
-    /// sent on it vanishes. `None`: never.
+    /// A firewall or load balancer silently drops a connection that is idle for this long. Later packets on it vanish.
+    /// `None`: never.
     pub forgets_idle: Option<Duration>,
 }
 
@@ -78,7 +77,7 @@ impl Default for LinkModel {
     }
 }
 
-/// What faults add to a directed link, all of them together.
+/// The combined effect of all faults on a directed link.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct LinkConditions {
     pub delay: Duration,
@@ -89,7 +88,7 @@ pub struct LinkConditions {
 }
 
 impl LinkConditions {
-    /// Both at once.
+    /// Combines the effects of both.
     pub fn and(self, other: LinkConditions) -> LinkConditions {
         LinkConditions {
             delay: self.delay + other.delay,
@@ -100,7 +99,7 @@ impl LinkConditions {
     }
 }
 
-/// What slows a process down.
+/// The load that slows a process down.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Load {
     /// Simulated time that handling one event, or one expired deadline, takes. Zero: none.
@@ -110,7 +109,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Both at once.
+    /// Combines the effects of both.
     pub fn and(self, other: Load) -> Load {
         Load {
             event_cost: self.event_cost + other.event_cost,
@@ -119,12 +118,12 @@ impl Load {
     }
 }
 
-/// What one machine is like when nothing is wrong with it.
+/// The properties of a healthy machine.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct MachineModel {
-    /// How far its wall clock is ahead of true time when the simulation begins, in nanoseconds.
+    /// The initial lead of its wall clock over true time, in nanoseconds.
     pub clock_offset_ns: i64,
-    /// How much faster than true time its wall clock runs, in parts per million.
+    /// The rate at which its wall clock gains on true time, in parts per million.
     pub clock_drift_ppm: i64,
     pub load: Load,
 }
@@ -138,42 +137,42 @@ pub struct SimConfig {
     pub links: BTreeMap<(String, String), LinkModel>,
     /// Machines by name; the others are as the default.
     pub machines: BTreeMap<String, MachineModel>,
-    /// How to tell frames apart, for [`MessageRule`]s. `None`: they cannot be used, and cost nothing.
+    /// The parser that [`MessageRule`]s need. With `None`, rules cannot be used and cost nothing.
     pub frame_reader: Option<FrameReader>,
     /// Machines that listen have addresses apart from their names, and these can change.
     pub has_addresses: bool,
 }
 
-/// Which way a message goes. The side that opened the connection sends requests.
+/// The direction of a message. The side that opened the connection sends requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Direction {
     Request,
     Response,
 }
 
-/// How to read the first bytes of a frame. The world knows nothing of what travels through it; who installs this does.
+/// Parsers for frame headers. The caller supplies them, because this crate does not know the protocol.
 #[derive(Clone, Copy, Debug)]
 pub struct FrameReader {
-    /// A request's kind, and the number by which its response can be told.
+    /// Returns a request's kind (API key) and correlation id.
     pub request: fn(&[u8]) -> Option<(i16, i32)>,
-    /// The number of the request that a response answers.
+    /// Returns a response's correlation id.
     pub response: fn(&[u8]) -> Option<i32>,
 }
 
-/// What is done to a message.
+/// The effect of a rule on a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MessageEffect {
-    /// It arrives so much later, and what follows it on its connection not before it.
+    /// The message arrives this much later, and also holds up later messages on its connection.
     Delay(Duration),
-    /// It never arrives. Over TCP that is a connection that ends: the receiver sees it closed in the message's place,
-    /// the sender when the reset is back.
+    /// The message never arrives, which in TCP means that the connection ends. The receiver sees it close instead of
+    /// the message, and the sender when the reset returns.
     Drop,
 }
 
-/// Does something to every message of one kind, or to the next ones.
+/// Delays or drops messages of one kind.
 #[derive(Clone, Debug)]
 pub struct MessageRule {
-    /// The request's kind, as [`FrameReader::request`] tells it; of a response, that of its request.
+    /// The request kind that [`FrameReader::request`] returns. A response has the kind of its request.
     pub kind: i16,
     pub direction: Direction,
     /// Machines that send it; `None`: any.
@@ -181,6 +180,6 @@ pub struct MessageRule {
     /// Machines that it is sent to; `None`: any.
     pub to: Option<Vec<String>>,
     pub effect: MessageEffect,
-    /// How many; `None`: all until the rule is removed.
+    /// The number of messages to affect. `None`: all, until the rule is removed.
     pub count: Option<u32>,
 }

@@ -1,23 +1,22 @@
 //! The simulated network: TCP connections that carry whole frames between machines.
 //!
-//! A sender computes when its frame arrives and puts it straight into the receiver's inbox; there is no task and no
-//! channel per frame or connection. What a machine's kernel does without its process (accept, refuse, reset) is done
-//! by one task for all machines, fed by *knocks*: packets that reach an end that is not open.
+//! A sender computes the arrival time of its frame and puts it straight into the receiver's inbox. There is no task or
+//! channel per frame or connection. One task plays the kernel of all machines: it accepts, refuses and resets
+//! connections in response to *probes*, which are packets that reach an end that is not open.
 //!
-//! The rules, after TCP:
-//! - The frames of one direction of a connection stay in order; latency is drawn per frame from the link's stream.
-//! - A packet that would arrive while its link is blocked is held, and sent again [`RETRANSMISSION_TIMEOUT`] after
-//!   the link heals.
-//! - A process that exits or is killed has its connections closed by its machine, after the frames already sent.
-//! - A machine that loses power says nothing. Frames to it vanish, frames that it already put on the wire arrive. Its
-//!   connections are half-open: once it is up again, whatever is sent or retransmitted on them is answered by a reset.
-//! - Connecting to a machine whose process does not run or does not listen is refused after a round trip; to a machine
-//!   without power it stays outstanding, and is retried when the power is back.
-//! - A connection closed by its opener before it is established is abandoned, with what was sent on it.
-//! - A name always leads to its machine. An address that the machine has lost leads nowhere: nobody responds there.
-//! - A link may forget connections that are idle: what is sent on them from then on vanishes, and neither end notices.
-//! - A message that a rule drops ends its connection: its receiver sees it closed where the message would have come, its
-//!   sender a way back later.
+//! The rules follow TCP:
+//! - The frames of one direction of a connection stay in order. Each frame draws its latency from the link's stream.
+//! - A packet that would arrive while its link is blocked is resent [`RETRANSMISSION_TIMEOUT`] after the link heals.
+//! - When a process exits or is killed, its machine closes its connections, after the frames already sent.
+//! - A machine that loses power goes silent. Frames to it vanish, but frames that it already sent arrive. Its
+//!   connections are half-open: once it is up again, it resets them when a packet arrives.
+//! - A connection to a machine whose process is down or does not listen is refused after a round trip. A connection to
+//!   a machine without power stays outstanding, and is retried when the power is back.
+//! - If the opener closes a connection before it is established, the frames sent on it are discarded.
+//! - A name always resolves to its machine. An address that the machine has lost does not respond.
+//! - A link may drop idle connections. Later packets on them vanish, and neither end notices.
+//! - A message that a rule drops ends its connection. The receiver sees it close when the message would have arrived,
+//!   and the sender one latency later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -50,12 +49,12 @@ impl MachineId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Incarnation(pub(super) u64);
 
-/// Why a process stopped.
+/// The reason a process stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stop {
     /// Exited or killed: the kernel closes its connections.
     Process,
-    /// Nobody is left to close anything.
+    /// The machine lost power, so its connections stay half-open.
     PowerLoss,
 }
 
@@ -65,15 +64,15 @@ pub(super) struct Machine {
     pub(super) incarnation: Incarnation,
     pub(super) has_power: bool,
     pub(super) is_running: bool,
-    /// Its process does not continue, whatever comes.
+    /// The process is not polled, even if events arrive.
     is_paused: bool,
     listens: bool,
-    /// How many addresses it had before this one.
+    /// The number of times its address has changed.
     moves: u32,
     inbox: Inbox<Event>,
     model: MachineModel,
     pub(super) wall_clock: Rc<WallClock>,
-    /// What slows its process down; none on most machines.
+    /// Set only while the process is slowed down.
     pace: Option<Box<Pace>>,
     /// The ends that its process holds.
     open: BTreeSet<ConnId>,
@@ -85,7 +84,7 @@ pub(super) struct Machine {
 struct End {
     machine: MachineId,
     state: EndState,
-    /// When the last packet sent to this end arrives: later ones must not overtake it.
+    /// The arrival time of the last packet sent to this end. Later packets must not overtake it.
     last_arrival: Time,
 }
 
@@ -96,13 +95,13 @@ enum EndState {
     /// The opener's end, until it learns the response.
     Opening,
     Open,
-    /// Closed here. `has_told`: the peer was or is being told; if not, it learns when it next sends something.
+    /// This end is closed. Unless `peer_notified`, the peer finds out when it next sends something.
     Gone {
-        has_told: bool,
+        peer_notified: bool,
     },
 }
 
-/// Where a connection attempt goes.
+/// The destination of a connection attempt.
 #[derive(Clone, Copy)]
 enum Route {
     To(MachineId),
@@ -112,12 +111,12 @@ enum Route {
     Unknown,
 }
 
-/// What travels over a link.
+/// A packet on a link.
 pub(super) enum Packet {
     /// For the process.
     Event(Event),
     /// For the kernel: a SYN, or a packet to an end that is gone.
-    Knock,
+    Probe,
 }
 
 pub(super) struct Network {
@@ -136,13 +135,13 @@ pub(super) struct Network {
     ends: Vec<End>,
     /// Frames sent by an opener before it was connected.
     early: BTreeMap<ConnId, Vec<BytesList>>,
-    knocks: Inbox<ConnId>,
-    /// What tells messages apart; none unless the supervisor wants to.
+    probes: Inbox<ConnId>,
+    /// Applies message rules. It exists only if the supervisor installed a frame reader.
     pub(super) tap: Option<Box<Tap>>,
     frames: u64,
 }
 
-/// The address of a machine that has had so many others. Programs of others have 10.0.*.* for themselves.
+/// The address of a machine after `moves` changes. `10.0.*.*` is reserved for third-party programs.
 fn address(id: MachineId, moves: u32) -> String {
     let [.., high, low] = (id.0 + 1).to_be_bytes();
     format!("10.{}.{high}.{low}", moves % 255 + 1)
@@ -152,7 +151,7 @@ fn peer(conn: ConnId) -> ConnId {
     ConnId(conn.0 ^ 1)
 }
 
-/// The connection whose link an event travels over; none for what the machine itself tells its process.
+/// The connection whose link carries an event, or `None` for an event that is local to the machine.
 fn travels_on(event: &Event) -> Option<ConnId> {
     match event {
         Event::Connected(conn) | Event::Frame(conn, _) | Event::Closed(conn) => Some(*conn),
@@ -166,7 +165,7 @@ impl Network {
         let mut network = Network {
             seed,
             config: config.clone(),
-            knocks: Inbox::new(Task::Kernels),
+            probes: Inbox::new(Task::Kernels),
             scheduler: Scheduler::new(clock.clone()),
             tap: config.frame_reader.map(|reader| Box::new(Tap::new(reader))),
             clock,
@@ -179,7 +178,7 @@ impl Network {
             early: BTreeMap::new(),
             frames: 0,
         };
-        // They wait for the first knock.
+        // This makes the kernel task wait for the first probe.
         network.run_kernels();
         network
     }
@@ -240,7 +239,7 @@ impl Network {
         id
     }
 
-    /// Where others find the machine: its address if it has one, else its name.
+    /// The machine's address if it has one, otherwise its name.
     pub(super) fn address_of(&self, id: MachineId) -> String {
         let machine = self.machine(id);
         let address = address(id, machine.moves);
@@ -297,13 +296,13 @@ impl Network {
         self.scheduler.arm(Task::Process(id), now);
         self.digest.record(Kind::ProcessStarted, id, [incarnation.0, now.as_nanos()]);
         for conn in std::mem::take(&mut machine.outstanding) {
-            self.transmit_late(conn, Packet::Knock, RETRANSMISSION_TIMEOUT, now);
+            self.transmit_late(conn, Packet::Probe, RETRANSMISSION_TIMEOUT, now);
         }
         incarnation
     }
 
-    /// Whether the machine's process continues when it is woken.
-    pub(super) fn is_going_on(&self, id: MachineId) -> bool {
+    /// Whether the machine's process is polled when it is woken.
+    pub(super) fn is_runnable(&self, id: MachineId) -> bool {
         let machine = self.machine(id);
         machine.is_running && !machine.is_paused
     }
@@ -314,13 +313,13 @@ impl Network {
         machine.is_paused = machine.is_running;
     }
 
-    /// Whatever came meanwhile is found by the process itself.
+    /// Wakes the process, which then finds the events that arrived during the pause.
     pub(super) fn resume(&mut self, id: MachineId) {
         self.machine_mut(id).is_paused = false;
         self.scheduler.arm(Task::Process(id), self.clock.now());
     }
 
-    /// The running process is no more. No-op if none runs.
+    /// Stops the running process. No-op if none runs.
     pub(super) fn stop(&mut self, id: MachineId, why: Stop) {
         let now = self.clock.now();
         let machine = &mut self.machines[id.index()];
@@ -350,15 +349,15 @@ impl Network {
         for link in &mut self.links[id.index()] {
             link.held.clear();
         }
-        // A farewell may have been among the held, so every closed end answers again when knocked at.
+        // The held packets may have included a FIN, so every closed end must answer the next probe again.
         for end in self.ends.iter_mut().filter(|end| end.machine == id) {
-            if let EndState::Gone { has_told } = &mut end.state {
-                *has_told = false;
+            if let EndState::Gone { peer_notified } = &mut end.state {
+                *peer_notified = false;
             }
         }
     }
 
-    /// The machine's disk continues after a stall.
+    /// Tells the process that its disk is no longer stalled or slow.
     pub(super) fn announce_io_ready(&mut self, id: MachineId) {
         let now = self.clock.now();
         let machine = &mut self.machines[id.index()];
@@ -376,7 +375,7 @@ impl Network {
     }
 }
 
-// What a process does. A process that is no more has no open end, so its calls find nothing to act on.
+// Calls from processes. A dead process has no open ends, so its calls have no effect.
 impl Network {
     fn is_alive(&self, id: MachineId, incarnation: Incarnation) -> bool {
         let machine = self.machine(id);
@@ -390,15 +389,15 @@ impl Network {
         let is_alive = self.is_alive(id, incarnation);
         let (target, acceptor) = match route {
             Route::To(target) if is_alive => (target, EndState::Absent),
-            Route::To(_) | Route::Nowhere | Route::Unknown => (id, EndState::Gone { has_told: true }),
+            Route::To(_) | Route::Nowhere | Route::Unknown => (id, EndState::Gone { peer_notified: true }),
         };
-        let opener = if is_alive { EndState::Opening } else { EndState::Gone { has_told: true } };
+        let opener = if is_alive { EndState::Opening } else { EndState::Gone { peer_notified: true } };
         self.ends.push(End { machine: id, state: opener, last_arrival: now });
         self.ends.push(End { machine: target, state: acceptor, last_arrival: now });
         if is_alive {
             self.machine_mut(id).open.insert(conn);
             match route {
-                Route::To(_) => self.transmit(peer(conn), Packet::Knock, now),
+                Route::To(_) => self.transmit(peer(conn), Packet::Probe, now),
                 Route::Nowhere => {}
                 Route::Unknown => self.machines[id.index()].inbox.push(now, Event::Closed(conn), &mut self.scheduler),
             }
@@ -456,7 +455,7 @@ impl Network {
         let machine = &mut self.machines[id.index()];
         machine.inbox.wake();
         if machine.pace.is_some() {
-            return self.poll_next_at_its_pace(id, deadline, now);
+            return self.poll_next_paced(id, deadline, now);
         }
         loop {
             let inbox = &mut self.machines[id.index()].inbox;
@@ -473,9 +472,9 @@ impl Network {
         }
     }
 
-    /// As [`Network::poll_next`], for a process that is slowed down.
+    /// Like [`Network::poll_next`], for a process that is slowed down.
     #[cold]
-    fn poll_next_at_its_pace(&mut self, id: MachineId, deadline: Option<Time>, now: Time) -> Poll<Option<Event>> {
+    fn poll_next_paced(&mut self, id: MachineId, deadline: Option<Time>, now: Time) -> Poll<Option<Event>> {
         loop {
             let Machine { inbox, pace: Some(pace), .. } = &mut self.machines[id.index()] else {
                 unreachable!("only a process with a pace comes here")
@@ -496,9 +495,9 @@ impl Network {
         }
     }
 
-    /// Takes note of an event that reaches its process; false if the process is not to see it any more.
+    /// Records an event that reaches its process. Returns false if the event is stale and must be dropped.
     fn deliver(&mut self, id: MachineId, event: &Event, now: Time) -> bool {
-        let Event::Frame(conn, frame) = event else { return self.deliver_news(id, event, now) };
+        let Event::Frame(conn, frame) = event else { return self.deliver_control_event(id, event, now) };
         if self.end(*conn).state != EndState::Open {
             return false;
         }
@@ -508,9 +507,9 @@ impl Network {
         true
     }
 
-    /// As [`Network::deliver`], of what is no frame.
+    /// Like [`Network::deliver`], for connection, disk and shutdown events.
     #[cold]
-    fn deliver_news(&mut self, id: MachineId, event: &Event, now: Time) -> bool {
+    fn deliver_control_event(&mut self, id: MachineId, event: &Event, now: Time) -> bool {
         let at = now.as_nanos();
         let from = |network: &Network, conn| u64::from(network.end(peer(conn)).machine.0);
         match event {
@@ -532,7 +531,7 @@ impl Network {
                 if matches!(self.end(*conn).state, EndState::Gone { .. }) {
                     return false;
                 }
-                self.end_mut(*conn).state = EndState::Gone { has_told: true };
+                self.end_mut(*conn).state = EndState::Gone { peer_notified: true };
                 self.forget(*conn);
                 self.machine_mut(id).open.remove(conn);
                 self.digest.record(Kind::Closed, id, [from(self, *conn), at, conn.0]);
@@ -544,7 +543,7 @@ impl Network {
     }
 }
 
-// What kernels and links do.
+// Kernels and links.
 impl Network {
     fn end(&self, conn: ConnId) -> &End {
         &self.ends[conn.0 as usize]
@@ -554,7 +553,7 @@ impl Network {
         &mut self.ends[conn.0 as usize]
     }
 
-    /// What a rule does to a frame that is sent on an open connection.
+    /// Applies the message rules to a frame that is sent on an open connection.
     #[inline(never)]
     fn effect_on(&mut self, conn: ConnId, frame: &[u8], now: Time) -> Option<MessageEffect> {
         let tap = self.tap.as_mut()?;
@@ -568,7 +567,7 @@ impl Network {
         self.machines[self.end(peer(conn)).machine.index()].name.to_string()
     }
 
-    /// Ends a connection in place of what its end `conn` sends.
+    /// Resets a connection instead of delivering the frame that `conn` sends.
     fn reset(&mut self, conn: ConnId, now: Time) {
         let to = peer(conn);
         self.transmit(to, Packet::Event(Event::Closed(to)), now);
@@ -576,7 +575,7 @@ impl Network {
         self.transmit_late(conn, Packet::Event(Event::Closed(conn)), there - now, now);
     }
 
-    /// What is known of a connection apart from the state of its ends.
+    /// Drops a connection's early frames and outstanding requests.
     fn forget(&mut self, conn: ConnId) {
         self.early.remove(&conn);
         if let Some(tap) = &mut self.tap {
@@ -589,7 +588,7 @@ impl Network {
         self.transmit_late(to, packet, Duration::ZERO, now);
     }
 
-    /// As [`Network::transmit`], but the packet arrives `lateness` later than it would.
+    /// Like [`Network::transmit`], with an extra delay of `lateness`.
     fn transmit_late(&mut self, to: ConnId, packet: Packet, lateness: Duration, now: Time) {
         let End { machine: from, last_arrival: last_heard, .. } = *self.end(peer(to));
         let end = &mut self.ends[to.0 as usize];
@@ -614,8 +613,8 @@ impl Network {
             (Packet::Event(event), EndState::Open | EndState::Opening) => {
                 self.machines[machine.index()].inbox.push(at, event, &mut self.scheduler);
             }
-            (Packet::Knock, _) | (Packet::Event(Event::Frame(..)), EndState::Gone { has_told: false }) => {
-                self.knocks.push(at, to, &mut self.scheduler);
+            (Packet::Probe, _) | (Packet::Event(Event::Frame(..)), EndState::Gone { peer_notified: false }) => {
+                self.probes.push(at, to, &mut self.scheduler);
             }
             (Packet::Event(_), EndState::Absent | EndState::Gone { .. }) => {}
         }
@@ -624,26 +623,26 @@ impl Network {
     /// Closes an end and lets its peer know, after the frames already sent.
     fn close_end(&mut self, conn: ConnId, now: Time) {
         assert!(matches!(self.end(conn).state, EndState::Open | EndState::Opening));
-        self.end_mut(conn).state = EndState::Gone { has_told: true };
+        self.end_mut(conn).state = EndState::Gone { peer_notified: true };
         self.forget(conn);
         let to = peer(conn);
         match self.end(to).state {
             EndState::Open | EndState::Opening => self.transmit(to, Packet::Event(Event::Closed(to)), now),
-            // The opener's SYN, still on its way, will find that nobody waits for the response.
+            // The peer is gone, or the SYN is still in flight and will find the opener gone.
             EndState::Absent | EndState::Gone { .. } => {}
         }
     }
 
-    /// The machine forgets an end; nobody tells the peer.
+    /// Drops an end without notifying the peer.
     fn vanish(&mut self, conn: ConnId) {
-        self.end_mut(conn).state = EndState::Gone { has_told: false };
+        self.end_mut(conn).state = EndState::Gone { peer_notified: false };
         self.forget(conn);
     }
 
     /// The kernel of `to`'s machine gets a packet for an end that is not open.
     fn respond(&mut self, to: ConnId, now: Time) {
-        let knocker = peer(to);
-        if matches!(self.end(knocker).state, EndState::Gone { .. }) {
+        let prober = peer(to);
+        if matches!(self.end(prober).state, EndState::Gone { .. }) {
             return;
         }
         let End { machine: id, state, .. } = *self.end(to);
@@ -658,30 +657,30 @@ impl Network {
                 machine.open.insert(to);
                 machine.inbox.push(now, Event::Accepted(to), &mut self.scheduler);
                 self.end_mut(to).state = EndState::Open;
-                self.transmit(knocker, Packet::Event(Event::Connected(knocker)), now);
+                self.transmit(prober, Packet::Event(Event::Connected(prober)), now);
             }
-            EndState::Absent | EndState::Gone { has_told: false } => {
-                self.end_mut(to).state = EndState::Gone { has_told: true };
-                self.transmit(knocker, Packet::Event(Event::Closed(knocker)), now);
+            EndState::Absent | EndState::Gone { peer_notified: false } => {
+                self.end_mut(to).state = EndState::Gone { peer_notified: true };
+                self.transmit(prober, Packet::Event(Event::Closed(prober)), now);
             }
-            EndState::Open | EndState::Opening | EndState::Gone { has_told: true } => {}
+            EndState::Open | EndState::Opening | EndState::Gone { peer_notified: true } => {}
         }
     }
 
-    /// Answers the knocks that have arrived.
+    /// Answers the probes that have arrived.
     pub(super) fn run_kernels(&mut self) {
         let now = self.clock.now();
-        self.knocks.wake();
-        while let Some(to) = self.knocks.pop_due(now) {
+        self.probes.wake();
+        while let Some(to) = self.probes.pop_due(now) {
             self.respond(to, now);
         }
-        self.knocks.wait(None, &mut self.scheduler);
+        self.probes.wait(None, &mut self.scheduler);
     }
 }
 
-// What the nemesis does to links.
+// Link faults.
 impl Network {
-    /// What is in flight on the link is held like what is sent from now on.
+    /// Blocks a link, which holds both the packets in flight and those sent from now on.
     pub(super) fn block(&mut self, from: MachineId, to: MachineId) {
         let now = self.clock.now();
         if std::mem::replace(&mut self.links[from.index()][to.index()].is_blocked, true) {
@@ -693,16 +692,16 @@ impl Network {
         let events = self.machines[to.index()]
             .inbox
             .extract(|due| due.at > now && travels_on(&due.what).is_some_and(is_on_link));
-        let knocks = self.knocks.extract(|due| due.at > now && is_on_link(due.what));
+        let probes = self.probes.extract(|due| due.at > now && is_on_link(due.what));
         let held = &mut self.links[from.index()][to.index()].held;
         held.extend(events.into_iter().filter_map(|due| {
             let to = travels_on(&due.what)?;
             Some(Held { at: due.at, to, packet: Packet::Event(due.what) })
         }));
-        held.extend(knocks.into_iter().map(|due| Held { at: due.at, to: due.what, packet: Packet::Knock }));
+        held.extend(probes.into_iter().map(|due| Held { at: due.at, to: due.what, packet: Packet::Probe }));
     }
 
-    /// What would have arrived meanwhile is retransmitted; the rest arrives as if nothing had happened, but in order.
+    /// Unblocks a link. Overdue packets are retransmitted. The others keep their arrival time, but never overtake.
     pub(super) fn unblock(&mut self, from: MachineId, to: MachineId) {
         let now = self.clock.now();
         let link = &mut self.links[from.index()][to.index()];
@@ -738,7 +737,7 @@ impl Network {
     }
 }
 
-// What the nemesis does to processes and wall clocks.
+// Process and wall-clock faults.
 impl Network {
     pub(super) fn set_load(&mut self, id: MachineId, load: Load) {
         let machine = &mut self.machines[id.index()];
@@ -747,11 +746,11 @@ impl Network {
             Some(pace) if load != Load::default() => pace.load = load,
             Some(_) | None => machine.pace = Pace::of(load),
         }
-        // What it waits for has changed.
+        // The process must recompute when it wakes.
         self.scheduler.arm(Task::Process(id), self.clock.now());
     }
 
-    /// Whatever was done to the machine's wall clock is undone.
+    /// Undoes all faults of the machine's wall clock.
     pub(super) fn reset_clock(&mut self, id: MachineId) {
         let Machine { wall_clock, model, .. } = self.machine(id);
         wall_clock.reset(model.clock_offset_ns, model.clock_drift_ppm);

@@ -1,5 +1,5 @@
-//! The pace of a process that is slowed down: computing that takes time, and connections that are read slowly. Most
-//! processes have none: they handle an event the instant it arrives.
+//! Slows a process down: handling an event takes time, and connections are read at a limited rate. Without a pace, a
+//! process handles an event the instant it arrives.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use crate::{Event, Time};
 
 pub(super) struct Pace {
     pub(super) load: Load,
-    /// When the handling of what came next is done, once it has begun.
+    /// The time at which the event or deadline in progress will have been handled.
     done_at: Option<Time>,
-    /// When what was read last had been read.
+    /// The time at which the last read finished.
     read_until: Time,
 }
 
-/// What a process does next.
+/// The next step of a process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Pull {
-    /// Nothing before this; `None`: before something arrives.
+    /// Wait until this time, or with `None` until something arrives.
     Wait(Option<Time>),
     /// The event that arrived first.
     Event,
@@ -31,13 +31,13 @@ impl Pace {
         (load != Load::default()).then(|| Box::new(Pace { load, done_at: None, read_until: Time::ZERO }))
     }
 
-    /// Another process begins.
+    /// Resets the state for a new process.
     pub(super) fn start_over(&mut self) {
         (self.done_at, self.read_until) = (None, Time::ZERO);
     }
 
-    /// What to do `now`; `next` is what arrived first, or will, and when. The time that handling takes passes before its effects are seen, so that a response leaves
-    /// when it has been computed.
+    /// Decides the next step. `next` is the first event in the inbox, with its arrival time. The handling time passes
+    /// before the process sees the event, so a response leaves only after it has been computed.
     pub(super) fn pull(&mut self, next: Option<(Time, &Event)>, deadline: Option<Time>, now: Time) -> Pull {
         let readable = next.map(|(at, event)| at.max(self.read_until) + self.reading(event));
         let Some(due) = [readable, deadline].into_iter().flatten().min().filter(|due| *due <= now) else {
@@ -60,7 +60,7 @@ impl Pace {
         }
     }
 
-    /// How long it takes to read an event from its connection.
+    /// The time needed to read an event from its connection.
     fn reading(&self, event: &Event) -> Duration {
         match (self.load.drain, event) {
             (Some(drain), Event::Frame(_, bytes)) => transmission(bytes.len() + 4, drain),

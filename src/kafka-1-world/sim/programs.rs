@@ -1,8 +1,7 @@
-//! Programs of others in the simulated world: async code on madsim's tasks and timers, whose connections end in our network
-//! (`faultline-tokio` has their side).
+//! Runs third-party async programs in the simulated world. They use madsim's tasks and timers, and their connections
+//! end in our network (`faultline-tokio` implements their side).
 //!
-//! The loop of a run is then one task among madsim's. It sleeps there until the next event of ours is due, so both have one
-//! time.
+//! The simulation loop is then one madsim task. It sleeps until our next event is due, which keeps both clocks in step.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,74 +24,78 @@ use madsim::time::TimeHandle;
 
 use super::scheduler::Task;
 use super::wall_clock::WALL_CLOCK_EPOCH_MS;
-use super::{Call, Core, SimConfig, SimEndpoint, Simulation};
+use super::{Core, SimConfig, SimEndpoint, Simulation, WakeFlag};
 use crate::{ConnId, Endpoint, Event, HostPort, Time, World};
 
-/// A program's whole life, from a start of its machine on.
+/// One run of a program, from the start of its machine to its exit.
 pub type Life = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Sees the frames of a program, without their lengths, and its end.
+/// Observes a program's frames, without their length prefixes, and its exit.
 pub trait Tap {
     fn sent(&mut self, at: Time, connection: ConnId, frame: &Bytes);
     fn received(&mut self, at: Time, connection: ConnId, frame: &Bytes);
-    /// `is_orderly`: by itself, and not with its machine.
+    /// `is_orderly` is true if the program exited by itself, and false if it was killed.
     fn ended(&mut self, at: Time, is_orderly: bool);
 }
 
-/// Where madsim's time and ours meet.
+/// Converts madsim's time to ours.
 #[derive(Clone)]
 struct Clocks {
-    theirs: TimeHandle,
-    /// Their time when ours began.
+    madsim: TimeHandle,
+    /// The time on madsim's clock when ours began.
     offset: Duration,
 }
 
 impl Clocks {
-    /// Moves their clock to where ours begins, so that everybody reads the same date.
+    /// Advances madsim's clock to our epoch, so that all processes read the same date.
     fn new() -> Clocks {
-        let theirs = TimeHandle::current();
-        let date = theirs.now_time().duration_since(UNIX_EPOCH).expect("it is later");
-        theirs.advance(Duration::from_millis(WALL_CLOCK_EPOCH_MS.unsigned_abs()).saturating_sub(date));
-        Clocks { offset: theirs.elapsed(), theirs }
+        let madsim = TimeHandle::current();
+        let date = madsim.now_time().duration_since(UNIX_EPOCH).expect("it is later");
+        madsim.advance(Duration::from_millis(WALL_CLOCK_EPOCH_MS.unsigned_abs()).saturating_sub(date));
+        Clocks { offset: madsim.elapsed(), madsim }
     }
 
     fn now(&self) -> Time {
-        Time::ZERO + self.theirs.elapsed().saturating_sub(self.offset)
+        Time::ZERO + self.madsim.elapsed().saturating_sub(self.offset)
     }
 }
 
-/// What tells the loop, as a task of madsim's, that there is something new.
+/// The clocks, and the waker of the madsim task that runs the simulation loop.
 #[derive(Clone)]
-pub(super) struct Beside {
+pub(super) struct MadsimBridge {
     clocks: Clocks,
     waker: Rc<RefCell<Option<Waker>>>,
 }
 
 impl Simulation {
-    /// As [`Simulation::block_on`], for worlds with programs ([`Simulation::add_program`]).
+    /// Like [`Simulation::block_on`], for worlds with programs ([`Simulation::add_program`]).
     pub fn block_on_with_programs<T, F: Future<Output = T>>(
         seed: u64,
         config: SimConfig,
         main: impl FnOnce(Simulation) -> F,
     ) -> T {
         Runtime::with_seed_and_config(seed, madsim::Config::default()).block_on(async move {
-            let beside = Beside { clocks: Clocks::new(), waker: Rc::default() };
+            let bridge = MadsimBridge { clocks: Clocks::new(), waker: Rc::default() };
             let (simulation, _end) = Simulation::new(seed, &config);
-            simulation.tasks.beside.replace(Some(beside.clone()));
-            simulation.run_beside(&beside, main(simulation.clone())).await
+            simulation.tasks.bridge.replace(Some(bridge.clone()));
+            simulation.run_on_madsim(&bridge, main(simulation.clone())).await
         })
     }
 
-    async fn run_beside<T>(&self, Beside { clocks, waker: own }: &Beside, main: impl Future<Output = T>) -> T {
+    async fn run_on_madsim<T>(
+        &self,
+        MadsimBridge { clocks, waker: own }: &MadsimBridge,
+        main: impl Future<Output = T>,
+    ) -> T {
         let mut main = pin!(main);
-        let call = Arc::new(Call(AtomicBool::new(true)));
-        let waker = Waker::from(call.clone());
-        let zero = clocks.theirs.now_instant() - clocks.theirs.elapsed() + clocks.offset;
-        let mut alarm = pin!(clocks.theirs.sleep(Duration::ZERO));
+        let woken = Arc::new(WakeFlag(AtomicBool::new(true)));
+        let waker = Waker::from(woken.clone());
+        let zero = clocks.madsim.now_instant() - clocks.madsim.elapsed() + clocks.offset;
+        let mut alarm = pin!(clocks.madsim.sleep(Duration::ZERO));
         poll_fn(|context| {
             own.replace(Some(context.waker().clone()));
             loop {
-                let task = if call.0.load(Ordering::Relaxed) {
+                let task = if woken.0.load(Ordering::Relaxed) {
                     Task::Supervisor
                 } else {
                     let mut network = self.core.network();
@@ -100,7 +103,7 @@ impl Simulation {
                         Some(at) if at <= clocks.now() => network.scheduler.advance().expect("there is a next"),
                         next => {
                             if let Some(at) = next {
-                                // Other than a new one, it may end in less than a millisecond.
+                                // The timer is reset, because madsim rounds a new sleep up to 1 ms.
                                 alarm.as_mut().reset(zero + Duration::from_nanos(at.as_nanos()));
                                 let _ = alarm.as_mut().poll(context);
                             }
@@ -108,7 +111,7 @@ impl Simulation {
                         }
                     }
                 };
-                if let Poll::Ready(result) = self.step(task, main.as_mut(), &call, &waker) {
+                if let Poll::Ready(result) = self.step(task, main.as_mut(), &woken, &waker) {
                     return Poll::Ready(result);
                 }
             }
@@ -125,7 +128,7 @@ impl Simulation {
         life: Arc<dyn Fn(Vec<String>) -> Life + Send + Sync>,
         tap: impl Fn(&World) -> Box<dyn Tap> + 'static,
     ) {
-        let beside = self.tasks.beside.borrow().clone().expect("the simulation is one for programs");
+        let bridge = self.tasks.bridge.borrow().clone().expect("the simulation is one for programs");
         let number = self.tasks.programs.borrow().len() as u8;
         let addresses: Vec<(SocketAddr, HostPort)> = (1..)
             .zip(servers)
@@ -161,7 +164,7 @@ impl Simulation {
             let own = SimEndpoint { core: core.clone(), machine, incarnation };
             let socket = Rc::new(Sockets {
                 core: core.clone(),
-                beside: beside.clone(),
+                bridge: bridge.clone(),
                 addresses: addresses.clone(),
                 endpoint: RefCell::new(own),
                 connections: RefCell::default(),
@@ -184,7 +187,7 @@ impl Simulation {
     }
 }
 
-/// A program between a start and its end. Dropped with its process, whatever ended it.
+/// A running program. It is dropped with its process, however that ends.
 struct Running {
     node: NodeId,
     socket: Rc<Sockets>,
@@ -204,7 +207,7 @@ impl Drop for Running {
 /// The connections of one incarnation of a program.
 struct Sockets {
     core: Rc<Core>,
-    beside: Beside,
+    bridge: MadsimBridge,
     addresses: Vec<(SocketAddr, HostPort)>,
     endpoint: RefCell<SimEndpoint>,
     connections: RefCell<BTreeMap<ConnId, Connection>>,
@@ -214,9 +217,9 @@ struct Sockets {
 
 #[derive(Default)]
 struct Connection {
-    /// With the lengths of frames.
+    /// Unread bytes, including length prefixes.
     received: BytesMut,
-    /// The beginning of a frame.
+    /// Written bytes that do not form a whole frame yet.
     written: BytesMut,
     is_connected: bool,
     is_closed: bool,
@@ -224,11 +227,11 @@ struct Connection {
 }
 
 impl Sockets {
-    /// Does something to our world from a task of madsim's, at its time.
+    /// Calls into our world from a madsim task, after advancing our clock to madsim's.
     fn act<T>(&self, act: impl FnOnce(&mut SimEndpoint, Time) -> T) -> T {
-        self.core.clock.catch_up(self.beside.clocks.now());
+        self.core.clock.catch_up(self.bridge.clocks.now());
         let result = act(&mut self.endpoint.borrow_mut(), self.core.clock.now());
-        self.beside.waker.borrow().as_ref().inspect(|waker| waker.wake_by_ref());
+        self.bridge.waker.borrow().as_ref().inspect(|waker| waker.wake_by_ref());
         result
     }
 
@@ -253,7 +256,7 @@ impl Sockets {
 impl Network for Sockets {
     fn connect(&self, to: SocketAddr) -> u64 {
         let server = self.addresses.iter().find(|(address, _)| *address == to);
-        // An address that nobody has does not resolve.
+        // An unknown address does not resolve.
         let server = server.map_or_else(|| HostPort::new(to.ip().to_string(), to.port()), |(_, server)| server.clone());
         let id = self.act(|endpoint, _| endpoint.connect(&server));
         self.connections.borrow_mut().insert(id, Connection::default());
@@ -312,7 +315,7 @@ impl Network for Sockets {
 
     fn exited(&self) {
         self.has_exited.set(true);
-        // Its machine looks again.
+        // Waking the machine's process lets it see the exit.
         self.act(|endpoint, now| endpoint.core.network().scheduler.arm(Task::Process(endpoint.machine), now));
     }
 }

@@ -1,7 +1,7 @@
-//! Simulated time, and who continues when.
+//! Simulated time and the order in which tasks run.
 //!
-//! A run is one thread, which always continues with the process that is due next. Wake-ups at the same instant are served in
-//! the order in which they were requested, so a change of the code does not reorder them.
+//! A run is one thread, which always polls the task that is due next. Wake-ups at the same instant are served in the
+//! order in which they were requested, so a change of the code does not reorder them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::net::MachineId;
 use crate::Time;
 
-/// The simulated clock. It stands still while somebody runs.
+/// The simulated clock. It stands still while a task runs.
 #[derive(Clone, Default)]
 pub(super) struct Clock(Arc<AtomicU64>);
 
@@ -31,12 +31,12 @@ impl Clock {
     }
 }
 
-/// Who can wait for something.
+/// A task that the scheduler can wake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Task {
-    /// The laboratory's own: nemesis and judge.
+    /// The nemesis and the judge.
     Supervisor,
-    /// What machines do without their processes.
+    /// The kernels of all machines, which accept, refuse and reset connections.
     Kernels,
     Process(MachineId),
 }
@@ -59,10 +59,10 @@ impl Task {
     }
 }
 
-/// Wakes to come: the next of each task. A task that is woken says again until when it waits.
+/// Holds the next wake-up of each task. A woken task must request its next wake-up again.
 pub(super) struct Scheduler {
     clock: Clock,
-    /// By task, its next wake. There are few tasks: to look through them is faster than any heap.
+    /// Indexed by task. There are so few tasks that a linear scan beats a heap.
     next: Vec<Wake>,
     asked: u64,
 }
@@ -70,7 +70,7 @@ pub(super) struct Scheduler {
 #[derive(Clone, Copy)]
 struct Wake {
     at: Time,
-    /// How many had been asked for before.
+    /// The sequence number of the request, which breaks ties.
     number: u64,
 }
 
@@ -98,13 +98,13 @@ impl Scheduler {
         self.next.resize(index + 1, NEVER);
     }
 
-    /// When the next wake is.
+    /// The time of the next wake-up.
     #[cfg(feature = "programs")]
     pub(super) fn next_at(&self) -> Option<Time> {
         self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)
     }
 
-    /// Advances to the next wake: whose it is. `None` if nobody waits for anything that will come.
+    /// Advances the clock to the next wake-up and returns its task, or `None` if no wake-up is pending.
     pub(super) fn advance(&mut self) -> Option<Task> {
         let at = self.next.iter().map(|wake| wake.at).min().filter(|at| *at != NEVER.at)?;
         let then = self.next.iter().enumerate().filter(|(_, wake)| wake.at == at);

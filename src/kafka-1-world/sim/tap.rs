@@ -1,8 +1,7 @@
-//! Messages told apart while they pass: what a [`MessageRule`] says is done to them. There is no tap, and no cost,
-//! unless the supervisor installed a [`FrameReader`].
+//! Applies [`MessageRule`]s to frames in transit. A tap exists only if the supervisor installed a [`FrameReader`].
 //!
-//! A response does not say what it answers. So every request that passes is remembered by its connection and number
-//! until its response does: a rule knows the responses to requests that were sent before it was made.
+//! A response does not carry its request's kind. So the tap remembers every request by connection and correlation id
+//! until its response passes. A rule therefore also matches responses to requests that are older than the rule.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -15,26 +14,26 @@ use crate::{ConnId, Time};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RuleId(u64);
 
-/// A rule did what it says.
+/// A message that a rule delayed or dropped.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hit {
     pub rule: RuleId,
-    /// When the message was sent.
+    /// The time at which the message was sent.
     pub at: Time,
     /// The machine that sent it.
     pub from: Arc<str>,
     /// The machine that it was sent to.
     pub to: Arc<str>,
-    /// It was the last one that the rule counts: the rule is gone.
+    /// This hit used up the rule's count, so the rule was removed.
     pub is_last: bool,
 }
 
-/// Finds the messages that rules are about.
+/// Matches messages against rules.
 pub struct Tap {
     reader: FrameReader,
-    /// Number and kind of the requests that await a response, oldest first, by the opener's end of their connection.
+    /// Correlation id and kind of the requests that await a response, oldest first, by the opener's connection id.
     outstanding: BTreeMap<ConnId, VecDeque<(i32, i16)>>,
-    /// In the order in which they were made: the first that fits counts.
+    /// Ordered by creation. The first match wins.
     rules: BTreeMap<RuleId, MessageRule>,
     rules_made: u64,
     hits: Vec<Hit>,
@@ -70,11 +69,12 @@ impl Tap {
         self.notify = Some(notify);
     }
 
+    /// Drops the outstanding requests of a closed connection.
     pub fn forget(&mut self, conn: ConnId) {
         self.outstanding.remove(&ConnId(conn.0 & !1));
     }
 
-    /// What is done to a frame that `conn` sends between these machines.
+    /// Returns the effect of the first rule that matches a frame sent on `conn`, and records the hit.
     pub fn effect_on(
         &mut self,
         conn: ConnId,
@@ -112,7 +112,7 @@ impl Tap {
         Some(kind)
     }
 
-    /// Responses come in the order of their requests; a request that is passed over had none.
+    /// Responses come in the order of their requests, so a request that is skipped had no response.
     fn match_response(&mut self, conn: ConnId, frame: &[u8]) -> Option<i16> {
         let number = (self.reader.response)(frame)?;
         let outstanding = self.outstanding.get_mut(&ConnId(conn.0 & !1))?;

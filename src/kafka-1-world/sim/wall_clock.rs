@@ -1,5 +1,4 @@
-//! A machine's wall clock: what its processes read as the time of day. It may be wrong in every way that real ones
-//! are; monotonic time is not affected.
+//! A machine's wall clock. It can be offset, drift, jump or freeze. Monotonic time is not affected.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,12 +12,12 @@ const NANOS_PER_MILLI: i64 = 1_000_000;
 
 /// One machine's wall clock, shared with the processes that read it.
 pub(super) struct WallClock {
-    /// False while it is right: then nothing else is looked at.
+    /// False while the clock is exact, so that reads can skip `error`.
     is_wrong: AtomicBool,
     error: RefCell<ClockError>,
 }
 
-/// How a wall clock differs from true time.
+/// The difference between a wall clock and true time.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 struct ClockError {
     /// Ahead of true time at `since`.
@@ -31,9 +30,9 @@ struct ClockError {
 /// A clock that stands still.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Frozen {
-    /// What it shows, whatever its error becomes meanwhile: only a step moves its hands.
+    /// The frozen reading. Only a step changes it.
     reading_ns: i64,
-    /// How many thaws make it go again.
+    /// The number of freezes that have not been thawed.
     reasons: u32,
 }
 
@@ -45,7 +44,7 @@ impl ClockError {
         }
     }
 
-    /// What it would show if it did not stand still.
+    /// The reading that the clock would show if it were not frozen.
     fn running_ns(&self, now: Time) -> i64 {
         (now.as_nanos() as i64).saturating_add(self.offset_at(now))
     }
@@ -87,7 +86,7 @@ impl WallClock {
         });
     }
 
-    /// Makes it gain so much more from now on; what it has gained stays.
+    /// Adds `ppm` to the drift from now on. The error accumulated so far remains.
     pub(super) fn add_drift(&self, ppm: i64, now: Time) {
         self.change(|error| {
             error.offset_ns = error.offset_at(now);
@@ -96,7 +95,7 @@ impl WallClock {
         });
     }
 
-    /// Stops it. After as many thaws it jumps to where it would be.
+    /// Stops the clock. Once every freeze has been thawed, it jumps to where it would have been.
     pub(super) fn freeze(&self, now: Time) {
         self.change(|error| {
             let reading_ns = error.reading_ns(now);
@@ -112,7 +111,7 @@ impl WallClock {
         });
     }
 
-    /// As it would be if nothing had been done to it.
+    /// Undoes all steps, drift and freezes.
     pub(super) fn reset(&self, offset_ns: i64, drift_ppm: i64) {
         self.change(|error| *error = ClockError { offset_ns, drift_ppm, ..ClockError::default() });
     }

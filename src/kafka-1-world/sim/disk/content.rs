@@ -4,19 +4,18 @@ use bytes::{Bytes, BytesMut};
 
 use crate::BytesList;
 
-/// A file's bytes, for files that mostly grow at the end: an append copies its data once, a read copies nothing.
+/// A file's bytes, optimised for appends: an append copies its data once, and a read copies nothing.
 ///
-/// A piece never changes: who read it may hold it. Overwriting puts another in its place, truncating drops or shortens
-/// it here. When a block is full, the pieces that readers cut it into become one again, by a copy that makes each byte's
-/// later reads cheap.
+/// Pieces are immutable, so readers may keep them. Overwriting replaces a piece, and truncating drops or shortens it.
+/// Reads split the current block into pieces. When the block is full, one copy joins them to keep later reads cheap.
 #[derive(Default)]
 pub(super) struct Content {
-    /// Adjacent and never empty.
+    /// The pieces are adjacent and never empty.
     pieces: Vec<Piece>,
-    /// Follows the last piece. Cut off as a piece when it is read or full.
+    /// The bytes after the last piece. They become a piece when they are read or the block is full.
     tail: BytesMut,
     tail_start: u64,
-    /// Where the block that the tail belongs to begins.
+    /// The position of the block that contains the tail.
     block_start: u64,
 }
 
@@ -30,15 +29,14 @@ impl Piece {
         self.start + self.bytes.len() as u64
     }
 
-    /// What lies here of the bytes from `start` to `end`.
+    /// The part of this piece between the file positions `start` and `end`.
     fn slice(&self, start: u64, end: u64) -> Bytes {
         let (from, to) = (start.saturating_sub(self.start), end.min(self.end()) - self.start);
         self.bytes.slice(from as usize..to as usize)
     }
 }
 
-/// The smallest and the largest block that appends share. They double with the file, as a small index or checkpoint
-/// is more frequent than a large log.
+/// The smallest and the largest block that appends share. Blocks grow with the file, because most files are small.
 const BLOCK_BYTES_MIN: u64 = 256;
 const BLOCK_BYTES_MAX: u64 = 64 * 1024;
 
@@ -51,7 +49,7 @@ impl Content {
         self.append_both(data, &[]);
     }
 
-    /// Both in one piece; returns them as they lie there.
+    /// Appends both slices contiguously and returns the stored bytes.
     pub(super) fn append_both(&mut self, first: &[u8], second: &[u8]) -> &[u8] {
         let bytes = first.len() + second.len();
         if self.tail.capacity() - self.tail.len() < bytes {
@@ -74,7 +72,7 @@ impl Content {
         }
     }
 
-    /// The pieces of the block that is full become one; the next block begins.
+    /// Joins the pieces of the full block and starts the next block.
     fn join_block(&mut self) {
         let first = self.pieces.iter().rposition(|piece| piece.start < self.block_start).map_or(0, |before| before + 1);
         if let [one, _, ..] = &self.pieces[first..] {
@@ -87,7 +85,7 @@ impl Content {
         self.block_start = self.tail_start;
     }
 
-    /// The bytes as they lie here.
+    /// Reads without copying.
     pub(super) fn read(&mut self, position: u64, bytes_max: usize) -> BytesList {
         let end = position.saturating_add(bytes_max as u64).min(self.len());
         if position >= end {
@@ -104,11 +102,11 @@ impl Content {
         if end <= piece.end() {
             return piece.slice(position, end).into();
         }
-        let mut chain = BytesList::new();
+        let mut list = BytesList::new();
         for piece in self.pieces[first..].iter().take_while(|piece| piece.start < end) {
-            chain.push(piece.slice(position, end));
+            list.push(piece.slice(position, end));
         }
-        chain
+        list
     }
 
     pub(super) fn truncate(&mut self, len: u64) {
@@ -141,7 +139,7 @@ impl Content {
         self.append(&data[overwritten..]);
     }
 
-    /// Makes a piece start at `position` and returns its index; the tail is empty.
+    /// Makes a piece start at `position` and returns its index. The tail must be empty.
     fn split_at(&mut self, position: u64) -> usize {
         let index = self.pieces.partition_point(|piece| piece.start < position);
         match index.checked_sub(1).map(|before| &mut self.pieces[before]) {

@@ -1,15 +1,14 @@
-//! How the laboratory breaks a machine's disk.
+//! The supervisor's interface for injecting disk faults.
 
 use std::io;
 
 use super::super::Simulation;
 use super::{DiskFault, DiskScope};
 
-/// A fault that was begun, to be ended.
+/// Identifies an active disk fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FaultId(pub u64);
 
-// Disks.
 impl Simulation {
     /// Begins a fault of a machine's disk; it outlives processes and power.
     pub fn begin_disk_fault(&self, machine: &str, fault: DiskFault, scope: DiskScope) -> FaultId {
@@ -48,25 +47,23 @@ impl Simulation {
         }
     }
 
-    /// The disk takes so many more changes (writes, syncs, creations, renames, removals) from the process that runs, and
-    /// none after them: what it holds then is what a crash between two of its disk calls leaves. The process is to be
-    /// killed, or its machine to lose power, before anybody looks; the next one starts without a limit.
+    /// Lets the running process make `calls` more changes (writes, syncs, creations, renames, removals) and fails all
+    /// later ones. This leaves the disk as a crash between two calls would. The caller must then kill the process or
+    /// cut its power. The next process has no limit.
     pub fn crash_after_disk_calls(&self, machine: &str, calls: u64) {
         let network = self.core.network();
         network.machine(network.find(machine)).disk.fence_after(calls);
     }
 
-    /// The machine's page cache forgets its clean pages (memory pressure): what a failed fsync, a lost or a misdirected
-    /// write did not leave on the medium shows from now on, without a reboot. What a lying fsync was given does not: it is
-    /// in the device's cache, and reads come from there until the power goes.
+    /// Evicts clean pages, as memory pressure does. This exposes failed fsyncs and lost or misdirected writes without a
+    /// reboot. It does not expose a lying fsync, whose data stays in the device's cache until a power loss.
     pub fn drop_page_cache(&self, machine: &str) {
         let network = self.core.network();
         network.machine(network.find(machine)).disk.drop_clean_pages();
     }
 
-    /// Puts an empty disk in the place of the machine's, or of one of its log directories. Its process should not run:
-    /// what it has open it would continue writing to the old one. The new one has none of the old one's faults: returns
-    /// those that are over.
+    /// Replaces the machine's disk, or one log directory, with an empty one, and returns the faults that this ends.
+    /// Stop the process first, because its open files would still point to the old disk.
     pub fn replace_disk(&self, machine: &str, log_dir: Option<&str>) -> Vec<FaultId> {
         let network = self.core.network();
         let over = network.machine(network.find(machine)).disk.replace(log_dir);

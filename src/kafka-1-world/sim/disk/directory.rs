@@ -1,4 +1,4 @@
-//! Directory entries: those that processes see, those that a power loss leaves, and the changes in between.
+//! Simulated directories: their current entries, their durable entries, and the pending changes between the two.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::inode::Inode;
 use super::power::{Change, Chooser, Pending};
 
-/// What a directory's entry names. Shared by the current and the durable entries, and by open handles.
+/// The target of a directory entry. Current entries, durable entries and open handles share it.
 #[derive(Clone)]
 pub(super) enum Node {
     File(Rc<RefCell<Inode>>),
@@ -27,7 +27,7 @@ enum Entry {
 pub(super) struct Directory {
     current: BTreeMap<Arc<str>, Node>,
     durable: BTreeMap<Arc<str>, Node>,
-    /// In order; applied to `durable` they yield `current`.
+    /// Applying these in order to `durable` yields `current`.
     pending: Vec<Entry>,
 }
 
@@ -68,7 +68,7 @@ impl Directory {
         self.pending.push(entry);
     }
 
-    /// Every file below, with its path from the root.
+    /// Calls `act` for every file below this directory, with the file's path from the root.
     pub(super) fn for_each_file(&self, path: &str, act: &mut dyn FnMut(&str, &mut Inode)) {
         for (name, node) in &self.current {
             let path = join(path, name);
@@ -79,8 +79,7 @@ impl Directory {
         }
     }
 
-    /// The entries become the durable ones and what survives of the pending changes; then the same for everything
-    /// below. `path` is this directory's.
+    /// Reverts to the durable entries plus the surviving changes, recursively. `path` is this directory's path.
     pub(super) fn lose_power(&mut self, path: &str, choose: &mut Chooser<'_>) {
         let pending = std::mem::take(&mut self.pending);
         if !pending.is_empty() {

@@ -1,8 +1,8 @@
-//! Faults of a disk that is asked to do something: errors, lies, slowness.
+//! Disk faults: errors, silent data loss and slowness.
 //!
-//! A fault strikes the operations whose path its [`DiskScope`] matches, from [`Faults::begin`] to [`Faults::end`].
-//! Calls stay synchronous: what is slow takes effect at once, and the time it would have taken is handed to the process
-//! as an [`IoWait`], which holds back the responses that depend on it.
+//! A fault affects the operations whose path matches its [`DiskScope`], from [`Faults::begin`] to [`Faults::end`]. A
+//! slow call still takes effect at once. The process receives the delay as an [`IoWait`], and holds back the responses
+//! that depend on the call.
 
 use std::io;
 use std::time::Duration;
@@ -11,31 +11,29 @@ use glob::{MatchOptions, Pattern};
 
 use crate::{IoWait, Time};
 
-/// What is wrong with a disk.
+/// A way in which a disk misbehaves.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskFault {
-    /// Each fsync takes so much longer.
+    /// Each fsync takes this much longer.
     SyncSlow(Duration),
-    /// fsync fails with EIO. What it should have written of a file counts as clean from then on and is not on the medium:
-    /// the next fsync succeeds without it ("fsyncgate"). That is so for data pages, of which Linux keeps no copy but the
-    /// page. A directory's entries are metadata, which ext4 and XFS hold in their journal until it is written: they stay
-    /// pending, and are durable with the next fsync of the directory that succeeds. (If it is the journal that cannot be
-    /// written, these file systems take no change any more: that is [`DiskFault::WriteFail`].)
+    /// fsync fails with EIO. Linux then marks the unwritten data pages clean, so the next fsync succeeds without them
+    /// ("fsyncgate"). Directory entries stay pending until an fsync of the directory succeeds, because ext4 and XFS
+    /// keep metadata in their journal. (If the journal itself cannot be written, they reject every change: that is
+    /// [`DiskFault::WriteFail`].)
     SyncFail,
-    /// fsync succeeds and the medium gets nothing: the device has a cache without a battery and says that it flushed it.
-    /// Reads come from that cache, whatever the page cache forgets; only a loss of power shows the lie. The next honest
-    /// fsync of the file or directory flushes what the lie left behind, too.
+    /// fsync succeeds, but the data stays in the device's volatile cache. Reads still see it, so only a power loss
+    /// exposes the lie. The next honest fsync of the file or directory makes that data durable too.
     SyncLie,
     ReadSlow(Duration),
     ReadFail,
-    /// A read returns half of what was asked for, so that it takes several.
+    /// A read returns half of the requested bytes, so several reads are needed.
     ReadShort,
     WriteSlow(Duration),
     /// Writes, creations, renames and removals fail with EIO.
     WriteFail,
-    /// What is written is in the page cache and never gets to the medium.
+    /// Written data reaches the page cache but never the medium.
     WriteLost,
-    /// What is written is in the page cache, but lands one page too early on the medium, over what was there.
+    /// Written data reaches the page cache, but overwrites the medium one page too early.
     WriteMisdirected,
     /// Nothing completes before the fault ends.
     Stall,
@@ -43,24 +41,24 @@ pub enum DiskFault {
     Throttle {
         bytes_per_second: u64,
     },
-    /// There is only so much space left: what would need more fails with ENOSPC.
+    /// Only `free_bytes` are left. An operation that needs more fails with ENOSPC.
     Full {
         free_bytes: u64,
     },
 }
 
-/// Which files of a machine a fault strikes.
+/// The files of a machine that a fault affects.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct DiskScope {
     /// One log directory; `None`: all of them.
     pub log_dir: Option<String>,
-    /// Files, by their path below the log directory (`orders-0/*.log`) or with it; `*` does not match a `/`. `None`:
-    /// all of them, and their directories.
+    /// A glob over paths, with or without the log directory (`orders-0/*.log`). `*` does not match a `/`. `None`
+    /// selects all files and directories.
     pub files: Option<Pattern>,
 }
 
 impl DiskScope {
-    /// Whether it holds the file or directory at `path` from the machine's root.
+    /// Whether the scope includes `path`, which is relative to the machine's root.
     pub fn matches(&self, path: &str) -> bool {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
         let (log_dir, below) = path.split_once('/').unwrap_or((path, ""));
@@ -72,7 +70,7 @@ impl DiskScope {
     }
 }
 
-/// What is done to a file or directory.
+/// An operation on a file or directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Operation {
     Read { bytes: u64 },
@@ -80,17 +78,17 @@ pub(crate) enum Operation {
     Sync,
 }
 
-/// What became of an operation that did not fail.
+/// The effects of faults on an operation that was not rejected outright.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Struck {
-    /// Read: only half.
+pub(crate) struct FaultEffects {
+    /// The read returns only half of the bytes.
     pub short: bool,
-    /// Write: not to the medium.
+    /// The write does not reach the medium.
     pub lost: bool,
     pub misdirected: bool,
-    /// Sync: done nothing.
+    /// The sync does nothing.
     pub lied: bool,
-    /// Sync: EIO, after forsaking what is pending.
+    /// The sync abandons the pending pages and fails with EIO.
     pub sync_failed: bool,
 }
 
@@ -98,13 +96,13 @@ struct Active {
     id: u64,
     fault: DiskFault,
     scope: DiskScope,
-    /// Throttle: when the device is through with what it was given.
+    /// For `Throttle`, the time at which the device finishes its queued work.
     busy_until: Time,
-    /// Full: how many bytes its files may hold together.
+    /// For `Full`, the most bytes that the files in scope may hold together.
     capacity: u64,
-    /// Log directories that were replaced since it began: their new disks are sound.
+    /// Log directories that were replaced since the fault began. Their new disks are healthy.
     replaced: Vec<String>,
-    /// It had an effect on some operation.
+    /// The fault has affected an operation.
     has_struck: bool,
 }
 
@@ -119,7 +117,7 @@ fn is_within(path: &str, log_dir: &str) -> bool {
     path.split_once('/').map_or(path, |(first, _)| first) == log_dir
 }
 
-/// Says of a path whether its bytes count.
+/// Selects the paths whose bytes count as used space.
 pub(crate) type Counts<'a> = dyn Fn(&str) -> bool + 'a;
 
 /// The faults of one machine's disk, and the time that its process has to wait for them.
@@ -127,13 +125,13 @@ pub(crate) type Counts<'a> = dyn Fn(&str) -> bool + 'a;
 pub(crate) struct Faults {
     begun: u64,
     active: Vec<Active>,
-    /// How many more changes the process gets to make before it dies; `None`: no such end is set.
+    /// The number of changes that the process may still make before it dies. `None`: unlimited.
     changes_left: Option<u64>,
     wait: Option<IoWait>,
 }
 
 impl Faults {
-    /// Begins a fault; `used` are the bytes that the files in its scope hold.
+    /// Begins a fault. `used` is the total size of the files in its scope.
     pub(crate) fn begin(&mut self, fault: DiskFault, scope: DiskScope, used: u64) -> u64 {
         self.begun += 1;
         let capacity = match fault {
@@ -150,8 +148,8 @@ impl Faults {
         self.active.iter().any(|active| active.id == id && active.has_struck)
     }
 
-    /// The disk, or the one of a log directory, is about to be replaced: its faults go with it. `used`: how many bytes
-    /// there are in the files that count. Returns the faults that are over.
+    /// Ends and returns the faults of a disk or log directory that is about to be replaced. `used` sums the sizes of
+    /// the selected files.
     pub(crate) fn replace(&mut self, log_dir: Option<&str>, used: impl Fn(&Counts<'_>) -> u64) -> Vec<u64> {
         let mut over = Vec::new();
         for active in &mut self.active {
@@ -188,7 +186,7 @@ impl Faults {
         self.changes_left = changes;
     }
 
-    /// Counts a change; false for the one that the process did not live to make.
+    /// Counts a change. Returns false if the process dies before making it.
     pub(crate) fn allow_change(&mut self) -> bool {
         let Some(left) = &mut self.changes_left else { return true };
         let is_allowed = *left > 0;
@@ -231,8 +229,7 @@ impl Faults {
         self.wait.is_some()
     }
 
-    /// Whether there is space for `path` to grow by `growth` bytes, or for a new file. `used`: how many bytes there are in
-    /// the files that count.
+    /// Whether `path` can grow by `growth` bytes, or be created. `used` sums the sizes of the selected files.
     pub(crate) fn has_space(&mut self, path: &str, growth: u64, used: impl Fn(&Counts<'_>) -> u64) -> bool {
         let mut has_space = true;
         for active in self.active.iter_mut().filter(|a| a.capacity < u64::MAX && a.matches(path)) {
@@ -244,27 +241,27 @@ impl Faults {
         has_space
     }
 
-    /// What the faults make of an operation. Errors: EIO.
-    pub(crate) fn strike(&mut self, now: Time, operation: Operation, path: &str) -> io::Result<Struck> {
-        let mut struck = Struck::default();
+    /// Applies the active faults to an operation. Fails with EIO.
+    pub(crate) fn apply_faults(&mut self, now: Time, operation: Operation, path: &str) -> io::Result<FaultEffects> {
+        let mut effects = FaultEffects::default();
         let mut until = self.wait.map_or(now, |wait| wait.until.max(now));
         let mut is_stalled = self.wait.is_some_and(|wait| wait.is_stalled);
         let before = (until, is_stalled);
         let mut fails = false;
         for active in self.active.iter_mut().filter(|active| active.matches(path)) {
-            let mut strikes = true;
+            let mut applies = true;
             match (&active.fault, operation) {
                 (DiskFault::SyncSlow(by), Operation::Sync)
                 | (DiskFault::ReadSlow(by), Operation::Read { .. })
                 | (DiskFault::WriteSlow(by), Operation::Write { .. }) => until += *by,
-                (DiskFault::SyncFail, Operation::Sync) => struck.sync_failed = true,
-                (DiskFault::SyncLie, Operation::Sync) => struck.lied = true,
+                (DiskFault::SyncFail, Operation::Sync) => effects.sync_failed = true,
+                (DiskFault::SyncLie, Operation::Sync) => effects.lied = true,
                 (DiskFault::ReadFail, Operation::Read { .. }) | (DiskFault::WriteFail, Operation::Write { .. }) => {
                     fails = true;
                 }
-                (DiskFault::ReadShort, Operation::Read { .. }) => struck.short = true,
-                (DiskFault::WriteLost, Operation::Write { .. }) => struck.lost = true,
-                (DiskFault::WriteMisdirected, Operation::Write { .. }) => struck.misdirected = true,
+                (DiskFault::ReadShort, Operation::Read { .. }) => effects.short = true,
+                (DiskFault::WriteLost, Operation::Write { .. }) => effects.lost = true,
+                (DiskFault::WriteMisdirected, Operation::Write { .. }) => effects.misdirected = true,
                 (DiskFault::Stall, _) => is_stalled = true,
                 (DiskFault::Throttle { bytes_per_second }, Operation::Read { bytes } | Operation::Write { bytes }) => {
                     let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(*bytes_per_second);
@@ -272,19 +269,19 @@ impl Faults {
                     active.busy_until = active.busy_until.max(now) + took;
                     until = until.max(active.busy_until);
                 }
-                // What the device has been given goes first.
+                // A sync waits for the device's queued work.
                 (DiskFault::Throttle { .. }, Operation::Sync) => until = until.max(active.busy_until),
                 (DiskFault::SyncSlow(_) | DiskFault::SyncFail | DiskFault::SyncLie, _)
                 | (DiskFault::ReadSlow(_) | DiskFault::ReadFail | DiskFault::ReadShort, _)
                 | (DiskFault::WriteSlow(_) | DiskFault::WriteFail, _)
-                | (DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Full { .. }, _) => strikes = false,
+                | (DiskFault::WriteLost | DiskFault::WriteMisdirected | DiskFault::Full { .. }, _) => applies = false,
             }
-            active.has_struck |= strikes;
+            active.has_struck |= applies;
         }
         if (until, is_stalled) != before {
             self.wait = Some(IoWait { until, is_stalled });
         }
-        if fails { Err(eio()) } else { Ok(struck) }
+        if fails { Err(eio()) } else { Ok(effects) }
     }
 }
 

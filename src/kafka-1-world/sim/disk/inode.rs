@@ -8,30 +8,30 @@ use bytes::Bytes;
 use super::content::Content;
 use crate::BytesList;
 
-/// What the page cache writes to the medium as one: each page of it arrives whole or not at all.
+/// The unit of write-back: a page reaches the medium whole or not at all.
 pub const PAGE_BYTES: u64 = 4096;
 
-/// A file's content and what a power loss would leave of it.
+/// A file's content and the part of it that would survive a power loss.
 ///
-/// What is durable is kept as a difference to the content: a length, and the durable bytes of the ranges that were
-/// overwritten or cut since the last sync. So the common case, append and sync, copies nothing. A page is pending
-/// (dirty, not yet durable) if a range of `shadow` touches it or it reaches beyond `durable_len`.
+/// The durable state is stored as a difference from the content: a length, and the old bytes of the ranges that were
+/// overwritten or truncated since the last sync. So the common case, append and sync, copies nothing. A page is pending
+/// (dirty) if it overlaps `shadow` or reaches beyond `durable_len`.
 pub(super) struct Inode {
-    /// Counts a disk's files.
+    /// The file's number, unique within its disk.
     pub(super) number: u64,
-    /// Where its last entry was put, from the root.
+    /// The file's most recent path from the root.
     pub(super) path: Arc<str>,
     content: Content,
     durable_len: u64,
-    /// By position; disjoint, and all below `durable_len`. Every durable byte is here or unchanged in `content`.
+    /// Old durable bytes by position, disjoint and below `durable_len`. All other durable bytes are in `content`.
     shadow: BTreeMap<u64, Bytes>,
-    /// The shortest that the file was since the last sync, if that is less than `durable_len`.
+    /// The file's shortest length since the last sync, if that is less than `durable_len`.
     cut: Option<u64>,
-    /// Pages that stay dirty although a cut took away what was written to them.
+    /// Pages that stay dirty although a truncation removed the bytes written to them.
     touched: BTreeSet<u64>,
     /// Pages that count as clean although the medium does not have them: a failed sync marks them so ("fsyncgate"),
     /// and so does a lost write. A sync leaves them out; writing to one makes it dirty again.
-    forsaken: BTreeSet<u64>,
+    abandoned: BTreeSet<u64>,
 }
 
 impl Inode {
@@ -44,7 +44,7 @@ impl Inode {
             shadow: BTreeMap::new(),
             cut: None,
             touched: BTreeSet::new(),
-            forsaken: BTreeSet::new(),
+            abandoned: BTreeSet::new(),
         }
     }
 
@@ -56,7 +56,7 @@ impl Inode {
         self.content.read(position, bytes_max)
     }
 
-    /// Both behind the end, in one piece; returns them as they lie there.
+    /// Appends both slices contiguously and returns the stored bytes.
     pub(super) fn append(&mut self, first: &[u8], second: &[u8]) -> &[u8] {
         self.redirty(self.content.len(), first.len() + second.len());
         self.content.append_both(first, second)
@@ -84,37 +84,36 @@ impl Inode {
         if len < self.durable_len {
             self.cut = Some(self.cut.map_or(len, |cut| cut.min(len)));
         }
-        if !self.forsaken.is_empty() {
-            self.forsaken.split_off(&len.div_ceil(PAGE_BYTES));
+        if !self.abandoned.is_empty() {
+            self.abandoned.split_off(&len.div_ceil(PAGE_BYTES));
         }
     }
 
-    /// Makes everything durable but the forsaken pages.
+    /// Makes everything durable except the abandoned pages.
     pub(super) fn sync(&mut self) {
-        if self.forsaken.is_empty() {
+        if self.abandoned.is_empty() {
             self.shadow.clear();
             self.durable_len = self.content.len();
         } else {
-            self.sync_around_forsaken();
+            self.sync_around_abandoned();
         }
         assert!(self.durable_len <= self.len());
         self.touched.clear();
         self.cut = None;
     }
 
-    /// The pending pages never get to the medium, and count as clean from now on.
-    pub(super) fn forsake_pending(&mut self) {
+    /// Marks the pending pages clean without writing them to the medium.
+    pub(super) fn abandon_pending(&mut self) {
         let pages = self.pending_pages();
-        self.forsaken.extend(pages);
+        self.abandoned.extend(pages);
     }
 
-    /// The pages of this range never get to the medium as they are now, and count as clean.
-    pub(super) fn forsake(&mut self, position: u64, bytes: usize) {
-        self.forsaken.extend(pages_of(position, position + bytes as u64));
+    /// Marks the pages of this range clean without writing them to the medium.
+    pub(super) fn abandon(&mut self, position: u64, bytes: usize) {
+        self.abandoned.extend(pages_of(position, position + bytes as u64));
     }
 
-    /// Writes over what the medium holds, as far as it holds anything there, behind the back of the page cache. A page
-    /// that is dirty makes good for it when it is written back.
+    /// Overwrites existing bytes on the medium, bypassing the page cache. Writing back a dirty page repairs the damage.
     pub(super) fn overwrite_medium(&mut self, position: u64, data: &[u8]) {
         let dirty = self.pending_pages();
         let end = (position + data.len() as u64).min(self.durable_len);
@@ -128,7 +127,7 @@ impl Inode {
                 *bytes = patched.into();
             }
         }
-        self.forsaken.extend(pages_of(position, end).filter(|page| dirty.binary_search(page).is_err()));
+        self.abandoned.extend(pages_of(position, end).filter(|page| dirty.binary_search(page).is_err()));
     }
 
     /// The dirty pages, in order.
@@ -140,16 +139,15 @@ impl Inode {
             pages.extend(pages_of(start, end.min(self.len())));
         }
         pages.extend(&self.touched);
-        pages.into_iter().filter(|page| !self.forsaken.contains(page)).collect()
+        pages.into_iter().filter(|page| !self.abandoned.contains(page)).collect()
     }
 
-    /// The length that the file was cut to, where that is not durable yet.
+    /// The length of a truncation that is not durable yet.
     pub(super) fn pending_cut(&self) -> Option<u64> {
         self.cut
     }
 
-    /// The content becomes what is durable, plus those of the pending pages that survive, and the pending cut if it
-    /// does. Where a page survives beyond one that is lost, the medium never held anything: zeros.
+    /// Reverts to the durable content, plus the surviving pages and truncation. Gaps left by lost pages read as zeros.
     pub(super) fn lose_power(&mut self, surviving_pages: &[u64], cut_survives: bool) {
         let survivors: Vec<(u64, Bytes)> = surviving_pages
             .iter()
@@ -166,9 +164,9 @@ impl Inode {
         assert!(self.pending_pages().is_empty() && self.cut.is_none(), "what is left is on the medium");
     }
 
-    /// The page cache drops its clean pages: what is read from now on is what the medium holds.
+    /// Evicts the clean pages, so that later reads see the medium's version of them.
     pub(super) fn drop_clean_pages(&mut self) {
-        if self.forsaken.is_empty() {
+        if self.abandoned.is_empty() {
             return;
         }
         let pages = self.pending_pages();
@@ -189,10 +187,10 @@ impl Inode {
         let missing = len.saturating_sub(self.len());
         self.content.append(&vec![0; missing as usize]);
         let held = self.durable_len.min(cut.unwrap_or(u64::MAX));
-        self.forsaken = pages_of(held, len).filter(|page| pages.binary_search(page).is_err()).collect();
+        self.abandoned = pages_of(held, len).filter(|page| pages.binary_search(page).is_err()).collect();
     }
 
-    /// Changes one byte on the medium and in the page cache, as if it had always been so; false beyond the end.
+    /// Flips bits of one byte, on the medium and in the page cache. Returns false if `position` is beyond the end.
     pub(super) fn rot(&mut self, position: u64, mask: u8) -> bool {
         if position >= self.len() {
             return false;
@@ -210,17 +208,17 @@ impl Inode {
         true
     }
 
-    /// The content becomes what is durable.
+    /// Reverts to the durable content.
     fn revert(&mut self) {
         for (position, bytes) in std::mem::take(&mut self.shadow) {
             self.content.write(position, &bytes);
         }
         self.content.truncate(self.durable_len);
         self.touched.clear();
-        self.forsaken.clear();
+        self.abandoned.clear();
     }
 
-    /// Writes a page's bytes, filling a gap before it with zeros. Behind them its page holds zeros too.
+    /// Writes a page's bytes, and zeroes any gap before them and the rest of their page.
     fn put(&mut self, position: u64, bytes: &[u8]) {
         let len = self.content.len();
         if position > len {
@@ -234,17 +232,17 @@ impl Inode {
         }
     }
 
-    /// The durable length reaches to the end of the last page that is not forsaken; forsaken pages below it keep what
-    /// the medium held of them, zeros where it held nothing.
-    fn sync_around_forsaken(&mut self) {
+    /// Syncs up to the last page that is not abandoned. Abandoned pages below it keep their old durable bytes, or
+    /// zeros.
+    fn sync_around_abandoned(&mut self) {
         let len = self.content.len();
         let mut reach = len;
-        while reach > 0 && self.forsaken.contains(&((reach - 1) / PAGE_BYTES)) {
+        while reach > 0 && self.abandoned.contains(&((reach - 1) / PAGE_BYTES)) {
             reach = (reach - 1) / PAGE_BYTES * PAGE_BYTES;
         }
         let held = self.durable_len.min(self.cut.unwrap_or(u64::MAX)).min(len);
         let mut kept = BTreeMap::new();
-        for page in &self.forsaken {
+        for page in &self.abandoned {
             let (start, end) = (page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
             for (&at, bytes) in self.shadow.range(..end.min(held)) {
                 let shadow_end = at + bytes.len() as u64;
@@ -262,11 +260,11 @@ impl Inode {
         self.durable_len = reach.max(held);
     }
 
-    /// Pages that are written to are dirty, whatever happened to them before.
+    /// Makes abandoned pages dirty again when they are written to.
     fn redirty(&mut self, position: u64, bytes: usize) {
-        if !self.forsaken.is_empty() {
+        if !self.abandoned.is_empty() {
             for page in pages_of(position, position + bytes as u64) {
-                self.forsaken.remove(&page);
+                self.abandoned.remove(&page);
             }
         }
     }
@@ -310,7 +308,7 @@ mod tests {
         Read(usize, usize),
         Sync,
         /// fsync fails: what is pending counts as clean.
-        Forsake,
+        Abandon,
         /// A write that never gets to the medium.
         Lose(usize, usize),
         OverwriteMedium(usize, Vec<u8>),
@@ -328,7 +326,7 @@ mod tests {
             2 => any::<usize>().prop_map(FileOperation::Truncate),
             2 => (any::<usize>(), 0..6000usize).prop_map(|(at, max)| FileOperation::Read(at, max)),
             2 => Just(FileOperation::Sync),
-            1 => Just(FileOperation::Forsake),
+            1 => Just(FileOperation::Abandon),
             1 => (any::<usize>(), 1..6000usize).prop_map(|(at, bytes)| FileOperation::Lose(at, bytes)),
             1 => (any::<usize>(), data()).prop_map(|(at, data)| FileOperation::OverwriteMedium(at, data)),
             1 => Just(FileOperation::DropCleanPages),
@@ -446,14 +444,14 @@ mod tests {
                         inode.sync();
                         model.sync();
                     }
-                    FileOperation::Forsake => {
-                        inode.forsake_pending();
+                    FileOperation::Abandon => {
+                        inode.abandon_pending();
                         model.dirty.clear();
                     }
                     FileOperation::Lose(at, bytes) => {
                         let at = at % (len + 1);
                         let bytes = bytes.min(len - at);
-                        inode.forsake(at as u64, bytes);
+                        inode.abandon(at as u64, bytes);
                         for page in pages_of(at as u64, (at + bytes) as u64) {
                             model.dirty.remove(&(page as usize));
                         }

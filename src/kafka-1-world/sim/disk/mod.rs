@@ -25,7 +25,7 @@ use bytes::Bytes;
 
 pub use self::control::FaultId;
 use self::directory::{Directory, Node};
-use self::fault::{Counts, Faults, Operation, Struck};
+use self::fault::{Counts, FaultEffects, Faults, Operation};
 pub use self::fault::{DiskFault, DiskScope};
 use self::inode::Inode;
 pub use self::inode::PAGE_BYTES;
@@ -45,9 +45,9 @@ pub(super) struct MachineDisk {
     writer: AtomicU64,
     inodes: AtomicU64,
     faults: RefCell<Faults>,
-    /// There are faults: operations have to ask them.
+    /// Some fault is active, so operations must consult `faults`.
     is_faulty: AtomicBool,
-    /// The process has something to wait for.
+    /// The process has an [`IoWait`] to take.
     has_wait: AtomicBool,
 }
 
@@ -81,7 +81,7 @@ impl MachineDisk {
         self.writer.store(0, Ordering::Relaxed);
     }
 
-    /// Drops what is not durable and what `choose` does not let survive.
+    /// Drops all changes that are not durable, except those that `choose` lets survive.
     pub(super) fn lose_power(&self, choose: &mut Chooser<'_>) {
         self.root.borrow_mut().lose_power("", &mut |pending| {
             let survives = choose(pending);
@@ -106,14 +106,14 @@ impl MachineDisk {
         Ok(())
     }
 
-    /// Begins a fault; returns what ends it.
+    /// Begins a fault and returns its id.
     pub(super) fn begin_fault(&self, fault: DiskFault, scope: DiskScope) -> u64 {
         let used = self.used_bytes(&|path| scope.matches(path));
         self.is_faulty.store(true, Ordering::Relaxed);
         self.faults.borrow_mut().begin(fault, scope, used)
     }
 
-    /// After so many changes the process that runs makes no other one.
+    /// Fences the running process after `changes` more changes.
     pub(super) fn fence_after(&self, changes: u64) {
         self.faults.borrow_mut().set_changes_left(Some(changes));
         self.is_faulty.store(true, Ordering::Relaxed);
@@ -137,7 +137,7 @@ impl MachineDisk {
         self.is_faulty.load(Ordering::Relaxed) && self.faults.borrow_mut().is_slow()
     }
 
-    /// What is in the page cache and clean is read from the medium again.
+    /// Evicts clean pages, so that they are read from the medium again.
     pub(super) fn drop_clean_pages(&self) {
         self.root.borrow_mut().for_each_file("", &mut |_, inode| inode.drop_clean_pages());
         self.record(Kind::CacheDropped, []);
@@ -148,8 +148,7 @@ impl MachineDisk {
         self.faults.borrow_mut().has_struck(fault)
     }
 
-    /// An empty disk in the place of this one, or of one of its log directories. The old one's faults go with it:
-    /// returns those that are over.
+    /// Replaces this disk, or one log directory, with an empty one. Returns the faults that this ends.
     pub(super) fn replace(&self, log_dir: Option<&str>) -> Vec<u64> {
         let over = {
             let mut faults = self.faults.borrow_mut();
@@ -181,9 +180,9 @@ impl MachineDisk {
         used
     }
 
-    /// What the faults make of an operation on `path` that would grow it by `growth` bytes.
+    /// Applies the faults to an operation that would grow `path` by `growth` bytes.
     #[cold]
-    fn strike(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<Struck> {
+    fn apply_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<FaultEffects> {
         let mut faults = self.faults.borrow_mut();
         let is_change = !matches!(operation, Operation::Read { .. });
         if is_change && !faults.allow_change() {
@@ -195,9 +194,9 @@ impl MachineDisk {
         {
             return Err(fault::no_space());
         }
-        let struck = faults.strike(self.clock.now(), operation, path);
+        let effects = faults.apply_faults(self.clock.now(), operation, path);
         self.has_wait.store(faults.has_wait(), Ordering::Relaxed);
-        struck
+        effects
     }
 
     fn record<const N: usize>(&self, kind: Kind, words: [u64; N]) {
@@ -209,7 +208,7 @@ impl MachineDisk {
 #[derive(Clone)]
 pub struct SimDisk {
     pub(super) disk: Rc<MachineDisk>,
-    /// None: the observer, who only reads.
+    /// `None` for the observer, which only reads.
     pub(super) incarnation: Option<Incarnation>,
 }
 
@@ -254,15 +253,16 @@ impl SimDisk {
         }
     }
 
-    /// Asks the faults, if there are any, about an operation on a directory's entries.
-    fn meet_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<Struck> {
+    /// Applies the faults, if there are any, to an operation on a directory's entries.
+    fn check_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<FaultEffects> {
         if self.incarnation.is_some() && self.disk.is_faulty.load(Ordering::Relaxed) {
-            return self.disk.strike(operation, path, growth);
+            return self.disk.apply_faults(operation, path, growth);
         }
-        Ok(Struck::default())
+        Ok(FaultEffects::default())
     }
 
     /// See [`Disk::take_wait`](super::super::Disk::take_wait).
+    #[inline]
     pub fn take_wait(&self) -> Option<IoWait> {
         if !self.disk.has_wait.load(Ordering::Relaxed) {
             return None;
@@ -317,7 +317,7 @@ impl SimDisk {
             }
             Some(Node::Dir(_)) => Err(io::Error::new(io::ErrorKind::IsADirectory, format!("'{path}' is a directory"))),
             None => {
-                self.meet_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
+                self.check_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
                 self.record(Kind::FileCreated, path);
                 let number = self.disk.inodes.fetch_add(1, Ordering::Relaxed);
                 let inode = Rc::new(RefCell::new(Inode::new(number, path)));
@@ -345,7 +345,7 @@ impl SimDisk {
                     return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("'{name}' is a file")));
                 }
                 None => {
-                    self.meet_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
+                    self.check_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
                     self.record(Kind::DirCreated, path);
                     let new = Rc::<RefCell<Directory>>::default();
                     dir.borrow_mut().create(name, Node::Dir(new.clone()));
@@ -359,7 +359,7 @@ impl SimDisk {
     /// See [`Disk::read_dir`](super::super::Disk::read_dir).
     pub fn read_dir(&self, path: &str) -> io::Result<Vec<String>> {
         let dir = self.dir(&path::components(path)?)?;
-        self.meet_faults(Operation::Read { bytes: 0 }, path, None)?;
+        self.check_faults(Operation::Read { bytes: 0 }, path, None)?;
         Ok(dir.borrow_mut().names().map(|name| name.to_string()).collect())
     }
 
@@ -382,7 +382,7 @@ impl SimDisk {
 
     fn remove(&self, path: &str) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        self.meet_faults(Operation::Write { bytes: 0 }, path, None)?;
+        self.check_faults(Operation::Write { bytes: 0 }, path, None)?;
         let (parents, last) = path::split_last(path)?;
         self.dir(&parents)?.borrow_mut().remove(last);
         self.record(Kind::Removed, path);
@@ -411,7 +411,7 @@ impl SimDisk {
             }
             (Node::File(_) | Node::Dir(_), _) => {}
         }
-        self.meet_faults(Operation::Write { bytes: 0 }, to, None)?;
+        self.check_faults(Operation::Write { bytes: 0 }, to, None)?;
         if let Node::File(inode) = &node {
             inode.borrow_mut().path = to.into();
         }
@@ -429,11 +429,11 @@ impl SimDisk {
     pub fn sync_dir(&self, path: &str) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
         let dir = self.dir(&path::components(path)?)?;
-        let struck = self.meet_faults(Operation::Sync, path, None)?;
-        if struck.sync_failed {
+        let effects = self.check_faults(Operation::Sync, path, None)?;
+        if effects.sync_failed {
             return Err(fault::eio());
         }
-        if !struck.lied {
+        if !effects.lied {
             dir.borrow_mut().sync();
         }
         self.record(Kind::DirSynced, path);
@@ -450,6 +450,7 @@ pub struct SimFile {
 
 impl SimFile {
     #[expect(clippy::len_without_is_empty, reason = "world::File has it")]
+    #[inline]
     pub fn len(&self) -> u64 {
         self.inode.borrow_mut().len()
     }
@@ -460,6 +461,7 @@ impl SimFile {
     }
 
     /// See [`File::read_pieces`](super::super::File::read_pieces).
+    #[inline]
     pub fn read_pieces(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         if self.is_faulty() {
             return self.read_through_faults(position, bytes_max);
@@ -467,7 +469,7 @@ impl SimFile {
         Ok(self.inode.borrow_mut().read(position, bytes_max))
     }
 
-    /// Reads on after a short read, as `Utils.readFully` does.
+    /// Keeps reading after a short read, as `Utils.readFully` does.
     #[cold]
     fn read_through_faults(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         let (mut read, mut bytes) = (BytesList::new(), 0);
@@ -477,8 +479,8 @@ impl SimFile {
                 let from = position + bytes as u64;
                 (inode.path.clone(), inode.len().saturating_sub(from).min((bytes_max - bytes) as u64))
             };
-            let struck = self.disk.strike(Operation::Read { bytes: wanted }, &path, None)?;
-            let some = if struck.short { wanted.div_ceil(2) } else { wanted };
+            let effects = self.disk.apply_faults(Operation::Read { bytes: wanted }, &path, None)?;
+            let some = if effects.short { wanted.div_ceil(2) } else { wanted };
             read.append(self.inode.borrow_mut().read(position + bytes as u64, some as usize));
             bytes += some as usize;
             if some == wanted {
@@ -496,13 +498,13 @@ impl SimFile {
     pub fn append_both(&mut self, first: &[u8], second: &[u8]) -> io::Result<u64> {
         check_writer(&self.disk, self.incarnation)?;
         let bytes = first.len() + second.len();
-        let struck = if self.is_faulty() { self.meet_faults_of_write(bytes, None)? } else { Struck::default() };
+        let effects = if self.is_faulty() { self.check_write_faults(bytes, None)? } else { FaultEffects::default() };
         let inode = &mut *self.inode.borrow_mut();
         let position = inode.len();
         let written = fingerprint(inode.append(first, second));
-        if struck != Struck::default() {
+        if effects != FaultEffects::default() {
             let data = [first, second].concat();
-            misplace(inode, struck, position, &data);
+            misplace(inode, effects, position, &data);
         }
         self.disk.record(Kind::FileWritten, [inode.number, position, bytes as u64, written]);
         Ok(position)
@@ -511,14 +513,17 @@ impl SimFile {
     /// See [`File::write_at`](super::super::File::write_at). `InvalidInput` beyond the end.
     pub fn write_at(&mut self, position: u64, data: &[u8]) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        let struck =
-            if self.is_faulty() { self.meet_faults_of_write(data.len(), Some(position))? } else { Struck::default() };
+        let effects = if self.is_faulty() {
+            self.check_write_faults(data.len(), Some(position))?
+        } else {
+            FaultEffects::default()
+        };
         let inode = &mut *self.inode.borrow_mut();
         if position > inode.len() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
         }
         inode.write(position, data);
-        misplace(inode, struck, position, data);
+        misplace(inode, effects, position, data);
         self.disk.record(Kind::FileWritten, [inode.number, position, data.len() as u64, fingerprint(data)]);
         Ok(())
     }
@@ -528,7 +533,7 @@ impl SimFile {
         check_writer(&self.disk, self.incarnation)?;
         if self.is_faulty() {
             let path = self.inode.borrow_mut().path.clone();
-            self.disk.strike(Operation::Write { bytes: 0 }, &path, None)?;
+            self.disk.apply_faults(Operation::Write { bytes: 0 }, &path, None)?;
         }
         let inode = &mut *self.inode.borrow_mut();
         if len < inode.len() {
@@ -541,17 +546,17 @@ impl SimFile {
     /// See [`File::sync`](super::super::File::sync).
     pub fn sync(&mut self) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        let mut struck = Struck::default();
+        let mut effects = FaultEffects::default();
         if self.is_faulty() {
             let path = self.inode.borrow_mut().path.clone();
-            struck = self.disk.strike(Operation::Sync, &path, None)?;
+            effects = self.disk.apply_faults(Operation::Sync, &path, None)?;
         }
         let inode = &mut *self.inode.borrow_mut();
-        if struck.sync_failed {
-            inode.forsake_pending();
+        if effects.sync_failed {
+            inode.abandon_pending();
             return Err(fault::eio());
         }
-        if !struck.lied {
+        if !effects.lied {
             inode.sync();
         }
         self.disk.record(Kind::FileSynced, [inode.number]);
@@ -562,23 +567,23 @@ impl SimFile {
         self.disk.is_faulty.load(Ordering::Relaxed) && self.incarnation.is_some()
     }
 
-    /// `position`: where it overwrites; `None` appends.
-    fn meet_faults_of_write(&self, bytes: usize, position: Option<u64>) -> io::Result<Struck> {
+    /// Applies the faults to a write at `position`, or to an append if that is `None`.
+    fn check_write_faults(&self, bytes: usize, position: Option<u64>) -> io::Result<FaultEffects> {
         let (path, len) = {
             let inode = self.inode.borrow_mut();
             (inode.path.clone(), inode.len())
         };
         let growth = (position.unwrap_or(len) + bytes as u64).saturating_sub(len);
-        self.disk.strike(Operation::Write { bytes: bytes as u64 }, &path, (growth > 0).then_some(growth))
+        self.disk.apply_faults(Operation::Write { bytes: bytes as u64 }, &path, (growth > 0).then_some(growth))
     }
 }
 
-/// What a write that is lost or misdirected does on the medium. One that would land before the file is only lost.
-fn misplace(inode: &mut Inode, struck: Struck, position: u64, data: &[u8]) {
-    if struck.lost || struck.misdirected {
-        inode.forsake(position, data.len());
+/// Applies a lost or misdirected write to the medium. A write that would land before the file's start is only lost.
+fn misplace(inode: &mut Inode, effects: FaultEffects, position: u64, data: &[u8]) {
+    if effects.lost || effects.misdirected {
+        inode.abandon(position, data.len());
     }
-    if let Some(at) = position.checked_sub(PAGE_BYTES).filter(|_| struck.misdirected) {
+    if let Some(at) = position.checked_sub(PAGE_BYTES).filter(|_| effects.misdirected) {
         inode.overwrite_medium(at, data);
     }
 }

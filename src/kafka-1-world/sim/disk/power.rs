@@ -1,7 +1,7 @@
-//! What a power loss leaves of the changes that no sync had made durable.
+//! Chooses which unsynced changes survive a power loss.
 //!
-//! The operating system writes dirty pages and directory changes back when it likes and in any order, so any subset of
-//! them may have reached the medium: a page beyond one that is lost, a rename before the data of the renamed file.
+//! The operating system writes back dirty pages and directory changes at any time and in any order, so any subset may
+//! have reached the medium. A page can survive although an earlier one is lost, and a rename without the file's data.
 
 use rand::RngExt;
 
@@ -10,7 +10,7 @@ use crate::Rng;
 /// The pending changes of one file or directory, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Pending {
-    /// Of the file or directory, relative to the machine's root (`""`).
+    /// The path from the machine's root, which is `""`.
     pub path: String,
     pub changes: Vec<Change>,
 }
@@ -20,7 +20,7 @@ pub struct Pending {
 pub enum Change {
     /// The file's page of this number (from byte number * [`PAGE_BYTES`](super::PAGE_BYTES)) was written to.
     Page(u64),
-    /// The file was cut to this length; it may have grown again since.
+    /// The file was truncated to this length. It may have grown again since.
     Cut(u64),
     /// Directory entries: a file or directory was created, renamed (replacing what was there), removed.
     Create(String),
@@ -31,27 +31,26 @@ pub enum Change {
     Remove(String),
 }
 
-/// Says of each pending change of a file or directory whether it survives; directories come before what is in them,
-/// and what a directory lost is not asked for.
+/// Decides for each pending change of a file or directory whether it survives. It is called for a directory before its
+/// contents, and never for entries that the directory lost.
 pub type Chooser<'a> = dyn FnMut(&Pending) -> Vec<bool> + 'a;
 
-/// Which of the pending changes of a file or directory survive a power loss.
+/// A policy for which pending changes of a file or directory survive a power loss.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Survival {
     #[default]
     Nothing,
     /// As if synced in the last moment.
     Everything,
-    /// The first few, as many as the run's stream says: pages in the order of the file, entries in the order in which
-    /// they were changed. What an ordered journal leaves.
+    /// A prefix of random length, as an ordered journal leaves it: pages in file order, entries in order of change.
     Prefix,
-    /// Each or not, as the run's stream says: torn and reordered writes.
+    /// A random subset, which models torn and reordered writes.
     Subset,
-    /// These, by their number among those that are pending. A cut of a file has none and does not survive.
+    /// The pending changes with these indexes. A truncation has no index and does not survive.
     Chosen(Numbers),
 }
 
-/// Numbers from 0 to [`Numbers::MAX`].
+/// A set of numbers from 0 to [`Numbers::MAX`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Numbers(u64);
 
@@ -62,7 +61,7 @@ impl Numbers {
         number <= Numbers::MAX && self.0 & (1 << number) != 0
     }
 
-    /// Ascending.
+    /// Iterates in ascending order.
     pub fn iter(self) -> impl Iterator<Item = u32> {
         (0..=Numbers::MAX).filter(move |number| self.contains(*number))
     }
@@ -78,8 +77,8 @@ impl FromIterator<u32> for Numbers {
     }
 }
 
-/// What survives a power loss, of the pages of files and of directory entries. Entries without pages are the classic
-/// trap: a rename is durable before the data of what was renamed.
+/// Survival policies for file pages and for directory entries. Keeping entries but not pages is the classic trap: a
+/// rename becomes durable before the data of the renamed file.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Survivors {
     pub pages: Survival,

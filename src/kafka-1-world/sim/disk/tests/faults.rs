@@ -364,14 +364,14 @@ fn a_fault_has_struck_once_it_had_an_effect() {
             fault(DiskFault::Full { free_bytes: 1 }),
             sim.begin_disk_fault("a", DiskFault::Stall, files("other")),
         ];
-        let struck = || faults.map(|fault| sim.disk_fault_has_struck("a", fault));
+        let effects = || faults.map(|fault| sim.disk_fault_has_struck("a", fault));
         observer.open("log").unwrap().read_at(0, 1).unwrap();
         file.append(b"x").unwrap();
-        assert_eq!(struck(), [false; 4], "the observer meets no faults, and there is space for one byte");
+        assert_eq!(effects(), [false; 4], "the observer meets no faults, and there is space for one byte");
         file.sync().unwrap();
-        assert_eq!(struck(), [false, true, false, false]);
+        assert_eq!(effects(), [false, true, false, false]);
         assert_eq!(errno(file.append(b"x")), ENOSPC);
         assert_eq!(errno(file.read_at(0, 1)), EIO);
-        assert_eq!(struck(), [true, true, true, false]);
+        assert_eq!(effects(), [true, true, true, false]);
     });
 }
