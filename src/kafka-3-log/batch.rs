@@ -21,12 +21,12 @@ pub const NO_TIMESTAMP: i64 = -1;
 
 /// Bytes of base offset and length, which the length does not count (`Records.LOG_OVERHEAD`).
 const LOG_OVERHEAD: usize = 12;
-/// Where the leader epoch ends and the magic byte is (`HEADER_SIZE_UP_TO_MAGIC` - 1).
+/// The position of the magic byte (`HEADER_SIZE_UP_TO_MAGIC` - 1).
 const MAGIC_OFFSET: usize = 16;
-/// Where the bytes begin that the CRC covers.
+/// The position of the first byte that the CRC covers.
 const CRC_COVERS_FROM: usize = 21;
 
-/// What is wrong with a batch. Kafka's error codes: CORRUPT_MESSAGE or INVALID_RECORD.
+/// The reason a batch is invalid.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BatchError {
     #[error("the batch is cut short: {have} of {need} bytes")]
@@ -48,9 +48,9 @@ pub enum BatchError {
 }
 
 impl BatchError {
-    /// What a broker answers: INVALID_RECORD where Kafka throws `InvalidRecordException` (magic 0 and 1 in
-    /// Produce v3+ included), CORRUPT_MESSAGE where it throws `CorruptRecordException`, UNKNOWN_SERVER_ERROR where
-    /// it is a plain `KafkaException`, INVALID_TIMESTAMP. MESSAGE_TOO_LARGE is ours: Kafka has no limit for what is unpacked.
+    /// The error code that a broker responds with. It follows the exception that Kafka throws: `InvalidRecordException`
+    /// (also for magic 0 and 1 in Produce v3+), `CorruptRecordException`, or a plain `KafkaException`. Only
+    /// MESSAGE_TOO_LARGE is ours, because Kafka does not limit the decompressed size.
     pub fn error_code(&self) -> ErrorCode {
         match self {
             BatchError::Invalid(_) | BatchError::Magic(0 | 1) => ErrorCode::InvalidRecord,
@@ -63,9 +63,9 @@ impl BatchError {
     }
 }
 
-/// Of a batch whose producer has no id (`RecordBatch`).
-/// In a batch's attributes: it belongs to a transaction.
+/// The attribute bit that marks a batch as part of a transaction.
 pub const TRANSACTIONAL: i16 = 0x10;
+/// The producer id, epoch and sequence of a batch whose producer is not idempotent (`RecordBatch`).
 pub const NO_PRODUCER_ID: i64 = -1;
 pub const NO_PRODUCER_EPOCH: i16 = -1;
 pub const NO_SEQUENCE: i32 = -1;
@@ -74,7 +74,7 @@ pub const NO_SEQUENCE: i32 = -1;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Header {
     pub base_offset: Offset,
-    /// Of the whole batch, header included.
+    /// The size of the whole batch, including the header.
     pub size_bytes: usize,
     pub leader_epoch: LeaderEpoch,
     pub crc: u32,
@@ -91,6 +91,7 @@ pub struct Header {
 impl Header {
     /// Reads the header at the front of `bytes`, which may continue beyond the batch or stop right after the
     /// header. Checks magic and the length field's lower bound.
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Header, BatchError> {
         let Some(h) = bytes.first_chunk::<HEADER_BYTES>() else {
             return Err(Self::too_short(bytes));
@@ -131,6 +132,7 @@ impl Header {
     }
 
     /// Offset of the last record, also after compaction removed it.
+    #[inline]
     pub fn last_offset(&self) -> Offset {
         self.base_offset + i64::from(self.last_offset_delta)
     }
@@ -152,6 +154,7 @@ impl Header {
         self.attributes & 0x20 != 0
     }
 
+    #[inline]
     pub fn info(&self) -> BatchInfo {
         BatchInfo {
             base_offset: self.base_offset,
@@ -161,13 +164,13 @@ impl Header {
         }
     }
 
-    /// What it says of its producer.
+    /// The batch's producer id, epoch and sequence range.
     pub fn sequences(&self) -> Sequences {
         let Header { producer_id, producer_epoch, base_sequence: first, .. } = *self;
         Sequences { producer_id, producer_epoch, first, last: self.last_sequence() }
     }
 
-    /// `DefaultRecordBatch.incrementSequence`: sequences wrap from `i32::MAX` to 0.
+    /// The sequence of the last record. Sequences wrap from `i32::MAX` to 0 (`DefaultRecordBatch.incrementSequence`).
     pub fn last_sequence(&self) -> i32 {
         let last = i64::from(self.base_sequence) + i64::from(self.last_offset_delta);
         (last % (i64::from(i32::MAX) + 1)) as i32
@@ -184,7 +187,7 @@ impl Header {
         Ok(())
     }
 
-    /// What Kafka refuses from producers only (`LogValidator.validateBatch` and
+    /// The rules that Kafka applies only to producers (`LogValidator.validateBatch` and
     /// `UnifiedLog.analyzeAndValidateRecords` with `AppendOrigin.CLIENT`).
     fn check_client_rules(&self) -> Result<(), BatchError> {
         if self.base_offset != Offset::ZERO {
@@ -204,11 +207,11 @@ fn field<const N: usize>(header: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
     *header[at..].first_chunk().expect("every field lies within the header")
 }
 
-/// Who appends as leader (Kafka's `AppendOrigin`): producers are trusted less.
+/// The source of a leader's append (Kafka's `AppendOrigin`). Producers are trusted least.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AppendOrigin {
     Client,
-    /// A coordinator: may write control batches, base offsets are overwritten unseen.
+    /// A coordinator. It may write control batches, and its base offsets are not checked.
     Coordinator,
     /// The controller, to its own log.
     Controller,
@@ -233,14 +236,16 @@ pub fn check_append(records: &[u8], origin: AppendOrigin) -> Result<Header, Batc
     Ok(header)
 }
 
-/// Whether `bytes` begin with a whole batch, as far as the length field tells. A follower's fetch may end
-/// within one.
+/// Whether `bytes` begin with a whole batch, judging by the length field. A fetch response may end mid-batch.
+#[inline]
 pub fn is_whole(bytes: &[u8]) -> bool {
     let size = bytes.get(8..LOG_OVERHEAD).and_then(|length| length.first_chunk());
     size.is_some_and(|length| i64::from(i32::from_be_bytes(*length)) + LOG_OVERHEAD as i64 <= bytes.len() as i64)
 }
 
-/// Header of the batch at the front of `bytes`, which must hold all of it; with its CRC checked when asked.
+/// Parses the header of the batch at the front of `bytes`, and checks that the batch is complete. Also checks the CRC
+/// if `check_crc` is set.
+#[inline]
 pub fn checked(bytes: &[u8], check_crc: bool) -> Result<Header, BatchError> {
     let header = Header::parse(bytes)?;
     let Some(batch) = bytes.get(..header.size_bytes) else {
@@ -258,7 +263,7 @@ pub fn checked(bytes: &[u8], check_crc: bool) -> Result<Header, BatchError> {
     Ok(header)
 }
 
-/// As [`checked`], with a CRC that does not hold only where `is_trusted` says so.
+/// Like [`checked`], but accepts a bad CRC if `is_trusted` returns true.
 pub fn checked_unless(bytes: &[u8], is_trusted: impl FnOnce() -> bool) -> Result<Header, BatchError> {
     match checked(bytes, true) {
         Err(BatchError::Crc { .. }) if is_trusted() => checked(bytes, false),
@@ -266,7 +271,7 @@ pub fn checked_unless(bytes: &[u8], is_trusted: impl FnOnce() -> bool) -> Result
     }
 }
 
-/// CRC-32C of a whole batch's covered part.
+/// Computes the CRC-32C that belongs in a batch's header.
 fn crc_of(batch: &[u8]) -> u32 {
     crc32c(&batch[CRC_COVERS_FROM..])
 }
@@ -281,7 +286,7 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: LeaderEpoch) {
     batch[12..16].copy_from_slice(&epoch.0.to_be_bytes());
 }
 
-/// Writes timestamp type and max timestamp into a batch and its header, with the CRC that follows
+/// Writes the timestamp type and max timestamp into a batch and its header, and updates the CRC
 /// (`DefaultRecordBatch.setMaxTimestamp`).
 pub fn set_max_timestamp(batch: &mut [u8], header: &mut Header, is_log_append_time: bool, max_timestamp: i64) {
     const LOG_APPEND_TIME: i16 = 0x08;
@@ -294,8 +299,7 @@ pub fn set_max_timestamp(batch: &mut [u8], header: &mut Header, is_log_append_ti
     batch[17..21].copy_from_slice(&header.crc.to_be_bytes());
 }
 
-/// Writes another producer epoch and sequence into a batch, with the CRC that follows
-/// (`DefaultRecordBatch.setProducerState`).
+/// Writes a producer id, epoch and sequence into a batch, and updates the CRC (`DefaultRecordBatch.setProducerState`).
 pub fn set_producer_state(batch: &mut [u8], producer_id: i64, producer_epoch: i16, base_sequence: i32) {
     batch[43..51].copy_from_slice(&producer_id.to_be_bytes());
     batch[51..53].copy_from_slice(&producer_epoch.to_be_bytes());
@@ -332,7 +336,7 @@ pub fn split(records: &Bytes, check_crc: bool) -> Result<Vec<Batch>, BatchError>
     Ok(batches)
 }
 
-/// A batch of this header and these records, compressed as its attributes say; size and CRC are computed.
+/// Builds a batch and computes its size and CRC. `records` must already be compressed as the attributes say.
 pub fn encode(header: &Header, records: &[u8]) -> Bytes {
     let Header {
         base_offset,

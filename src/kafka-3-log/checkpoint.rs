@@ -21,7 +21,7 @@ pub fn replace(disk: &Disk, path: &str, content: &[u8], is_durable: bool) -> io:
     disk.sync_dir(parent(path))
 }
 
-/// The whole of a small file, `None` if it does not exist.
+/// Reads a small text file, or returns `None` if it does not exist.
 pub fn content(disk: &Disk, path: &str) -> io::Result<Option<String>> {
     let file = match disk.open(path) {
         Ok(file) => file,
@@ -47,8 +47,8 @@ pub fn write(disk: &Disk, path: &str, entries: impl Iterator<Item = String>, is_
     replace(disk, path, format!("{VERSION}\n{count}\n{lines}").as_bytes(), is_durable)
 }
 
-/// Reads a checkpoint's entries. Missing, empty or without a count: no entries. Anything else that is not
-/// what [`write`] wrote is `InvalidData`.
+/// Reads a checkpoint's entries. A file that is missing, empty or has no count has none. Any other deviation from the
+/// format of [`write()`] is `InvalidData`.
 pub fn read(disk: &Disk, path: &str) -> io::Result<Vec<String>> {
     let Some(text) = content(disk, path)? else { return Ok(Vec::new()) };
     let mut lines = text.lines();

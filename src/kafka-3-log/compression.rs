@@ -59,7 +59,7 @@ fn pack_lz4(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
     encoder.finish().1
 }
 
-/// What `SnappyOutputStream` writes before the first block: its magic, version 1, and compatible with version 1.
+/// The header of `SnappyOutputStream`: its magic, version 1, and minimum compatible version 1.
 const SNAPPY_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 
@@ -73,46 +73,46 @@ fn pack_snappy(records: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-/// The records of a batch as they were before compression; a slice of the input if there was none.
+/// Decompresses the records of a batch. Uncompressed records are returned without a copy.
 ///
-/// A batch is opened time and again: by the leader that checks it, by every reader, by the cleaner. What a codec sets up for
-/// that costs more than small batches are long, so the last results are kept.
+/// The leader, every consumer and the cleaner all open the same batch. For small batches, setting up a codec costs more
+/// than decompressing, so recent results are cached.
 pub fn decompress(compression: Compression, records: Bytes) -> Result<Bytes, BatchError> {
-    if compression == Compression::None || records.len() > REMEMBERED_BYTES_MAX {
-        return decompress_anew(compression, records);
+    if compression == Compression::None || records.len() > CACHED_BYTES_MAX {
+        return decompress_uncached(compression, records);
     }
-    OPENED.with_borrow_mut(|opened| {
-        let known = opened.iter().find(|one| one.compression == compression && one.compressed == records);
+    CACHE.with_borrow_mut(|cache| {
+        let known = cache.iter().find(|one| one.compression == compression && one.compressed == records);
         if let Some(known) = known {
             return Ok(known.plain.clone());
         }
-        let plain = decompress_anew(compression, records.clone())?;
-        if plain.len() <= REMEMBERED_BYTES_MAX {
-            // A copy: what was handed in may be a small part of a large frame.
+        let plain = decompress_uncached(compression, records.clone())?;
+        if plain.len() <= CACHED_BYTES_MAX {
+            // The input is copied, because it may be a small slice that would pin a large frame.
             let compressed = Bytes::copy_from_slice(&records);
-            opened.truncate(REMEMBERED - 1);
-            opened.push_front(Opened { compression, compressed, plain: plain.clone() });
+            cache.truncate(CACHE_LEN - 1);
+            cache.push_front(CacheEntry { compression, compressed, plain: plain.clone() });
         }
         Ok(plain)
     })
 }
 
-/// So many batches are remembered, of so many bytes at most, compressed or not.
-const REMEMBERED: usize = 64;
-const REMEMBERED_BYTES_MAX: usize = 16 << 10;
+/// The number of cached batches, and the largest size of each, compressed or not.
+const CACHE_LEN: usize = 64;
+const CACHED_BYTES_MAX: usize = 16 << 10;
 
-struct Opened {
+struct CacheEntry {
     compression: Compression,
     compressed: Bytes,
     plain: Bytes,
 }
 
 thread_local! {
-    /// The last first.
-    static OPENED: RefCell<VecDeque<Opened>> = const { RefCell::new(VecDeque::new()) };
+    /// The most recent entry comes first.
+    static CACHE: RefCell<VecDeque<CacheEntry>> = const { RefCell::new(VecDeque::new()) };
 }
 
-fn decompress_anew(compression: Compression, records: Bytes) -> Result<Bytes, BatchError> {
+fn decompress_uncached(compression: Compression, records: Bytes) -> Result<Bytes, BatchError> {
     let mut unpacked = Unpacked::default();
     let result = match compression {
         Compression::None => return Ok(records),
@@ -128,10 +128,10 @@ fn decompress_anew(compression: Compression, records: Bytes) -> Result<Bytes, Ba
     }
 }
 
-/// The records of one batch take so many bytes at most when they are unpacked. Some 100 KB can stand for gigabytes.
+/// The limit on a batch's decompressed size. Without one, 100 KB could expand to gigabytes.
 const UNPACKED_BYTES_MAX: usize = 64 << 20;
 
-/// Takes what a codec unpacks piece by piece, up to the limit.
+/// Collects a codec's output, up to the limit.
 #[derive(Default)]
 struct Unpacked {
     bytes: Vec<u8>,
@@ -139,7 +139,7 @@ struct Unpacked {
 }
 
 impl Unpacked {
-    /// Room for so many more bytes.
+    /// Extends the output by `bytes` and returns the new part.
     fn grow(&mut self, bytes: usize) -> io::Result<&mut [u8]> {
         let at = self.bytes.len();
         self.is_full = bytes > UNPACKED_BYTES_MAX - at;
@@ -172,7 +172,7 @@ fn unpack_lz4(records: &[u8], to: &mut Unpacked) -> io::Result<()> {
     io::copy(&mut lz4::Decoder::new(records)?, to).map(|_| ())
 }
 
-/// Blocks with their lengths behind a header (`SnappyOutputStream`), or one block without either.
+/// Accepts either a header and length-prefixed blocks (`SnappyOutputStream`), or one raw block.
 fn unpack_snappy(mut records: &[u8], to: &mut Unpacked) -> io::Result<()> {
     let mut unpack = |block: &[u8]| {
         let room = to.grow(snap::raw::decompress_len(block)?)?;

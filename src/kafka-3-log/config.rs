@@ -8,25 +8,24 @@ use super::compression::Compression;
 use super::index::IndexConfig;
 use super::validate::Rules;
 
-/// What a log does, and what it keeps. Times that end in `_ms` are milliseconds by the wall clock.
+/// The settings of one log. Fields that end in `_ms` are wall-clock milliseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogConfig {
     /// `segment.bytes`
     pub segment_bytes: u64,
-    /// `segment.ms`: an append whose timestamp is so much later than the segment's first rolls. `u64::MAX`: never.
+    /// `segment.ms`: the log rolls when an append is this much newer than the segment's first. `u64::MAX`: never.
     pub segment_ms: u64,
     /// `segment.index.bytes`: largest index of a segment.
     pub segment_index_bytes: u64,
-    /// `index.interval.bytes`: about one index entry for so many bytes.
+    /// `index.interval.bytes`: the approximate number of log bytes per index entry.
     pub index_interval_bytes: u64,
     /// `flush.messages`: fsync after this many records. `u64::MAX`: never by count.
     pub flush_messages: u64,
-    /// `flush.ms`: fsync when the last one is so long ago, looked at every `log.flush.scheduler.interval.ms`.
-    /// `u64::MAX`: never by time.
+    /// `flush.ms`: the time between fsyncs, checked every `log.flush.scheduler.interval.ms`. `u64::MAX`: never by time.
     pub flush_ms: u64,
     /// `retention.ms`: how old a segment's largest timestamp may be; negative: any age.
     pub retention_ms: i64,
-    /// `retention.bytes`: size that the log is cut back to, by whole segments; negative: any size.
+    /// `retention.bytes`: old segments are deleted while the log stays at least this large. Negative: no limit.
     pub retention_bytes: i64,
     /// `file.delete.delay.ms`: how long the files of a deleted segment stay, under another name.
     pub file_delete_delay_ms: u64,
@@ -44,10 +43,10 @@ pub struct LogConfig {
     pub cleanup_policy: CleanupPolicy,
     /// For `cleanup.policy` with `compact`.
     pub compaction: CompactionConfig,
-    /// `transaction.partition.verification.enable`: a transaction's first batch is taken only once its coordinator has
-    /// confirmed that the partition belongs to it (KIP-890).
+    /// `transaction.partition.verification.enable`: a transaction's first batch is accepted only after its coordinator
+    /// has confirmed that the partition belongs to it (KIP-890).
     pub transaction_verification: bool,
-    /// Known defects that are on.
+    /// The known defects that are enabled.
     pub defects: Defects,
 }
 
@@ -88,13 +87,13 @@ impl LogConfig {
         }
     }
 
-    /// What a leader asks of the records in a batch that comes at `wall_clock_ms`.
+    /// The validation rules for a batch that arrives at `wall_clock_ms`.
     pub(super) fn rules(&self, wall_clock_ms: i64) -> Rules {
         let timestamps = self.timestamps(wall_clock_ms);
         Rules { compression: self.compression, is_compacted: self.cleanup_policy.compacts(), timestamps }
     }
 
-    /// The timestamps that a producer may set; `None`: all (KIP-937).
+    /// The earliest and latest timestamp that a producer may set, or `None` if there is no limit (KIP-937).
     pub fn timestamps(&self, wall_clock_ms: i64) -> Option<(i64, i64)> {
         let (before, after) = (self.message_timestamp_before_max_ms, self.message_timestamp_after_max_ms);
         let is_bounded = self.message_timestamp_type == TimestampType::CreateTime && before.min(after) < u64::MAX;
@@ -109,29 +108,29 @@ impl LogConfig {
     }
 }
 
-/// Which clock a record's timestamp is of (`message.timestamp.type`).
+/// The source of a record's timestamp (`message.timestamp.type`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TimestampType {
-    /// The producer's, as it was sent.
+    /// The timestamp that the producer sent.
     CreateTime,
-    /// The leader's when it appends, written over the producer's.
+    /// The leader's clock at the append, which overwrites the producer's timestamp.
     LogAppendTime,
 }
 
-/// How a leader stores batches (`BrokerCompressionType`).
+/// The compression with which a leader stores batches (`BrokerCompressionType`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StoredCompression {
-    /// As they come.
+    /// The producer's compression is kept.
     Producer,
     Fixed(Compression),
 }
 
-/// How old records go.
+/// The way in which old records are removed (`cleanup.policy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CleanupPolicy {
-    /// By age and size of the log.
+    /// Segments are deleted by age and by the size of the log.
     Delete,
-    /// When a later record has the same key.
+    /// A record is removed when a later one has the same key.
     Compact,
     CompactAndDelete,
 }
@@ -152,16 +151,16 @@ impl CleanupPolicy {
     }
 }
 
-/// When a log is compacted, and how far.
+/// The settings of log compaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CompactionConfig {
-    /// `min.cleanable.dirty.ratio`: part of the log that must be dirty before it is worth while.
+    /// `min.cleanable.dirty.ratio`: the share of the log that must be dirty before it is cleaned.
     pub min_cleanable_dirty_ratio: Ratio,
     /// `min.compaction.lag.ms`: records younger than this stay as they are.
     pub min_compaction_lag: Duration,
     /// `max.compaction.lag.ms`: records older than this are compacted whatever the ratio. `u64::MAX`: never.
     pub max_compaction_lag_ms: u64,
-    /// `delete.retention.ms`: how long a tombstone stays after compaction has seen it first.
+    /// `delete.retention.ms`: how long a tombstone is kept after the cleaner first sees it.
     pub delete_retention: Duration,
 }
 
@@ -188,7 +187,7 @@ impl Ratio {
         Ratio(millionths)
     }
 
-    /// A decimal number from 0 to 1 with up to six places.
+    /// Parses a decimal number from 0 to 1 with up to six places.
     pub fn parse(text: &str) -> Option<Ratio> {
         let (whole, places) = text.split_once('.').unwrap_or((text, "0"));
         let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());

@@ -1,5 +1,4 @@
-//! A log that becomes the copy of another one in the same broker, for a replica that moves to another log directory
-//! (`ReplicaAlterLogDirsThread`).
+//! Copies a log within one broker, for a replica that moves to another log directory (`ReplicaAlterLogDirsThread`).
 
 use std::io;
 
@@ -11,8 +10,8 @@ use super::batch::Header;
 use super::partition_log::{AppendError, Log};
 
 impl Log {
-    /// From where this copy lacks records of `source`. That is the beginning of `source` if it was truncated below our end, or
-    /// begins behind it.
+    /// The offset at which copying continues. It is the start of `source` if `source` was truncated below this copy's
+    /// end, or starts after it.
     pub fn copied_to(&self, source: &Log) -> Offset {
         let latest = self.latest_epoch();
         let has_ours = |(epoch, end): (LeaderEpoch, Offset)| epoch == latest && end >= self.log_end;
@@ -43,12 +42,12 @@ impl Log {
         source.reading_offset(self.copied_to(source)) == source.log_end
     }
 
-    /// Knows the producers that the log before it knew: what is on the disk tells less of them.
+    /// Takes over the producer state of the log that this one replaces, because the disk holds only part of it.
     pub fn inherit_producers(&mut self, before: Log) {
         self.producers.inherit(before.producers);
     }
 
-    /// Takes over what no record tells: where the log ends if its last records were compacted, and epochs without records.
+    /// Copies the state that records do not carry: the log end after compacted records, and epochs without records.
     pub fn finish_copy(&mut self, source: &Log) -> io::Result<()> {
         if self.log_end < source.log_end {
             self.roll(source.log_end)?;

@@ -25,7 +25,7 @@ const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 const CLEANED: &str = "cleaner-offset-checkpoint";
 const PARTITION_METADATA: &str = "partition.metadata";
 const DELETE_SUFFIX: &str = "-delete";
-/// Of logs that take the place of others once they have all of their records.
+/// The suffix of a log that will replace another once it has caught up.
 const FUTURE_SUFFIX: &str = "-future";
 /// Longest name of a directory entry in the file systems that Kafka knows.
 const NAME_BYTES_MAX: usize = 255;
@@ -45,7 +45,7 @@ pub struct LogDirectory {
     path: String,
     directory_id: Uuid,
     previous_broker_epoch: BrokerEpoch,
-    /// Up to where each log is compacted.
+    /// The offset up to which each log is compacted.
     cleaned_to: BTreeMap<TopicPartition, Offset>,
     /// With [`Defect::DeleteMarkerLate`]: the marker found at the start has not been deleted.
     keeps_marker: bool,
@@ -88,8 +88,8 @@ impl LogDirectory {
         };
         directory.cleaned_to = directory.read_offsets(CLEANED);
         let logs = directory.load_logs(marker.is_some(), config)?;
-        // What recovery cut off was clean, perhaps, and what will be appended in its place is not. Kafka notices only if
-        // it looks before the log is as long again.
+        // Recovery may have truncated a clean range, and later appends there are dirty. Kafka notices this only if it
+        // checks before the log has grown back.
         directory.truncate_cleaned(logs.iter().map(|loaded| (&loaded.partition, &loaded.log)))?;
         let recovery_points = directory.read_offsets(RECOVERY_POINTS);
         let is_beyond =
@@ -146,7 +146,7 @@ impl LogDirectory {
         create_log_at(&self.disk, &self.path, &partition.to_string(), topic_id, config)
     }
 
-    /// The same under a name of its own, until [`LogDirectory::adopt_log`].
+    /// Like [`LogDirectory::create_log`], but under a temporary name until [`LogDirectory::adopt_log`].
     pub fn create_future_log(
         &mut self,
         partition: &TopicPartition,
@@ -155,13 +155,13 @@ impl LogDirectory {
     ) -> io::Result<Log> {
         let name = self.special_name(partition, FUTURE_SUFFIX);
         if self.disk.exists(&self.entry(&name)) {
-            // Its source had failed.
+            // This is left over from a move whose source failed.
             self.delete_future_log(partition)?;
         }
         create_log_at(&self.disk, &self.path, &name, topic_id, config)
     }
 
-    /// Makes a future log the one of its partition, durably.
+    /// Durably makes a future log the partition's current log. `InvalidData` if the copy is corrupted.
     pub fn adopt_log(&mut self, partition: &TopicPartition, mut log: Log) -> io::Result<Log> {
         log.close()?;
         let checkpoints = Checkpoints {
@@ -207,15 +207,15 @@ impl LogDirectory {
         self.disk.remove_dir_all(&deleted)
     }
 
-    /// As `LocalLog.logDeleteDirName` and `logFutureDirName`, the topic cut so that the name is not too long. The id need not
-    /// be random: there is one such directory at a time, and the next open removes it.
+    /// Builds a name like `LocalLog.logDeleteDirName` and `logFutureDirName`, shortening the topic if necessary. The id
+    /// need not be random, because only one such directory exists at a time and the next open removes it.
     fn special_name(&self, partition: &TopicPartition, suffix: &str) -> String {
         let suffix = format!("-{}.{}{suffix}", partition.partition, self.directory_id.simple());
         let topic = partition.topic.0.as_str();
         format!("{}{suffix}", &topic[..topic.len().min(NAME_BYTES_MAX - suffix.len())])
     }
 
-    /// Up to where a log was compacted, as far as is known.
+    /// The offset up to which a log was compacted, if it is known.
     pub fn cleaned_to(&self, partition: &TopicPartition) -> Option<Offset> {
         self.cleaned_to.get(partition).copied()
     }
@@ -257,7 +257,7 @@ impl LogDirectory {
         self.write_offsets(LOG_STARTS, logs.filter_map(|(partition, log)| log_start_line(partition, log)))
     }
 
-    /// Writes both, as is due after every truncation: recovery must not start beyond the end of the log
+    /// Writes the checkpoints that every truncation requires. Recovery must not start beyond the log end
     /// (`LogManager.truncateTo`), and a log start beyond it would drop the whole log at the next start.
     pub fn checkpoint_truncation<'a>(
         &mut self,
@@ -268,8 +268,8 @@ impl LogDirectory {
         self.truncate_cleaned(logs)
     }
 
-    /// What is appended after a truncation, or after recovery cut a log, is dirty: no log is clean beyond the beginning of
-    /// its active segment (`LogCleanerManager.maybeTruncateCheckpoint`).
+    /// Lowers each cleaner checkpoint to the start of the active segment, because records appended after a truncation
+    /// are dirty (`LogCleanerManager.maybeTruncateCheckpoint`).
     fn truncate_cleaned<'a>(&mut self, logs: impl Iterator<Item = (&'a TopicPartition, &'a Log)>) -> io::Result<()> {
         let mut changed = false;
         for (partition, log) in logs {
@@ -281,7 +281,8 @@ impl LogDirectory {
         if changed { self.write_cleaned() } else { Ok(()) }
     }
 
-    /// Orderly stop: flushes every log, writes the checkpoints, then `.kafka_cleanshutdown` with the broker epoch.
+    /// Shuts down cleanly: flushes every log, writes the checkpoints, then `.kafka_cleanshutdown` with the broker
+    /// epoch.
     pub fn close<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a mut Log)>,
@@ -301,8 +302,7 @@ impl LogDirectory {
         self.write_clean_shutdown_marker(broker_epoch)
     }
 
-    /// Written in place like Kafka's; the directory is synced too, so that a machine that is switched off
-    /// after an orderly stop finds it again.
+    /// Writes the marker in place, as Kafka does. The directory is synced too, so that the marker survives a power-off.
     fn write_clean_shutdown_marker(&self, broker_epoch: BrokerEpoch) -> io::Result<()> {
         let content = serde_json::to_vec(&CleanShutdown { version: 0, broker_epoch: broker_epoch.0 })?;
         let mut file = self.disk.create(&self.entry(CLEAN_SHUTDOWN))?;
@@ -366,7 +366,7 @@ fn offset_line(partition: &TopicPartition, offset: Offset) -> String {
     format!("{} {} {offset}", partition.topic.0.as_str(), partition.partition)
 }
 
-/// Only logs that start within a segment need one: the others start where their first file says.
+/// Only a log that starts inside a segment needs a line. The others start at their first file's base offset.
 fn log_start_line(partition: &TopicPartition, log: &Log) -> Option<String> {
     (log.log_start() > log.segments[0].base_offset()).then(|| offset_line(partition, log.log_start()))
 }
@@ -393,8 +393,8 @@ fn create_durable_dir(disk: &Disk, path: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes into `meta.properties` whose directory it is, as `kafka-storage format` does; opening the directory adds its id.
-/// `InvalidData` if it is another node's, or of another cluster.
+/// Writes the cluster and node id to `meta.properties`, as `kafka-storage format` does. Opening the directory adds its
+/// own id. `InvalidData` if it belongs to another node or cluster.
 pub fn format(disk: &Disk, path: &str, cluster_id: &str, node_id: BrokerId) -> io::Result<()> {
     let file = format!("{path}/{META_PROPERTIES}");
     let mut text = checkpoint::content(disk, &file)?.unwrap_or_else(|| "#\n".to_owned());
@@ -444,16 +444,17 @@ fn property<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).map(str::trim)
 }
 
-/// Reads the marker and deletes it at once, so that a crash while the logs are loaded is not taken for an
-/// orderly stop (KAFKA-10471). The removal is made durable for the same reason; Kafka leaves that to the file
-/// system. `None`: unclean stop. A marker that cannot be read still means clean, of no known epoch.
-/// The broker epoch in the marker, if it is there, and whether it was left.
+/// Reads the marker and durably deletes it at once, so that a crash during loading is not mistaken for a clean shutdown
+/// (KAFKA-10471). Kafka leaves durability to the file system.
+///
+/// Returns the marker's broker epoch (`None` after an unclean stop), and whether a defect left the file in place. An
+/// unreadable marker still means a clean shutdown, with an unknown epoch.
 fn take_clean_shutdown_marker(disk: &Disk, path: &str, defects: Defects) -> io::Result<(Option<BrokerEpoch>, bool)> {
     let file = format!("{path}/{CLEAN_SHUTDOWN}");
     if !disk.exists(&file) {
         return Ok((None, false));
     }
-    // KAFKA-10471: deleted once the start is over, when it has been trusted for as long.
+    // In KAFKA-10471 the marker was deleted only after startup, so a crash before then looked clean.
     let keeps_marker = defects.has(Defect::DeleteMarkerLate);
     let text = checkpoint::content(disk, &file).ok().flatten().unwrap_or_default();
     if !keeps_marker {

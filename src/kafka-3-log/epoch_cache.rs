@@ -25,6 +25,7 @@ impl EpochCache {
     ///
     /// An epoch below all known ones is answered with itself and the start of the first known one: its data
     /// is gone, and a follower continues from the leader's start. One above all known ones is undefined.
+    #[inline]
     pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
         if epoch == LeaderEpoch::NONE {
             return None;
@@ -58,9 +59,8 @@ impl EpochCache {
         &self.entries
     }
 
-    /// Notes that `epoch` begins at `start` (`assign`). Ignored when it is the latest epoch already, unless
-    /// it now begins earlier. Entries that would break monotonicity are removed: the last assignment wins.
-    /// Returns whether anything changed.
+    /// Records that `epoch` begins at `start` (`assign`), and returns whether anything changed. The latest epoch can
+    /// only move to an earlier start. Entries that would break monotonicity are removed.
     pub(super) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         assert!(epoch.0 >= 0 && start.0 >= 0, "epoch {epoch} at {start} cannot be assigned");
         if self.entries.last().is_some_and(|latest| latest.0 == epoch && latest.1 <= start) {
@@ -83,8 +83,8 @@ impl EpochCache {
         changed
     }
 
-    /// Removes what lies below `start`: the epoch that holds `start` begins there now. Returns whether
-    /// anything changed.
+    /// Removes the entries below `start`, so that the epoch that holds `start` begins there. Returns whether anything
+    /// changed.
     pub(super) fn truncate_from_start(&mut self, start: Offset) -> bool {
         let begun = self.entries.partition_point(|entry| entry.1 <= start);
         if begun == 0 || (begun == 1 && self.entries[0].1 == start) {
@@ -102,9 +102,8 @@ impl EpochCache {
         changed
     }
 
-    /// Reads the checkpoint in the log's directory `dir`. As in Kafka a missing or empty file is an empty
-    /// cache, and a malformed one an error (`InvalidData`) that makes the log unusable: epochs guessed wrong
-    /// would truncate wrong.
+    /// Reads the checkpoint in `dir`. As in Kafka, a missing or empty file is an empty cache. A malformed one is
+    /// `InvalidData` and makes the log unusable, because wrong epochs would cause wrong truncations.
     pub(super) fn read(disk: &Disk, dir: &str) -> io::Result<EpochCache> {
         let mut cache = EpochCache::default();
         for line in checkpoint::read(disk, &path(dir))? {
@@ -123,7 +122,7 @@ impl EpochCache {
     /// Writes the checkpoint into the log's directory `dir`; durable when this returns.
     pub(super) fn write(&self, disk: &Disk, dir: &str, defects: Defects) -> io::Result<()> {
         let lines = self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}"));
-        // KAFKA-15046 saved the fsync: after a power loss the new name stands for an empty file (KAFKA-16541).
+        // KAFKA-15046 removed this fsync, so a power loss could leave an empty checkpoint (KAFKA-16541).
         let is_durable = !defects.has(Defect::EpochCheckpointNoFsync);
         checkpoint::write(disk, &path(dir), lines, is_durable)
     }

@@ -1,8 +1,8 @@
-//! The offset index and the time index of one segment (Kafka's `OffsetIndex` and `TimeIndex`), written in Kafka's format.
-//! Where Kafka maps them into memory these are explicit appends, never padded with zeros.
+//! The offset index and the time index of one segment, in Kafka's format (`OffsetIndex` and `TimeIndex`). Kafka maps
+//! them into memory, but here they are appended to and never padded with zeros.
 //!
-//! Lookups use the segment's list of batches; the files are for tools that read the directory, and what a load finds in
-//! them tells whether they can be kept.
+//! Lookups use the segment's list of batches instead. The files exist for external tools, and loading checks them to
+//! decide whether to rebuild them.
 
 use std::io;
 
@@ -18,12 +18,12 @@ const ENTRY_BYTES: u64 = 8;
 /// Time index entry: timestamp i64, relative offset u32.
 const TIME_ENTRY_BYTES: u64 = 12;
 
-/// How large the indexes are and how dense (`segment.index.bytes`, `index.interval.bytes`).
+/// The size limit and density of the indexes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct IndexConfig {
     /// `segment.index.bytes`: an index that reaches it makes the segment roll.
     pub bytes_max: u64,
-    /// `index.interval.bytes`: about one entry for so many bytes of log.
+    /// `index.interval.bytes`: the approximate number of log bytes per entry.
     pub interval_bytes: u64,
 }
 
@@ -42,12 +42,12 @@ pub struct TimestampOffset {
 }
 
 impl TimestampOffset {
-    /// Of a segment without any (`TimestampOffset.UNKNOWN`).
+    /// The value for a segment without timestamps (`TimestampOffset.UNKNOWN`).
     pub fn none(base_offset: Offset) -> TimestampOffset {
         TimestampOffset { timestamp: NO_TIMESTAMP, offset: base_offset }
     }
 
-    /// Takes over a batch's if it is larger.
+    /// Adopts the batch's timestamp if it is larger.
     pub fn note(&mut self, batch: &Stored) {
         if batch.max_timestamp > self.timestamp {
             *self = TimestampOffset { timestamp: batch.max_timestamp, offset: batch.info.last_offset };
@@ -70,7 +70,7 @@ pub struct Indexes {
 }
 
 impl Indexes {
-    /// Empty ones; `path` is the segment's, without extension, `suffix` comes behind that.
+    /// Creates empty indexes. `path` is the segment's path without extension, and `suffix` follows the extension.
     pub fn create(disk: &Disk, path: &str, suffix: &str, base_offset: Offset) -> io::Result<Indexes> {
         let create = |extension| disk.create(&format!("{path}.{extension}{suffix}"));
         let (offsets, times) = (create("index")?, create("timeindex")?);
@@ -97,7 +97,7 @@ impl Indexes {
         }
     }
 
-    /// Bytes of the larger one.
+    /// The size of the larger index.
     pub fn bytes(&self) -> u64 {
         self.offsets_bytes.max(self.times_bytes)
     }
@@ -116,8 +116,7 @@ impl Indexes {
             || self.times_bytes / TIME_ENTRY_BYTES + 1 >= config.bytes_max / TIME_ENTRY_BYTES
     }
 
-    /// Notes an append of `bytes` at `position`, which ends with `last_offset`; an entry if one is due
-    /// (`LogSegment.append`).
+    /// Records an append of `bytes` at `position`, and adds an index entry if one is due (`LogSegment.append`).
     pub fn append(
         &mut self,
         config: IndexConfig,
@@ -137,8 +136,7 @@ impl Indexes {
         Ok(())
     }
 
-    /// `TimeIndex.maybeAppend`. Also called when the segment is sealed or closed: a reader that trusts the file goes by its
-    /// last entry.
+    /// `TimeIndex.maybeAppend`. Sealing or closing a segment also calls this, because readers rely on the last entry.
     pub fn append_time(&mut self, max: TimestampOffset) -> io::Result<()> {
         if max.timestamp > self.last_timestamp {
             self.is_dirty = true;
@@ -187,7 +185,7 @@ impl Indexes {
         Ok(Some(TimestampOffset { timestamp: i64::from_be_bytes(*timestamp), offset }))
     }
 
-    /// Continues after the last entries that are there. Returns that of the time index.
+    /// Keeps the existing entries and returns the last one of the time index.
     pub fn keep(&mut self) -> io::Result<Option<TimestampOffset>> {
         let last = self.last_time()?;
         self.last_timestamp = last.map_or(NO_TIMESTAMP, |last| last.timestamp);

@@ -1,5 +1,8 @@
-//! The log of one partition, in Kafka's own file layout: segments of record batches v2, the leader epoch
-//! cache, checkpoints, recovery. Knows the disk; knows nothing of leaders, followers or requests.
+//! Partition logs in Kafka's own file layout: segments of v2 record batches, indexes, the leader epoch cache, producer
+//! state, checkpoints, recovery, retention and compaction.
+//!
+//! Brokers and controllers open a [`LogDirectory`] or a metadata log, and use one [`Log`] per partition. Clients use
+//! only the formats in [`batch`] and [`record`]. This crate does not replicate, serve requests or run timers.
 
 pub mod batch;
 mod checkpoint;

@@ -1,8 +1,7 @@
-//! Loading a log from its directory, with recovery after an unclean stop (Kafka's `LogLoader`).
+//! Loads a log from its directory, and recovers it after an unclean stop (Kafka's `LogLoader`).
 //!
-//! After an orderly stop the segments are trusted and only their headers are listed. Otherwise every segment
-//! from the one that holds the recovery point on is checked batch by batch; the log is cut at the first bad
-//! one, and the segments behind it are removed. Segments below are trusted.
+//! After a clean shutdown, only the batch headers are read. Otherwise every batch is checked, starting at the segment
+//! that holds the recovery point. The log is truncated at the first bad batch, and later segments are removed.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,7 +17,7 @@ use super::partition_log::{DropReason, Dropped, Log, RecoveryReport};
 use super::producers::{self, Producers};
 use super::segment::{self, DELETED_SUFFIX, Segment, TRANSACTION_INDEX};
 
-/// What the log directory's checkpoints say of one log.
+/// One log's entries in the checkpoints of its log directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpoints {
     /// The log directory was closed in an orderly way.
@@ -29,7 +28,7 @@ pub struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// Of a log that is new.
+    /// The checkpoints of a new log.
     pub const NONE: Checkpoints = Checkpoints {
         is_clean: false,
         recovery_point: Offset::ZERO,
@@ -78,7 +77,7 @@ impl Loader {
         for (at, &base_offset) in base_offsets.iter().enumerate() {
             let later = &base_offsets[at + 1..];
             if base_offset < self.log_end() {
-                // A file that was removed and came back: the segments before it have these offsets.
+                // A power loss restored this removed file. Earlier segments already cover its offsets.
                 return self.remove(&base_offsets[at..], DropReason::Overlap);
             }
             let is_suspect = at >= first_unflushed;
@@ -89,8 +88,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Base offsets of the `.log` files, in order. Removes index files that have lost theirs, and what was to be
-    /// deleted when the broker stopped.
+    /// Returns the base offsets of the `.log` files, in order. Removes orphaned indexes and files marked as deleted.
     fn find_segments(&mut self) -> io::Result<Vec<Offset>> {
         let names = self.disk.read_dir(&self.dir)?;
         let mut base_offsets: Vec<Offset> = names.iter().filter_map(|name| segment::base_offset(name, "log")).collect();
@@ -116,16 +114,17 @@ impl Loader {
         base_offsets.partition_point(|&base_offset| base_offset <= self.checkpoints.recovery_point).saturating_sub(1)
     }
 
-    /// Loads one segment; false when it had to be cut and the ones after it removed.
+    /// Loads one segment. Returns false if it was truncated and the later segments were removed.
     fn load_segment(&mut self, base_offset: Offset, is_suspect: bool, later: &[Offset]) -> io::Result<bool> {
         let has_aborted = self.aborted.contains(&base_offset);
         let mut segment = Segment::open(&self.disk, &self.dir, base_offset, has_aborted)?;
-        // A batch whose header is whole may be torn all the same.
+        // A batch can be torn even if its header is intact.
         let checks_crc = is_suspect && !self.defects.has(Defect::KeepTornTail);
         let invalid_bytes = segment.scan(checks_crc)?;
         let is_cut = invalid_bytes > 0 && (is_suspect || later.is_empty());
         if is_cut {
-            // The later segments go first, and for good: if they came back they would follow on the cut.
+            // The later segments are durably removed first. If they reappeared, they would leave a gap after the
+            // truncation.
             self.remove(later, DropReason::BehindCorruption)?;
             segment.cut_tail()?;
             let (position, bytes) = (segment.size_bytes(), invalid_bytes);
@@ -136,16 +135,15 @@ impl Loader {
         if is_suspect {
             self.assign_missing_epochs(&segment);
         }
-        // That of a segment which is not trusted is made again, once the state of producers is known.
+        // A suspect segment's transaction index is rebuilt later, once the producer state is known.
         segment.forget_aborted(if is_suspect { Offset::ZERO } else { segment.next_offset() })?;
         self.settle_indexes(&mut segment, is_suspect || is_cut)?;
         self.segments.push(segment);
         Ok(!is_cut)
     }
 
-    /// Rebuilds the indexes of a segment that is not trusted, or whose indexes contradict its batches. Whatever the
-    /// time index says, the segment's largest timestamp is that of its batches: retention that went by a time index
-    /// with a bad tail deleted whole segments (KAFKA-10207).
+    /// Rebuilds the indexes if the segment is suspect or they contradict its batches. The largest timestamp always
+    /// comes from the batches, because trusting a bad time index made retention delete whole segments (KAFKA-10207).
     fn settle_indexes(&self, segment: &mut Segment, is_suspect: bool) -> io::Result<()> {
         if is_suspect {
             return segment.rebuild_indexes(self.config.indexes());
@@ -162,7 +160,7 @@ impl Loader {
         Ok(())
     }
 
-    /// Epochs above the latest known one, as in `LogSegment.recover`.
+    /// Adds the segment's epochs above the latest known one, as `LogSegment.recover` does.
     fn assign_missing_epochs(&mut self, segment: &Segment) {
         for batch in segment.batches() {
             let epoch = batch.info.leader_epoch;
@@ -172,7 +170,7 @@ impl Loader {
         }
     }
 
-    /// Removes segments, the last one first and each for good before the next: see `Log::remove_segments_from`.
+    /// Removes segments from last to first, each durably. `Log::remove_segments_from` explains why.
     fn remove(&mut self, base_offsets: &[Offset], reason: DropReason) -> io::Result<()> {
         for &base_offset in base_offsets.iter().rev() {
             let bytes = self.disk.open(&segment::log_path(&self.dir, base_offset))?.len();
@@ -191,8 +189,8 @@ impl Loader {
         self.segments.last().map_or(Offset::ZERO, Segment::next_offset)
     }
 
-    /// Creates a segment at the log start if there is none, or none that reaches it
-    /// (`deleteSegmentsIfLogStartGreaterThanLogEnd`); true if it did. One that does not begin at 0 is there for good.
+    /// Creates a segment at the log start if none reaches it (`deleteSegmentsIfLogStartGreaterThanLogEnd`), and returns
+    /// whether it did. The segment is made durable unless it begins at 0.
     fn ensure_active_segment(&mut self) -> io::Result<bool> {
         let log_start = self.checkpoints.log_start;
         if !self.segments.is_empty() && self.log_end() >= log_start {
@@ -206,7 +204,7 @@ impl Loader {
         }
         self.segments.push(Segment::create(&self.disk, &self.dir, log_start)?);
         if log_start > Offset::ZERO {
-            // The next log-start checkpoint leaves out a log that begins with its first file, whose entry must last then.
+            // The next log-start checkpoint omits a log that starts at its first file, so that file must be durable.
             self.disk.sync_dir(&self.dir)?;
         }
         Ok(true)
@@ -233,7 +231,7 @@ impl Loader {
             log_start,
             log_end,
             high_watermark: log_start,
-            // Not moved forward without a flush: recovery would then trust what may be lost.
+            // Only a flush may advance this, or a later recovery would trust data that can still be lost.
             recovery_point: if is_flushed { log_end } else { recovery_point.min(log_end) },
             flushed_ms: None,
             epochs: self.epochs,
@@ -249,7 +247,7 @@ impl Loader {
         Ok((log, report))
     }
 
-    /// Entries beyond either end go; what recovery changed is written down.
+    /// Drops the epochs outside the log, and writes the checkpoint if recovery changed it.
     fn restore_epochs(&mut self, log_end: Offset) -> io::Result<()> {
         self.epochs.truncate_from_end(log_end);
         self.epochs.truncate_from_start(self.checkpoints.log_start);

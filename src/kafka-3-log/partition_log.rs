@@ -1,7 +1,7 @@
-//! One partition's log (Kafka's `UnifiedLog` and `LocalLog`): appends, reads, truncation, flush.
+//! One partition's log (Kafka's `UnifiedLog` and `LocalLog`): appends, reads, truncation and flushes.
 //!
-//! An I/O error leaves the log in a state that is not worth using: as in Kafka the caller gives up the whole
-//! log directory, and recovery sorts it out at the next start.
+//! A log must not be used after an I/O error. As in Kafka, the caller takes the whole log directory offline, and
+//! recovery repairs it at the next start.
 
 use std::io;
 use std::ops::Range;
@@ -22,22 +22,22 @@ use super::segment::{RollParams, Segment, Stored};
 use super::transactions::{AbortedTransaction, EndMarker};
 use super::validate;
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Appended {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// None for a duplicate of an idempotent producer: the offsets are those of the first time.
+    /// Empty for an idempotent producer's duplicate. The offsets are then those of the original batch.
     pub batches: Batches,
-    /// What the batch that a leader appends says of its producer, if that is idempotent.
+    /// The producer's id, epoch and sequences, if a leader appended a batch of an idempotent producer.
     pub sequences: Option<Sequences>,
-    /// Set when everything below it became durable by this append: by `flush.messages`, or because a full
-    /// segment was flushed when it was rolled.
+    /// The new recovery point, if this append caused a flush through `flush.messages` or a segment roll.
     pub flushed_to: Option<Offset>,
-    /// The timestamp that the records got, where the topic says LogAppendTime.
+    /// The timestamp that the records received, if the topic uses LogAppendTime.
     pub log_append_time: Option<i64>,
 }
 
+/// The reason an append failed. Only `Io` leaves the log unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
     #[error(transparent)]
@@ -50,7 +50,7 @@ pub enum AppendError {
     BeyondSegment { bytes: u64, bytes_max: u64 },
     #[error(transparent)]
     Producer(#[from] ProducerError),
-    /// A follower's leader sent something that does not continue our log.
+    /// A follower received batches that do not continue its log.
     #[error("offset {got} does not follow log end {log_end}")]
     OutOfOrder { got: Offset, log_end: Offset },
     #[error(transparent)]
@@ -66,16 +66,16 @@ pub enum ReadError {
     Io(#[from] io::Error),
 }
 
-/// What recovery did when a log was opened.
+/// The result of loading a log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RecoveryReport {
-    /// The log was closed in an orderly way, nothing was scanned.
+    /// The log was closed cleanly, so no recovery was needed.
     pub clean: bool,
-    /// What was cut off or removed, in order.
+    /// The truncated or removed ranges, in order.
     pub dropped: Vec<Dropped>,
     /// Every batch that the log holds now, in order.
     pub batches: Vec<BatchInfo>,
-    /// A compaction whose last step a crash had interrupted was finished.
+    /// The range of an interrupted compaction that loading completed.
     pub finished_swap: Option<super::cleaner::Rewritten>,
 }
 
@@ -90,18 +90,18 @@ impl RecoveryReport {
 pub struct Dropped {
     /// Base offset of the segment.
     pub segment: Offset,
-    /// The bytes from here to the end of its file.
+    /// The position in the file from which all bytes were dropped.
     pub position: u64,
     pub bytes: u64,
     pub reason: DropReason,
 }
 
-/// Why recovery drops bytes.
+/// The reason recovery dropped bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DropReason {
     /// No whole and valid batch begins there.
     Corrupt,
-    /// An earlier segment was cut: what follows does not follow on its end.
+    /// An earlier segment was truncated, so this one would leave a gap.
     BehindCorruption,
     /// The segment before it has these offsets.
     Overlap,
@@ -126,8 +126,7 @@ pub struct Log {
     /// Path of the log's directory.
     pub(super) dir: String,
     pub(super) config: LogConfig,
-    /// In order of their base offsets, never empty; the last one is active. The ones with content that may
-    /// not be durable come last.
+    /// Ordered by base offset and never empty. The last one is active, and the unflushed ones come last.
     pub(super) segments: Vec<Segment>,
     /// A segment file was created or removed, and the directory not synced since.
     pub(super) entries_unsynced: bool,
@@ -135,15 +134,15 @@ pub struct Log {
     pub(super) log_end: Offset,
     pub(super) high_watermark: Offset,
     pub(super) recovery_point: Offset,
-    /// By the wall clock: the last flush, or the first append after the log was opened.
+    /// The wall-clock time of the last flush, or of the first append since the log was opened.
     pub(super) flushed_ms: Option<i64>,
     pub(super) epochs: EpochCache,
-    /// Files of segments that are no part of the log any more and are still on the disk.
+    /// Files of deleted segments that are still on the disk.
     pub(super) deleted_files: Vec<DeletedFile>,
     pub(super) producers: Producers,
-    /// The batches of the append at hand, kept to be allocated once.
+    /// The batches of the current append. The vector is reused to avoid allocations.
     pub(super) staged: Vec<Stored>,
-    /// Headers of a follower's staged batches that carry a producer id; of a leader's if it is a marker.
+    /// The staged headers that update producer state: a follower's batches with a producer id, or a leader's marker.
     pub(super) staged_producers: Vec<(Header, Option<EndMarker>)>,
 }
 
@@ -168,16 +167,18 @@ impl Log {
         self.high_watermark
     }
 
-    /// Sets a follower's high watermark, clamped into [log start, log end], because its leader's may lie outside of its
-    /// log (`UnifiedLog.updateHighWatermark`). Returns what it became.
+    /// Sets a follower's high watermark and returns the new value. It is clamped to the log's range, because the
+    /// leader's may lie outside it (`UnifiedLog.updateHighWatermark`).
+    #[inline]
     pub fn set_high_watermark(&mut self, offset: Offset) -> Offset {
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
         self.producers.on_high_watermark(self.high_watermark);
         self.high_watermark
     }
 
-    /// Everything below it is committed, and of no open transaction (`UnifiedLog.lastStableOffset`): `read_committed`
-    /// consumers read up to there.
+    /// The limit for `read_committed` consumers: the high watermark, or the start of the first open transaction if that
+    /// is lower (`UnifiedLog.lastStableOffset`).
+    #[inline]
     pub fn last_stable_offset(&self) -> Offset {
         match self.producers.first_unstable_offset() {
             None => self.high_watermark,
@@ -200,8 +201,8 @@ impl Log {
         found
     }
 
-    /// Advances a leader's high watermark, which never goes back (`UnifiedLog.maybeIncrementHighWatermark`). False if it
-    /// is there already.
+    /// Advances a leader's high watermark, and returns whether it moved (`UnifiedLog.maybeIncrementHighWatermark`).
+    #[inline]
     pub fn maybe_increment_high_watermark(&mut self, offset: Offset) -> bool {
         assert!(offset <= self.log_end, "a leader commits only what it has");
         let advances = offset > self.high_watermark;
@@ -212,7 +213,7 @@ impl Log {
         advances
     }
 
-    /// To be called after every change of the offsets, appends excepted: they move the log end only, and forward.
+    /// Checks the order of the offsets. Call this after every change except an append, which only advances the log end.
     pub(super) fn assert_offsets(&self) {
         assert!(self.segments[0].base_offset() <= self.log_start);
         assert!(self.log_start <= self.high_watermark);
@@ -225,6 +226,7 @@ impl Log {
     }
 
     /// The epoch of the last record (`latestEpoch`), or [`LeaderEpoch::NONE`].
+    #[inline]
     pub fn latest_epoch(&self) -> LeaderEpoch {
         self.epochs.latest().unwrap_or(LeaderEpoch::NONE)
     }
@@ -233,7 +235,7 @@ impl Log {
         &mut self.producers
     }
 
-    /// The producers that wrote to this log, those without ids excepted.
+    /// The state of the producers that wrote to this log with a producer id.
     pub fn producers(&self) -> &Producers {
         &self.producers
     }
@@ -253,8 +255,7 @@ impl Log {
         self.segments.iter().flat_map(|segment| segment.batches().iter().map(|batch| batch.info)).collect()
     }
 
-    /// [`Log::append_from`] of a record set of the controller's own. Base offset and flags of the batch are taken as they
-    /// are.
+    /// [`Log::append_from`] for the controller's own records. The batch's base offset and flags are not checked.
     pub fn append_as_leader(
         &mut self,
         records: &Bytes,
@@ -275,9 +276,10 @@ impl Log {
         self.append_from(records, epoch, wall_clock_ms, Appender::CLIENT)
     }
 
-    /// Appends a record set as its leader: checks its one batch with its CRC, assigns offsets, stamps `epoch`, in one write.
+    /// Appends one batch as the leader, in one write: checks it and its CRC, assigns offsets and stamps `epoch`.
     ///
-    /// The header's max timestamp is believed: Kafka computes it again from the records.
+    /// The header's max timestamp is trusted unless the batch must be opened. Kafka always recomputes it from the
+    /// records.
     pub fn append_from(
         &mut self,
         records: &Bytes,
@@ -291,7 +293,7 @@ impl Log {
             return Err(BatchError::TimestampType.into());
         }
         let rules = self.config.rules(wall_clock_ms);
-        if rules.must_look_inside(&header)
+        if rules.must_decode(&header)
             && let Some(rewritten) = validate::validate(&header, records, rules)?
         {
             check_size(rewritten.len(), self.config.max_message_bytes)?;
@@ -324,7 +326,7 @@ impl Log {
         }
         header.base_offset = self.log_end;
         header.leader_epoch = epoch;
-        // What is stamped is copied here, and the records once, to where they are stored.
+        // Only the header is copied for stamping. The records are copied once, into the file.
         let (front, body) = records.split_first_chunk().expect("a batch that was checked has a header");
         let mut front: [u8; HEADER_BYTES] = *front;
         let log_append_time = match self.config.message_timestamp_type {
@@ -342,7 +344,7 @@ impl Log {
         self.staged.push(Stored::new(&header, 0));
         self.staged_producers.clear();
         if marker.is_some() {
-            // What it aborts goes into the index before the segment is flushed.
+            // An aborted transaction must be indexed before the segment is flushed.
             self.staged_producers.push((header, marker));
         }
         let flushed_to = self.commit([&front, body], wall_clock_ms);
@@ -384,14 +386,14 @@ impl Log {
         }
     }
 
-    /// Forgets producers that have been silent for `expiration_ms` (`producer.id.expiration.ms`), by the timestamps of
-    /// their batches and the wall clock; returns who.
+    /// Removes and returns the producers that have been idle for `expiration_ms` (`producer.id.expiration.ms`). Idle
+    /// time is the wall clock minus the producer's last timestamp.
     pub fn remove_expired_producers(&mut self, wall_clock_ms: i64, expiration_ms: i64) -> Vec<i64> {
         self.producers.remove_expired(wall_clock_ms, expiration_ms, self.config.defects)
     }
 
-    /// Appends what the leader sent, offsets and epochs as they are. Whole batches below the log end are
-    /// skipped; an incomplete last batch is ignored. Gaps between offsets are legal: compaction leaves them.
+    /// Appends the leader's batches with their offsets and epochs. Batches below the log end and an incomplete last
+    /// batch are skipped. Offsets may have gaps, because compaction leaves them.
     pub fn append_as_follower(&mut self, records: &Bytes, wall_clock_ms: i64) -> Result<Appended, AppendError> {
         let (log_end, log_append_time) = (self.log_end, None);
         let range = self.stage(records)?;
@@ -420,7 +422,7 @@ impl Log {
         self.staged_producers.clear();
         let (mut start, mut end) = (0, 0);
         let mut next = self.log_end;
-        // What is bad on the leader's disk, or became so on the way, must not spread.
+        // The CRC check keeps corruption on the leader's disk or the network from spreading.
         let is_trusted = || self.config.defects.has(Defect::AppendUnchecked);
         while batch::is_whole(&records[end..]) {
             let header = batch::checked_unless(&records[end..], is_trusted)?;
@@ -440,9 +442,9 @@ impl Log {
         Ok(start..end)
     }
 
-    /// Writes the staged batches, `data` in two parts, rolling before and flushing after it as configured; returns up to
-    /// where that made the log durable. Epochs come first, as in Kafka: the checkpoint never lacks an epoch
-    /// that the log has.
+    /// Writes the staged batches, whose bytes are `data`, and rolls and flushes as configured. Returns the new recovery
+    /// point if it moved. As in Kafka, epochs are written first, so the checkpoint never lacks an epoch that the log
+    /// has.
     fn commit(&mut self, data: [&[u8]; 2], wall_clock_ms: i64) -> Result<Option<Offset>, AppendError> {
         let (Some(first), Some(last)) = (self.staged.first(), self.staged.last()) else { return Ok(None) };
         let (first_offset, last_offset) = (first.info.base_offset, last.info.last_offset);
@@ -487,14 +489,15 @@ impl Log {
         if changed { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Seals the active segment and begins another at `base_offset`. The sealed one is flushed here, and nobody waits
-    /// for it: in Kafka a background thread does it (`flush-log`). Returns the new recovery point if it moved.
+    /// Seals and flushes the active segment, and starts another at `base_offset`. Returns the recovery point if it
+    /// moved. No response waits for the flush, because Kafka does it in a background thread (`flush-log`).
     pub(super) fn roll(&mut self, base_offset: Offset) -> io::Result<Option<Offset>> {
         let active = self.segments.last_mut().expect("a log always has an active segment");
         active.seal()?;
         let had_unflushed = self.recovery_point < self.log_end;
         let flushed_to = self.disk.clone().in_background(|| self.flush())?;
-        // Aligned with the segment: whoever recovers it begins with this state (`UnifiedLog.roll`).
+        // The snapshot is aligned with the new segment, so that its recovery can start from this state
+        // (`UnifiedLog.roll`).
         self.producers.take_snapshot(&self.disk, &self.dir, base_offset)?;
         self.segments.push(Segment::create(&self.disk, &self.dir, base_offset)?);
         self.entries_unsynced = true;
@@ -505,10 +508,8 @@ impl Log {
         self.segments.last().expect("a log always has an active segment")
     }
 
-    /// Whole batches from the one that holds `from`, ending before `up_to` (exclusive) and within
-    /// `bytes_max`, except that the first batch is returned whatever its size when `at_least_one`.
-    /// Empty when `from == up_to` or beyond it. Never crosses into the next segment, as in Kafka; the CRC is
-    /// not checked.
+    /// Reads whole batches, from the one that holds `from` to before `up_to`, within `bytes_max`. With `at_least_one`,
+    /// the first batch may exceed that size. As in Kafka, a read stays within one segment and does not check CRCs.
     pub fn read(
         &self,
         from: Offset,
@@ -522,14 +523,15 @@ impl Log {
         }
     }
 
-    /// Where a reader at `from` stands: at the end if nothing is left from there on, compacted or lost with its segment.
-    /// `LocalLog.read` answers with the metadata of the end then, and a leader takes a follower's log to end there.
+    /// Returns `from`, or the log end if all records from there on were compacted or lost. In that case `LocalLog.read`
+    /// returns the end's metadata, and a leader treats it as the follower's log end.
+    #[inline]
     pub fn reading_offset(&self, from: Offset) -> Offset {
         let last = self.segments.iter().rev().find_map(|segment| segment.batches().last());
         if last.is_some_and(|last| from <= last.info.last_offset) { from } else { self.log_end.max(from) }
     }
 
-    /// How many bytes [`Log::read`] would yield, at least one batch. Nothing is read.
+    /// The number of bytes that [`Log::read`] would return with `at_least_one`. It does no I/O.
     pub fn readable_bytes(&self, from: Offset, up_to: Offset, bytes_max: usize) -> Result<u64, ReadError> {
         Ok(self.locate(from, up_to, bytes_max, true)?.map_or(0, |(_, located)| located.end - located.start))
     }
@@ -586,15 +588,13 @@ impl Log {
         first_record_at(&segment.read_batch(batch)?, max, batch.info.base_offset)
     }
 
-    /// Cuts the log so that its end is `to` (or the start of the batch that holds it). Epochs that begin
-    /// there are forgotten even if no record goes: a leader that appended nothing leaves one behind.
+    /// Truncates the log to `to`, or to the start of the batch that holds it. Epochs that begin there are dropped even
+    /// if no record is, because a leader that appended nothing leaves one behind. The caller must then write the
+    /// recovery-point checkpoint, as Kafka's `LogManager.truncateTo` does.
     ///
-    /// The caller writes the recovery-point checkpoint afterwards, as Kafka's `LogManager.truncateTo`
-    /// does.
-    ///
-    /// What goes is gone for good when this returns. Kafka does not sync here: it counts on a journal that
-    /// makes the cut durable before the next leader epoch checkpoint. Where that does not hold, a truncated
-    /// tail that came back after a power loss would pass for records of the new epoch.
+    /// The truncation is durable when this returns. Kafka does not sync here, and relies on the journal to persist it
+    /// before the next leader epoch checkpoint. Without that order, a power loss could restore the truncated records,
+    /// and they would appear to belong to the new epoch.
     pub fn truncate_to(&mut self, to: Offset) -> io::Result<()> {
         assert!(to >= Offset::ZERO, "cannot truncate to {to}");
         if to >= self.log_end {
@@ -606,7 +606,7 @@ impl Log {
         let kept = self.segments.partition_point(|segment| segment.base_offset() <= to);
         self.remove_segments_from(kept)?;
         let active = self.segments.last_mut().expect("the segment that holds the offset stays");
-        // Without the barrier the cut is in the page cache only: after a power loss the tail is back.
+        // Without the fsync, a power loss restores the truncated records.
         let is_durable = !self.config.defects.has(Defect::TruncationNoFsync);
         self.log_end = active.truncate_to(to, self.config.indexes(), is_durable)?;
         self.log_start = self.log_start.min(self.log_end);
@@ -637,10 +637,10 @@ impl Log {
         if self.epochs.clear() { self.write_epochs() } else { Ok(()) }
     }
 
-    /// Removes the segments from index `kept` on, the last one first and each for good before the next: a crash on the
-    /// way leaves a log that ends earlier. If several removals were pending at a power loss, any of them could be
-    /// undone, and the log would have a gap. Kafka renames them to `*.deleted` from the first to the last
-    /// (`LocalLog.truncateTo`): a crash on the way leaves that gap, and `LogLoader` does not mind.
+    /// Removes the segments from index `kept` on, from last to first and each durably, so a crash only shortens the
+    /// log. If several removals were pending, a power loss could undo any of them and leave a gap. Kafka renames them
+    /// to `*.deleted` from first to last (`LocalLog.truncateTo`), so a crash can leave such a gap, which `LogLoader`
+    /// accepts.
     fn remove_segments_from(&mut self, kept: usize) -> io::Result<()> {
         while self.segments.len() > kept {
             let segment = self.segments.pop().expect("there are more than the kept ones");
@@ -673,11 +673,11 @@ impl Log {
         if self.epochs.assign(epoch, self.log_end) { self.write_epochs() } else { Ok(()) }
     }
 
-    /// fsync; returns the offset below which everything is durable now. That includes the directory entries
-    /// of new segments; the entry of the log's own directory became durable when the log was created.
+    /// Syncs all segments and their directory entries, and returns the new recovery point. The log's own directory
+    /// became durable when it was created.
     pub fn flush(&mut self) -> io::Result<Offset> {
         let first_dirty = self.segments.iter().rposition(|segment| !segment.is_dirty()).map_or(0, |clean| clean + 1);
-        // A disk, or a broker, that says "flushed" without having done so.
+        // This defect models a disk or broker that reports a flush without doing it.
         if !self.config.defects.has(Defect::FlushNoFsync) {
             for segment in &mut self.segments[first_dirty..] {
                 segment.sync()?;
@@ -689,8 +689,8 @@ impl Log {
         Ok(self.log_end)
     }
 
-    /// Flushes if the last flush is `flush.ms` ago (`LogManager.flushDirtyLogs`); up to where the log is durable then,
-    /// if there was something to flush.
+    /// Flushes if `flush.ms` has passed since the last flush (`LogManager.flushDirtyLogs`). Returns the new recovery
+    /// point if there was anything to flush.
     pub fn flush_if_due(&mut self, wall_clock_ms: i64) -> io::Result<Option<Offset>> {
         let flushed_ms = *self.flushed_ms.get_or_insert(wall_clock_ms);
         let since = u64::try_from(wall_clock_ms.saturating_sub(flushed_ms)).unwrap_or(0);
@@ -706,7 +706,8 @@ impl Log {
         if bytes > bytes_max { Err(AppendError::BeyondSegment { bytes, bytes_max }) } else { Ok(()) }
     }
 
-    /// Flush at an orderly stop: the time index gets its last entry (`LogSegment.close`).
+    /// Flushes for a clean shutdown, after writing the last time index entry and a producer snapshot
+    /// (`LogSegment.close`).
     pub fn close(&mut self) -> io::Result<()> {
         self.segments.last_mut().expect("a log always has an active segment").seal()?;
         self.entries_unsynced |= self.producers.take_snapshot(&self.disk, &self.dir, self.log_end)?;

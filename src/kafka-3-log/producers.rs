@@ -1,9 +1,9 @@
-//! What the log knows of its producers (Kafka's `ProducerStateManager`): for each producer id its epoch and its last
-//! five batches, from which a leader tells a retry from a new batch (KIP-98). Kept in `<offset>.snapshot` files, in
-//! Kafka's schema, so that it outlives the batches that it was made of.
+//! The producer state of one log (Kafka's `ProducerStateManager`). It holds each producer's epoch and last five
+//! batches, so that a leader can detect retries (KIP-98). `<offset>.snapshot` files in Kafka's schema let it outlive
+//! those batches.
 //!
-//! A leader checks what producers send against it (`ProducerAppendInfo`); followers and recovery only note. Which
-//! transactions are open follows from it, and with it the last stable offset.
+//! A leader validates batches against this state (`ProducerAppendInfo`), while followers and recovery only update it.
+//! It also tracks the open transactions, which determine the last stable offset.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -23,17 +23,17 @@ use super::transactions::{AbortedTransaction, EndMarker, OpenTransactions};
 const BATCHES_MAX: usize = 5;
 /// `ProducerSnapshot`, the only version.
 const VERSION: i16 = 1;
-/// What the snapshot's CRC covers begins behind the version and the CRC.
+/// The snapshot's CRC covers everything after the version and the CRC itself.
 const CRC_COVERS_FROM: usize = 6;
 const SNAPSHOT: &str = "snapshot";
 
-/// Why a leader refuses a batch of an idempotent producer.
+/// The reason a leader rejects a batch of an idempotent producer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProducerError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER: batches before it are missing, or it is older than the last five.
     #[error("sequence {got} of producer {producer_id} (epoch {epoch}) does not follow {last}")]
     OutOfOrderSequence { producer_id: i64, epoch: i16, last: i32, got: i32 },
-    /// INVALID_PRODUCER_EPOCH: the producer has gone on in a later epoch (KIP-360).
+    /// INVALID_PRODUCER_EPOCH: the producer has already written with a later epoch (KIP-360).
     #[error("epoch {got} of producer {producer_id} is older than {current}")]
     InvalidEpoch { producer_id: i64, current: i16, got: i16 },
     /// UNKNOWN_PRODUCER_ID: raised before Kafka 2.5 only ([`Defect::ProducerStateDropsWithRecords`]).
@@ -60,16 +60,16 @@ impl ProducerError {
     }
 }
 
-/// What a leader makes of a batch that it does not refuse.
+/// The classification of a batch that a leader accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Checked {
-    /// To be appended, and then noted with [`Producers::note_at`] and this.
+    /// The batch is new. After appending it, pass the slot to [`Producers::note_at`].
     Next(ProducerSlot),
-    /// One of the last five again: it is in the log already.
+    /// The batch repeats one of the last five, so it is in the log already.
     Duplicate(ProducerBatch),
 }
 
-/// Where a producer is found again right after it was looked up; `None`: it is new.
+/// The index of a producer's entry, which saves a second lookup. `None` for a new producer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct ProducerSlot(Option<usize>);
 
@@ -78,7 +78,7 @@ pub(super) struct ProducerSlot(Option<usize>);
 pub struct ProducerBatch {
     pub last_sequence: i32,
     pub last_offset: Offset,
-    /// Its last offset less its first; its sequences are as many.
+    /// The last offset minus the first, which is also the last sequence minus the first.
     pub offset_delta: i32,
     /// Its largest timestamp.
     pub timestamp: i64,
@@ -96,7 +96,7 @@ impl ProducerBatch {
     }
 }
 
-/// Who appends to a leader's log, and what it knows of the transaction.
+/// The origin of a leader's append, with its transaction context.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Appender {
     pub origin: AppendOrigin,
@@ -112,12 +112,12 @@ impl Appender {
     pub const CONTROLLER: Appender = Appender { origin: AppendOrigin::Controller, ..Appender::CLIENT };
 }
 
-/// Stands for one request to the coordinator whether a transaction includes this partition (`VerificationGuard`). It holds
-/// until the transaction's first batch or its marker is written.
+/// Identifies one check with the coordinator that a transaction includes this partition (`VerificationGuard`). It is
+/// valid until the transaction's first batch or its marker is written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct VerificationGuard(u64);
 
-/// What is asked of the coordinator about a producer (`VerificationStateEntry`).
+/// A pending verification of a producer's transaction (`VerificationStateEntry`).
 #[derive(Debug)]
 struct Verification {
     guard: VerificationGuard,
@@ -127,10 +127,10 @@ struct Verification {
     bumps_epoch: bool,
 }
 
-/// The last that a producer wrote, as compaction needs it (`LastRecord`).
+/// A producer's last write, as compaction needs it (`LastRecord`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LastRecord {
-    /// Of its last data batch; `None`: only a marker is known.
+    /// The last offset of its last data batch, or `None` if only a marker is known.
     pub data_offset: Option<Offset>,
     pub epoch: i16,
 }
@@ -139,23 +139,23 @@ pub struct LastRecord {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProducerEntry {
     pub epoch: i16,
-    /// Of the last batch or marker.
+    /// The timestamp of the last batch or marker.
     pub last_timestamp: i64,
     /// Oldest first; one at most after a load from a snapshot.
     pub batches: VecDeque<ProducerBatch>,
-    /// Of the last marker; -1: there was none.
+    /// The coordinator epoch of the last marker, or -1 if there was none.
     pub coordinator_epoch: i32,
-    /// Where its open transaction begins.
+    /// The first offset of its open transaction.
     pub transaction: Option<Offset>,
 }
 
 impl ProducerEntry {
-    /// When it last wrote records, by their timestamps.
+    /// The timestamp of its last data batch.
     fn last_data_timestamp(&self) -> i64 {
         self.batches.back().map_or(batch::NO_TIMESTAMP, |batch| batch.timestamp)
     }
 
-    /// Whether all of its batches lie below that.
+    /// Whether all of its batches lie below `log_start`.
     fn is_below(&self, log_start: Offset) -> bool {
         self.batches.back().is_some_and(|batch| batch.last_offset < log_start)
     }
@@ -259,12 +259,11 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Takes the place of the state of another log with the same records, whose snapshots are elsewhere.
+    /// Takes over the state of another log with the same records, but keeps this log's list of snapshots.
     pub(super) fn inherit(&mut self, other: Producers) {
         *self = Producers { snapshots: std::mem::take(&mut self.snapshots), ..other };
     }
 
-    /// What is known of a producer.
     pub fn get(&self, producer_id: i64) -> Option<&ProducerEntry> {
         self.entries.get(&producer_id)
     }
@@ -287,7 +286,7 @@ impl Producers {
         self.entries.iter().map(last).collect()
     }
 
-    /// Where the first transaction begins that is open, or whose end is not committed.
+    /// The start of the first transaction that is open, or whose marker is not committed yet.
     pub(super) fn first_unstable_offset(&self) -> Option<Offset> {
         self.open.first_unstable_offset()
     }
@@ -325,7 +324,7 @@ impl Producers {
         Ok(Some(verification.guard))
     }
 
-    /// Whether a batch with a producer id may be appended as it belongs to a transaction, or to none. `verifies`:
+    /// Checks that a batch is consistent with its producer's transaction state. `verifies` is
     /// `transaction.partition.verification.enable`.
     fn check_transaction(
         &self,
@@ -353,7 +352,7 @@ impl Producers {
             return Err(ProducerError::NotInTransaction { producer_id });
         }
         let Some(verification) = verification.filter(|_| got >= 0) else { return Ok(()) };
-        // A retry of an earlier batch is on its way: this one must not come first.
+        // An earlier batch is being retried, and this one must not overtake it.
         let is_first = entry.is_none_or(|entry| entry.batches.is_empty());
         if got > verification.lowest_sequence || (verification.bumps_epoch && got != 0 && is_first) {
             let last = verification.lowest_sequence;
@@ -384,8 +383,8 @@ impl Producers {
         }
     }
 
-    /// Whether a leader may append a client's batch with a producer id (`UnifiedLog.analyzeAndValidateProducerState`).
-    /// Of a producer that is not known any sequence is taken: its records, or its state, may have gone with time.
+    /// Checks a client's batch that has a producer id (`UnifiedLog.analyzeAndValidateProducerState`). An unknown
+    /// producer may start at any sequence, because its state may have expired.
     pub(super) fn check(
         &self,
         header: &Header,
@@ -416,7 +415,7 @@ impl Producers {
         Ok(Checked::Next(ProducerSlot(Some(slot))))
     }
 
-    /// Notes a batch that was appended and carries a producer id. Returns the transaction that it aborts.
+    /// Records an appended batch that has a producer id. Returns the transaction that it aborts, if any.
     pub(super) fn note(&mut self, header: &Header, marker: Option<EndMarker>) -> Option<AbortedTransaction> {
         let entry = self.entries.entry(header.producer_id);
         let entry = entry.or_insert_with(|| ProducerEntry::new(header.producer_epoch));
@@ -424,7 +423,7 @@ impl Producers {
         if !header.is_transactional() {
             return None;
         }
-        // The transaction has written here now, or is over: what was asked of the coordinator does not hold any more.
+        // The transaction has now written here or ended, so its verification is obsolete.
         self.verifications.remove(&header.producer_id);
         let Some(marker) = marker else {
             if entry.transaction.is_none() && !header.is_control() {
@@ -441,7 +440,7 @@ impl Producers {
         (!marker.is_commit).then_some(aborted)
     }
 
-    /// [`Producers::note`] for a batch that was checked, and nothing noted since.
+    /// Like [`Producers::note`], with the slot from the check that directly preceded the append.
     pub(super) fn note_at(&mut self, ProducerSlot(slot): ProducerSlot, header: &Header) {
         let slot = slot.filter(|_| !header.is_transactional());
         match slot.and_then(|slot| self.entries.get_index_mut(slot)) {
@@ -456,8 +455,7 @@ impl Producers {
         }
     }
 
-    /// Forgets producers whose last batch or marker has a timestamp that is `expiration_ms` old by the wall clock
-    /// (`removeExpiredProducers`); returns their ids.
+    /// Removes and returns the producers whose last batch or marker is `expiration_ms` old (`removeExpiredProducers`).
     pub(super) fn remove_expired(&mut self, wall_clock_ms: i64, expiration_ms: i64, defects: Defects) -> Vec<i64> {
         let is_over = |since: i64| wall_clock_ms.saturating_sub(since) >= expiration_ms;
         self.verifications.retain(|_, verification| !is_over(verification.since_ms));
@@ -472,12 +470,12 @@ impl Producers {
         expired
     }
 
-    /// Forgets producers all of whose batches lie below the log start: what Kafka did until 2.5 (KIP-360).
+    /// Removes the producers whose batches all lie below the log start, as Kafka did before 2.5 (KIP-360).
     pub(super) fn remove_below(&mut self, log_start: Offset) {
         self.entries.retain(|_, entry| !entry.is_below(log_start));
     }
 
-    /// Whether [`Producers::remove_below`] would forget anyone.
+    /// Whether [`Producers::remove_below`] would remove any producer.
     pub(super) fn any_below(&self, log_start: Offset) -> bool {
         self.entries.values().any(|entry| entry.is_below(log_start))
     }
@@ -495,9 +493,9 @@ impl Producers {
         Ok(producers)
     }
 
-    /// The state at `end` from the latest snapshot up to there and the batches behind it
-    /// (`UnifiedLog.rebuildProducerState`). True if it removed snapshots: they must not come back to pass for the state
-    /// of what is appended there next.
+    /// Rebuilds the state at `end` from the latest snapshot and the batches after it
+    /// (`UnifiedLog.rebuildProducerState`). If this returns true, it removed snapshots, and the caller must sync the
+    /// directory so that they cannot reappear.
     pub(super) fn rebuild(&mut self, disk: &Disk, dir: &str, segments: &[Segment], end: Offset) -> io::Result<bool> {
         let before = self.snapshots.len();
         for beyond in self.snapshots.split_off(&end.0.saturating_add(1)) {
@@ -552,8 +550,8 @@ impl Producers {
         Ok(())
     }
 
-    /// Writes the state at `end`, the log's end, unless there is nothing to tell; true if it did. The content is
-    /// durable when this returns, the directory entry is not.
+    /// Writes a snapshot at the log's `end`, unless it exists or would be empty, and returns whether it did. The
+    /// content is durable when this returns, but the directory entry is not.
     pub(super) fn take_snapshot(&mut self, disk: &Disk, dir: &str, end: Offset) -> io::Result<bool> {
         assert!(self.snapshots.last().is_none_or(|last| *last <= end.0), "a truncation removes later snapshots");
         if self.entries.is_empty() || !self.snapshots.insert(end.0) {

@@ -13,10 +13,10 @@ use kafka_protocol::protocol::StrBytes;
 use super::batch::{self, BatchError, HEADER_BYTES, Header};
 use super::compression::{self, Compression};
 
-/// `RecordBatch.DELETE_HORIZON_FLAG_MASK`: the base timestamp is when tombstones may go (KIP-534).
+/// `RecordBatch.DELETE_HORIZON_FLAG_MASK`: the base timestamp is the time at which tombstones expire (KIP-534).
 const DELETE_HORIZON_FLAG: i16 = 0x40;
 
-/// One record, by the places of its parts in the batch's decompressed records.
+/// One record. Its key, value and headers are ranges in [`Records::bytes`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
     pub offset_delta: i64,
@@ -36,6 +36,7 @@ pub struct Records {
 
 impl Records {
     /// Opens the records of `batch`, which holds exactly one whole batch.
+    #[inline]
     pub fn open(header: &Header, batch: &Bytes) -> Result<Records, BatchError> {
         let compression = compression::of_attributes(header.attributes)?;
         let records = batch.slice(HEADER_BYTES..header.size_bytes);
@@ -44,19 +45,20 @@ impl Records {
         Ok(Records { bytes, at: 0, left: header.records_count })
     }
 
-    /// The decompressed bytes that a record's places point into.
+    /// The decompressed bytes that a record's ranges refer to.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// The next record; `None` after as many as the header counts. Bytes that are left then are an error, and
-    /// so are too few (`DefaultRecordBatch.RecordIterator`).
+    /// Returns the next record, or `None` after the header's count. Too many or too few bytes are an error
+    /// (`DefaultRecordBatch.RecordIterator`).
     #[expect(clippy::should_implement_trait, reason = "an iterator could not be asked for its bytes on the way")]
+    #[inline]
     pub fn next(&mut self) -> Option<Result<Record, BatchError>> {
         if self.left <= 0 {
-            let is_read_up = self.left < 0 || self.at == self.bytes.len();
+            let is_consumed = self.left < 0 || self.at == self.bytes.len();
             self.left = -1;
-            return (!is_read_up).then_some(Err(BatchError::Invalid("bytes are left after the last record")));
+            return (!is_consumed).then_some(Err(BatchError::Invalid("bytes are left after the last record")));
         }
         self.left -= 1;
         let record = self.parse();
@@ -67,6 +69,7 @@ impl Records {
     }
 
     /// A record's headers. Most have none.
+    #[inline]
     pub fn headers(&self, record: &Record) -> Result<Vec<(StrBytes, Option<Bytes>)>, BatchError> {
         if self.bytes[record.headers.clone()] == [0] {
             return Ok(Vec::new());
@@ -74,17 +77,18 @@ impl Records {
         self.parse_headers(record.headers.clone()).ok_or(BatchError::Invalid("malformed headers"))
     }
 
-    fn parse_headers(&self, place: Range<usize>) -> Option<Vec<(StrBytes, Option<Bytes>)>> {
-        let mut cursor = Cursor { bytes: &self.bytes, at: place.start };
+    fn parse_headers(&self, range: Range<usize>) -> Option<Vec<(StrBytes, Option<Bytes>)>> {
+        let mut cursor = Cursor { bytes: &self.bytes, at: range.start };
         let count = usize::try_from(cursor.varint()?).ok()?;
         let mut headers = Vec::new();
         for _ in 0..count {
-            let key = StrBytes::try_from(self.bytes.slice(cursor.field(place.end)??)).ok()?;
-            headers.push((key, cursor.field(place.end)?.map(|value| self.bytes.slice(value))));
+            let key = StrBytes::try_from(self.bytes.slice(cursor.field(range.end)??)).ok()?;
+            headers.push((key, cursor.field(range.end)?.map(|value| self.bytes.slice(value))));
         }
-        (cursor.at == place.end).then_some(headers)
+        (cursor.at == range.end).then_some(headers)
     }
 
+    #[inline]
     fn parse(&mut self) -> Option<Record> {
         let mut cursor = Cursor { bytes: &self.bytes, at: self.at };
         let length = usize::try_from(cursor.varint()?).ok()?;
@@ -108,6 +112,7 @@ struct Cursor<'a> {
 
 impl Cursor<'_> {
     /// A length-prefixed field that ends at `end` at the latest; -1 stands for null.
+    #[inline]
     fn field(&mut self, end: usize) -> Option<Option<Range<usize>>> {
         let length = self.varint()?;
         if length == -1 {
@@ -119,6 +124,7 @@ impl Cursor<'_> {
         Some(Some(field))
     }
 
+    #[inline]
     fn varint(&mut self) -> Option<i64> {
         let mut zigzag = 0_u64;
         for shift in (0..64).step_by(7) {
@@ -133,8 +139,7 @@ impl Cursor<'_> {
     }
 }
 
-/// A record behind those that a new batch has already (`DefaultRecord.writeTo`). `body_bytes`: its length without the field that
-/// says it.
+/// Appends an encoded record (`DefaultRecord.writeTo`). `body_bytes` is its size without the length prefix.
 pub fn put_record<'a>(
     to: &mut Vec<u8>,
     body_bytes: usize,
@@ -155,6 +160,7 @@ pub fn put_record<'a>(
     }
 }
 
+#[inline]
 fn put_varint(to: &mut Vec<u8>, value: i64) {
     let mut zigzag = ((value << 1) ^ (value >> 63)) as u64;
     while zigzag >= 0x80 {
@@ -164,6 +170,7 @@ fn put_varint(to: &mut Vec<u8>, value: i64) {
     to.push(zigzag as u8);
 }
 
+#[inline]
 fn put_field(to: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         None => put_varint(to, -1),
@@ -174,11 +181,11 @@ fn put_field(to: &mut Vec<u8>, field: Option<&[u8]>) {
     }
 }
 
-/// What of a batch's header is to be another in its copy.
+/// The changes that [`rewrite`] makes to a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Rewrite {
     pub compression: Compression,
-    /// When the tombstones of the batch may go; it takes the place of the base timestamp (KIP-534).
+    /// The time at which the batch's tombstones expire. It replaces the base timestamp (KIP-534).
     pub delete_horizon_ms: Option<i64>,
     /// Number the records 0, 1, … instead of keeping their offset deltas.
     pub renumber: bool,
@@ -219,8 +226,7 @@ pub fn rewrite(header: &Header, source: &Records, records: &[Record], rewrite: R
     batch::encode(&header, &compression::compress(rewrite.compression, &bytes))
 }
 
-/// What remains of a batch whose records are all gone but whose last offset or sequence is still needed
-/// (`DefaultRecordBatch.writeEmptyHeader`).
+/// Builds an empty batch that preserves a last offset or sequence (`DefaultRecordBatch.writeEmptyHeader`).
 pub fn empty(header: &Header) -> Bytes {
     let attributes = compression::in_attributes(header.attributes, Compression::None) & !DELETE_HORIZON_FLAG;
     let header = Header { attributes, base_timestamp: batch::NO_TIMESTAMP, records_count: 0, ..*header };
@@ -229,6 +235,7 @@ pub fn empty(header: &Header) -> Bytes {
 
 impl Header {
     /// The records' own timestamp, which LogAppendTime overrides.
+    #[inline]
     pub fn timestamp_of(&self, record: &Record) -> i64 {
         match self.is_log_append_time() {
             true => self.max_timestamp,
@@ -240,7 +247,7 @@ impl Header {
         Offset(self.base_offset.0.saturating_add(record.offset_delta))
     }
 
-    /// When the tombstones (or transaction markers) of this batch may be removed, once compaction has said it.
+    /// The time at which this batch's tombstones or markers expire, once compaction has set it.
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         (self.attributes & DELETE_HORIZON_FLAG != 0).then_some(self.base_timestamp)
     }

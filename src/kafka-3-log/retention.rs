@@ -1,5 +1,5 @@
-//! What leaves a log at its beginning: retention by size and time, the log start offset, and the files of deleted
-//! segments (`UnifiedLog.deleteOldSegments`, `maybeIncrementLogStartOffset`).
+//! Retention by size and time, the log start offset, and the removal of deleted segments' files
+//! (`UnifiedLog.deleteOldSegments`, `maybeIncrementLogStartOffset`).
 
 use std::io;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use faultline_world::Time;
 use super::partition_log::Log;
 use super::segment::Segment;
 
-/// The log start offset went from here to there.
+/// An advance of the log start offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogStartMove {
     pub from: Offset,
     pub to: Offset,
     pub reason: LogStartReason,
-    /// What the log's segments hold then.
+    /// The size of the log afterwards.
     pub log_bytes: u64,
 }
 
-/// A file that was renamed to `*.deleted`, and when it goes.
+/// A file that was renamed to `*.deleted`, and the time at which to remove it.
 #[derive(Debug)]
 pub struct DeletedFile {
     path: String,
@@ -30,9 +30,9 @@ pub struct DeletedFile {
 }
 
 impl Log {
-    /// Moves the log start offset up to `offset`, or as far as the high watermark; what lies below it is not served any
-    /// more. Segments that end below it go with the next [`Log::delete_old_segments`]. The checkpoint follows in time
-    /// (`log.flush.start.offset.checkpoint.interval.ms`): until then a crash brings the old one back, as in Kafka.
+    /// Advances the log start to `offset`, but not beyond the high watermark. The next [`Log::delete_old_segments`]
+    /// deletes the segments below it. As in Kafka, a crash restores the old start until the next checkpoint
+    /// (`log.flush.start.offset.checkpoint.interval.ms`).
     pub fn increment_log_start(&mut self, offset: Offset, reason: LogStartReason) -> io::Result<Option<LogStartMove>> {
         let (from, to) = (self.log_start, offset.min(self.high_watermark));
         if to <= from {
@@ -98,8 +98,7 @@ impl Log {
         count
     }
 
-    /// How many of the oldest segments may go at all: those that end at or below the high watermark, an empty active
-    /// one excepted.
+    /// The number of old segments that end at or below the high watermark, not counting an empty active segment.
     fn deletable(&self) -> usize {
         let ends = self.segments.iter().skip(1).map(Segment::base_offset).chain([self.log_end]);
         let below = ends.take_while(|end| *end <= self.high_watermark).count();
@@ -122,7 +121,7 @@ impl Log {
         for segment in self.segments.drain(..count) {
             let paths = segment.mark_deleted(&self.disk)?;
             self.deleted_files.extend(paths.into_iter().map(|path| DeletedFile { path, due }));
-            // For good before the next: a power loss that brought back an older one alone would leave a gap.
+            // Each deletion is synced, because a power loss that restored only an older segment would leave a gap.
             self.disk.sync_dir(&self.dir)?;
         }
         self.producers.remove_snapshots(&self.disk, &self.dir, self.segments[0].base_offset())?;

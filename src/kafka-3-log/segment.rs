@@ -16,7 +16,7 @@ use super::transactions::{AbortedTransaction, EndMarker, TransactionIndex};
 
 /// Offsets in the indexes are relative and Java integers, and so are positions.
 const RELATIVE_MAX: i64 = i32::MAX as i64;
-/// How much of a file is read at once while it is scanned: large enough to be sequential on a real disk.
+/// The read size for scanning a file. It is large enough to be sequential on a real disk.
 const SCAN_BYTES: usize = 1 << 20;
 /// A segment's files, by extension; the log first. The last one exists only where transactions were aborted.
 pub const EXTENSIONS: [&str; 4] = ["log", "index", "timeindex", TRANSACTION_INDEX];
@@ -29,7 +29,7 @@ pub const DELETED_SUFFIX: &str = ".deleted";
 pub struct Stored {
     pub info: BatchInfo,
     pub max_timestamp: i64,
-    /// Within the segment; while staged for an append: within the append.
+    /// The position in the segment, or in the append's data while the batch is staged.
     pub position: u32,
     pub size_bytes: u32,
 }
@@ -44,13 +44,13 @@ impl Stored {
         }
     }
 
-    /// The position behind it.
+    /// The position after the batch.
     pub fn end(&self) -> u64 {
         u64::from(self.position) + u64::from(self.size_bytes)
     }
 }
 
-/// What an append brings, as far as it decides on rolling (`RollParams`).
+/// The properties of an append that decide whether the log rolls (`RollParams`).
 #[derive(Clone, Copy, Debug)]
 pub struct RollParams {
     pub bytes: u64,
@@ -71,18 +71,17 @@ pub struct Segment {
     max_timestamp: TimestampOffset,
     /// The largest timestamp of the segment's first append: rolling by time counts from it. Negative: none.
     first_timestamp: i64,
-    /// By the wall clock: the first append since the segment was created or loaded, and the last. They stand in for
-    /// timestamps where records have none.
+    /// The wall-clock times of the first and last append since the segment was created or loaded. They are used when
+    /// records have no timestamps.
     created_ms: Option<i64>,
     modified_ms: Option<i64>,
-    /// Content of the log file that may not survive a power loss.
+    /// The log file has unsynced content.
     log_dirty: bool,
     /// A batch may carry a producer id.
     has_producers: bool,
     /// A batch that was there when the segment was loaded ends a transaction.
     has_markers: bool,
-    /// A sealed segment whose headers cannot be followed to its end: what lies behind `batches` cannot be
-    /// served, and must not be skipped silently either.
+    /// This sealed segment has an unreadable header. Reads beyond `batches` fail, so that no data is skipped silently.
     is_broken: bool,
 }
 
@@ -157,9 +156,8 @@ impl Segment {
         self.max_timestamp.timestamp
     }
 
-    /// The largest timestamp, or when the segment was last modified if its records have none
-    /// (`LogSegment.largestTimestamp`): retention goes by it. One that was not modified since it was loaded counts as
-    /// modified at `wall_clock_ms`, when it is first asked.
+    /// The timestamp that retention uses: the largest one, or the modification time if the records have none
+    /// (`LogSegment.largestTimestamp`). A segment unmodified since loading takes the `wall_clock_ms` of the first call.
     pub fn largest_timestamp(&mut self, wall_clock_ms: i64) -> i64 {
         if self.max_timestamp.timestamp >= 0 {
             return self.max_timestamp.timestamp;
@@ -187,7 +185,7 @@ impl Segment {
         if self.aborted.exists() { &EXTENSIONS } else { &EXTENSIONS[..3] }
     }
 
-    /// The transactions whose markers it holds and that were aborted.
+    /// The aborted transactions whose markers are in this segment.
     pub fn aborted(&self) -> &[AbortedTransaction] {
         self.aborted.entries()
     }
@@ -197,13 +195,13 @@ impl Segment {
         self.has_markers
     }
 
-    /// Notes an aborted transaction in the index; true if that made the file.
+    /// Adds an aborted transaction to the index. Returns true if that created the file.
     pub fn index_aborted(&mut self, disk: &Disk, transaction: &AbortedTransaction) -> io::Result<bool> {
         let path = self.transaction_index();
         self.aborted.append(disk, &path, transaction)
     }
 
-    /// As [`Segment::index_aborted`], of a segment that the cleaner fills.
+    /// Like [`Segment::index_aborted`], for a segment that the cleaner is writing.
     pub fn index_aborted_cleaned(&mut self, disk: &Disk, transaction: &AbortedTransaction) -> io::Result<()> {
         let path = self.transaction_index() + CLEANED_SUFFIX;
         self.aborted.append(disk, &path, transaction).map(|_| ())
@@ -218,7 +216,7 @@ impl Segment {
         self.is_broken = true;
     }
 
-    /// Whether an append belongs into a new segment (`LogSegment.shouldRoll`). An empty segment takes anything.
+    /// Whether an append needs a new segment (`LogSegment.shouldRoll`). An empty segment accepts any size.
     pub fn should_roll(&self, append: RollParams, segment_bytes: u64, segment_ms: u64, indexes: IndexConfig) -> bool {
         let is_too_far = append.last_offset - self.base_offset > RELATIVE_MAX;
         if self.size_bytes == 0 {
@@ -228,8 +226,8 @@ impl Segment {
         is_full || is_too_far || self.is_old_enough(append, segment_ms) || self.indexes.is_full(indexes)
     }
 
-    /// By the records' own time where they have one (`timeWaitedForRoll`): a timestamp far ahead rolls at once, and
-    /// one far behind never does.
+    /// Uses record timestamps if there are any (`timeWaitedForRoll`). So a timestamp far in the future rolls at once,
+    /// and one far in the past never does.
     fn is_old_enough(&self, append: RollParams, segment_ms: u64) -> bool {
         let (since, until) = match self.first_timestamp {
             0.. => (self.first_timestamp, append.max_timestamp),
@@ -238,8 +236,8 @@ impl Segment {
         u64::try_from(until.saturating_sub(since)).is_ok_and(|waited| waited > segment_ms)
     }
 
-    /// Appends `data`, the batches of `staged` in two parts, in one write. When the write fails what may have reached the
-    /// file is cut off again, as far as the disk lets us.
+    /// Appends the `staged` batches, whose bytes are `data`, in one write. After a failure it tries to truncate the
+    /// partial write.
     pub fn append(
         &mut self,
         data: [&[u8]; 2],
@@ -277,8 +275,8 @@ impl Segment {
         self.indexes.append_time(self.max_timestamp)
     }
 
-    /// Where the whole batches from the one that holds `from` lie, or from the next one if there is none; `None` if the
-    /// segment ends before. See [`super::Log::read`] for the bounds.
+    /// The byte range of whole batches, from the first one that ends at or after `from`. `None` if there is no such
+    /// batch. See [`super::Log::read`] for the bounds.
     pub fn locate(
         &self,
         from: Offset,
@@ -294,7 +292,7 @@ impl Segment {
         let Some(candidates) = self.batches.get(first..).filter(|candidates| !candidates.is_empty()) else {
             return if self.is_broken { Err(self.broken()) } else { Ok(None) };
         };
-        // No batch is smaller than its header: that many are enough to look at.
+        // No batch is smaller than its header, which bounds the number of candidates.
         let candidates = &candidates[..candidates.len().min(bytes_max / HEADER_BYTES + 1)];
         let start = u64::from(candidates[0].position);
         let fits = |batch: &Stored| batch.info.last_offset < up_to && batch.end() - start <= bytes_max as u64;
@@ -310,7 +308,7 @@ impl Segment {
         Ok(Some(start..end))
     }
 
-    /// The bytes of [`Segment::locate`], as they lie in the page cache.
+    /// Reads a range from [`Segment::locate`] without copying.
     pub fn read(&self, located: Range<u64>) -> io::Result<BytesList> {
         let bytes = (located.end - located.start) as usize;
         let read = self.log.read_pieces(located.start, bytes)?;
@@ -322,7 +320,7 @@ impl Segment {
         self.has_producers = true;
     }
 
-    /// Hands over the header of every batch from `from` on that carries a producer id, and its marker if it has one.
+    /// Calls `note` with the header and marker of every batch from `from` on that has a producer id.
     pub fn producers_from(&self, from: Offset, mut note: impl FnMut(&Header, Option<EndMarker>)) -> io::Result<()> {
         if !self.has_producers {
             return Ok(());
@@ -394,8 +392,8 @@ impl Segment {
         Ok(self.log.len() - position)
     }
 
-    /// Cuts off what [`Segment::scan`] left behind, durably: what is appended next must not be followed by what was
-    /// cut, should its end come back after a power loss.
+    /// Truncates the invalid bytes that [`Segment::scan`] found. This is synced, so that a power loss cannot restore
+    /// them after newer appends.
     pub fn cut_tail(&mut self) -> io::Result<()> {
         self.cut_file(self.size_bytes)?;
         self.log.sync()
@@ -448,12 +446,12 @@ impl Segment {
         Ok(paths)
     }
 
-    /// When the segment was modified last; `otherwise` if not since it was loaded.
+    /// The time of the last modification, or `otherwise` if there was none since loading.
     pub fn modified_ms(&self, otherwise: i64) -> i64 {
         self.modified_ms.unwrap_or(otherwise)
     }
 
-    /// Takes over when the segment was written last, as retention goes by it where records have no timestamps.
+    /// Copies the modification time, which retention uses when records have no timestamps.
     pub fn inherit_age(&mut self, from: &Segment) {
         self.modified_ms = from.modified_ms;
     }
@@ -463,7 +461,7 @@ impl Segment {
         self.indexes.bytes()
     }
 
-    /// Removes the files of a segment that the cleaner gives up.
+    /// Removes the files of a segment whose cleaning failed.
     pub fn remove_cleaned(self, disk: &Disk) -> io::Result<()> {
         let mut extensions = self.extensions().iter();
         extensions.try_for_each(|extension| disk.remove_file(&format!("{}.{extension}{CLEANED_SUFFIX}", self.path)))
@@ -475,10 +473,10 @@ impl Segment {
     }
 }
 
-/// What [`list_batches`] found.
+/// The result of [`list_batches`].
 pub struct Listed {
     pub batches: Vec<Stored>,
-    /// Where the last of them ends.
+    /// The position after the last batch.
     pub end: u64,
     /// Some batch has a producer id.
     pub has_producers: bool,
@@ -486,9 +484,8 @@ pub struct Listed {
     pub has_markers: bool,
 }
 
-/// The batches of a segment's log file, up to the first that is not whole, not valid, or whose offsets do not
-/// increase, and where that is. With `check_crc` content is checked too, as Kafka's `LogSegment.recover` does;
-/// without, only headers are.
+/// Lists a log file's batches up to the first that is incomplete, invalid or out of order. With `check_crc` the content
+/// is checked, as in Kafka's `LogSegment.recover`. Otherwise only the headers are.
 pub fn list_batches(file: &File, base_offset: Offset, check_crc: bool) -> io::Result<Listed> {
     let file_bytes = file.len();
     let mut batches = Vec::new();

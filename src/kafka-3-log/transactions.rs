@@ -1,5 +1,4 @@
-//! Transactions as one log knows them (KIP-98): the marker that ends one, those that are open, and each segment's index of
-//! those that were aborted.
+//! The transaction state of one log (KIP-98): end markers, open transactions, and each segment's index of aborted ones.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -74,9 +73,9 @@ impl EndMarker {
 pub struct AbortedTransaction {
     pub producer_id: i64,
     pub first_offset: Offset,
-    /// That of its marker.
+    /// The offset of its marker.
     pub last_offset: Offset,
-    /// When the marker was written: no later entry concerns a reader up to there.
+    /// The last stable offset after the abort. A read that ends at or below it can skip all later entries.
     pub last_stable_offset: Offset,
 }
 
@@ -105,7 +104,7 @@ impl AbortedTransaction {
     }
 }
 
-/// The transactions that keep the last stable offset back, by their first offsets.
+/// The transactions that hold back the last stable offset, by first offset.
 #[derive(Debug, Default)]
 pub(super) struct OpenTransactions {
     /// The producer of each (`ProducerStateManager.ongoingTxns`).
@@ -133,7 +132,7 @@ impl OpenTransactions {
         }
     }
 
-    /// Where the first of them begins.
+    /// The lowest first offset of these transactions.
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         if self.ongoing.is_empty() && self.unreplicated.is_empty() {
             return None;
@@ -175,7 +174,7 @@ impl TransactionIndex {
         &self.entries
     }
 
-    /// Adds a transaction; true if that made the file at `path`.
+    /// Adds a transaction. Returns true if that created the file at `path`.
     pub fn append(&mut self, disk: &Disk, path: &str, transaction: &AbortedTransaction) -> io::Result<bool> {
         assert!(self.entries.last().is_none_or(|last| last.last_offset < transaction.last_offset));
         let is_new = self.file.is_none();

@@ -1,5 +1,5 @@
-//! What a leader asks of the records inside a batch (Kafka's `LogValidator`), and its recompression to the
-//! topic's `compression.type`. The batch's header and CRC were checked before, by [`super::batch::check_append`].
+//! Validates the records inside a batch, and recompresses it to the topic's `compression.type` (Kafka's
+//! `LogValidator`). [`super::batch::check_append`] has already checked the header and the CRC.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use super::compression::{self, Compression};
 use super::config::StoredCompression;
 use super::record::{self, Records, Rewrite};
 
-/// What the topic wants of every batch.
+/// A topic's requirements for every batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
     pub compression: StoredCompression,
@@ -19,9 +19,9 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Whether a batch has to be opened at all. An uncompressed one that may stay so is believed, also in what it
-    /// says of its timestamps: Kafka walks its records all the same, to count them and to check each timestamp.
-    pub fn must_look_inside(self, header: &Header) -> bool {
+    /// Whether the batch's records must be decoded. An uncompressed batch that stays uncompressed is trusted, including
+    /// its header's timestamps. Kafka always iterates over the records, to count them and check each timestamp.
+    pub fn must_decode(self, header: &Header) -> bool {
         let (first, last) = (header.base_timestamp, header.max_timestamp.max(header.base_timestamp));
         self.is_compacted
             || self.timestamps.is_some_and(|(earliest, latest)| first < earliest || latest < last)
@@ -30,11 +30,11 @@ impl Rules {
     }
 }
 
-/// Records of a compressed batch. They take more memory here than they did in it.
+/// The most records in a batch that is decoded. A decoded record takes more memory than a compressed one.
 const RECORDS_MAX: i32 = 1_000_000;
 
-/// Checks the records of a batch; returns the batch to be stored where it is not the one that came: recompressed,
-/// renumbered, or with another max timestamp.
+/// Checks a batch's records. Returns a replacement if the batch needs recompressing, renumbering or a new max
+/// timestamp.
 pub fn validate(header: &Header, batch: &Bytes, rules: Rules) -> Result<Option<Bytes>, BatchError> {
     let source = compression::of_attributes(header.attributes)?;
     if header.records_count > RECORDS_MAX {
@@ -64,7 +64,7 @@ pub fn validate(header: &Header, batch: &Bytes, rules: Rules) -> Result<Option<B
         StoredCompression::Producer => source,
         StoredCompression::Fixed(target) => target,
     };
-    // Control records are not compressed unless they came so.
+    // Control records that arrive uncompressed stay uncompressed.
     let keeps_type = target == source || (source == Compression::None && header.is_control());
     let keeps_numbers = is_numbered || (source == Compression::None && target == Compression::None);
     if !keeps_type || !keeps_numbers {

@@ -1,4 +1,4 @@
-//! Whether a log is worth cleaning, and how far (Kafka's `LogCleanerManager.cleanableOffsets`, `LogToClean`).
+//! Decides whether a log is worth cleaning, and how far (Kafka's `LogCleanerManager.cleanableOffsets`, `LogToClean`).
 
 use std::cmp::Ordering;
 
@@ -7,18 +7,18 @@ use faultline_protocol::Offset;
 use crate::Log;
 use crate::segment::Segment;
 
-/// What there is to clean in one log.
+/// The dirty part of one log (Kafka's `LogToClean`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Dirt {
-    /// Below it the log is clean.
+    /// The log is clean below this offset.
     pub first_dirty: Offset,
-    /// A segment's base offset: from here on the log must stay as it is.
+    /// The base offset of the first segment that must not be cleaned.
     pub first_uncleanable: Offset,
     pub clean_bytes: u64,
     pub cleanable_bytes: u64,
-    /// `max.compaction.lag.ms` is over for the oldest dirty segment.
+    /// The oldest dirty segment is older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
-    /// The checkpoint did not lie within the log and was given up.
+    /// The checkpoint was outside the log and was ignored.
     pub checkpoint_was_invalid: bool,
 }
 
@@ -35,7 +35,7 @@ impl Dirt {
 }
 
 impl Log {
-    /// What there is to clean above `checkpoint`, the end of the last cleaning.
+    /// Finds the dirty part above `checkpoint`, which is the end of the last cleaning.
     pub fn dirt(&self, checkpoint: Option<Offset>, wall_clock_ms: i64) -> Dirt {
         let checkpoint = checkpoint.unwrap_or(self.log_start);
         let checkpoint_was_invalid = !(self.log_start..=self.log_end).contains(&checkpoint);
@@ -58,14 +58,14 @@ impl Log {
         }
     }
 
-    /// Whether the log is to be cleaned now: dirty enough, or for too long.
+    /// Whether the log should be cleaned now, because it is dirty enough or has been dirty for too long.
     pub fn is_worth_cleaning(&self, dirt: &Dirt) -> bool {
         let ratio = self.config.compaction.min_cleanable_dirty_ratio;
         dirt.cleanable_bytes > 0 && (dirt.is_overdue || ratio.is_exceeded(dirt.cleanable_bytes, dirt.total_bytes()))
     }
 
-    /// The offset that nothing must be cleaned beyond: that of the active segment, of the first record that may yet
-    /// go, or belongs to a transaction that is not over, or of the first segment with a young record.
+    /// The limit of a cleaning: the active segment, the last stable offset, or the first segment that is younger than
+    /// `min.compaction.lag.ms`, whichever comes first.
     fn uncleanable_from(&self, first_dirty: Offset, wall_clock_ms: i64) -> Offset {
         let bound = self.active_base().min(self.last_stable_offset());
         let lag_ms = self.config.compaction.min_compaction_lag.as_millis() as i64;

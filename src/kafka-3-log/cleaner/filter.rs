@@ -1,4 +1,4 @@
-//! What remains of one batch (Kafka's `Cleaner.cleanInto`, `MemoryRecords.filterTo`).
+//! Decides which records of a batch survive a cleaning (Kafka's `Cleaner.cleanInto`, `MemoryRecords.filterTo`).
 
 use std::collections::BTreeMap;
 
@@ -18,25 +18,25 @@ pub(super) struct Filter {
     pub map: OffsetMap,
     pub wall_clock_ms: i64,
     pub delete_retention_ms: i64,
-    /// Set if the time of a segment's last change, and not a batch's horizon, decides on its tombstones: those up to here
-    /// go.
+    /// If set, tombstones are removed from segments last modified at or before this time, whatever their batch's
+    /// horizon.
     pub horizon_by_mtime: Option<i64>,
-    /// When the segment at hand was changed last.
+    /// The modification time of the current segment.
     pub modified_ms: i64,
-    /// Where the cleaning ends: the last batch before it stays even if it is empty, or the next start would not know
-    /// where the log ended.
+    /// The end of the cleaning. The last batch before it is kept even if it is empty, so that a restart still finds the
+    /// log's end.
     pub round_end: Offset,
-    /// Of each producer that is known.
+    /// The last record of each known producer.
     pub last_records: BTreeMap<i64, LastRecord>,
     pub transactions: CleanedTransactions,
     pub records_before: u64,
     pub records_after: u64,
-    /// Tombstones that went for their age.
+    /// The offsets of the expired tombstones that were removed.
     pub tombstones: Vec<Offset>,
 }
 
 impl Filter {
-    /// The batch to be written in the place of `batch`, the same or another; `None` if nothing remains of it.
+    /// Returns the batch to write in place of `batch`, or `None` if nothing remains of it.
     pub fn filter(&mut self, header: &Header, batch: &Bytes) -> Result<Option<Bytes>, BatchError> {
         if header.is_control() {
             return self.filter_marker(header, batch);
@@ -74,15 +74,15 @@ impl Filter {
         Ok(Some(record::rewrite(header, &opened, &retained, rewrite)))
     }
 
-    /// A marker stays for `delete.retention.ms` after a cleaning that found nothing left of its transaction, as a tombstone
-    /// does: a reader may have begun with the records.
+    /// Keeps a marker for `delete.retention.ms` after its transaction's last record was cleaned, like a tombstone. A
+    /// consumer may have read those records and still need the marker.
     fn filter_marker(&mut self, header: &Header, batch: &Bytes) -> Result<Option<Bytes>, BatchError> {
-        let is_idle = self.transactions.is_marker_idle(header, EndMarker::read(header, batch));
+        let is_obsolete = self.transactions.is_marker_obsolete(header, EndMarker::read(header, batch));
         match header.delete_horizon_ms() {
-            Some(horizon_ms) if is_idle && horizon_ms <= self.wall_clock_ms => {
+            Some(horizon_ms) if is_obsolete && horizon_ms <= self.wall_clock_ms => {
                 Ok(self.is_needed_empty(header).then(|| record::empty(header)))
             }
-            None if is_idle && header.records_count > 0 => {
+            None if is_obsolete && header.records_count > 0 => {
                 let (mut opened, mut records) = (Records::open(header, batch)?, Vec::new());
                 while let Some(record) = opened.next() {
                     records.push(record?);
@@ -99,7 +99,7 @@ impl Filter {
         }
     }
 
-    /// `Cleaner.shouldRetainRecord`. Records without a key do not belong into a compacted log.
+    /// `Cleaner.shouldRetainRecord`. Records without a key are dropped.
     fn retains(&mut self, header: &Header, record: &Record, records: &Records) -> bool {
         let offset = header.offset_of(record);
         if self.map.latest.is_none_or(|latest| offset > latest) {
@@ -122,8 +122,7 @@ impl Filter {
         header.delete_horizon_ms().is_none_or(|horizon_ms| self.wall_clock_ms < horizon_ms)
     }
 
-    /// Whether the header of a batch without records still tells something: a producer's last sequence, or the last
-    /// offset of what is clean.
+    /// Whether an empty batch must be kept, because it holds a producer's last sequence or the last cleaned offset.
     fn is_needed_empty(&self, header: &Header) -> bool {
         let is_last_of_producer = match self.last_records.get(&header.producer_id) {
             Some(LastRecord { data_offset: Some(offset), .. }) => header.last_offset() == *offset,

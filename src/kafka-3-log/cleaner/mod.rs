@@ -1,9 +1,8 @@
-//! Compaction (Kafka's `Cleaner`): of the records with one key only the latest stays. Offsets, order and batch
-//! boundaries stay as they are, so that a reader sees nothing but gaps.
+//! Log compaction (Kafka's `Cleaner`), which keeps only the latest record of each key. Offsets, order and batch
+//! boundaries do not change, so a consumer only sees gaps.
 //!
-//! `dirt` says whether a log is worth cleaning and how far; here the offset map is built and segments are
-//! cleaned in groups; `filter` decides about one batch; `swap` puts the result in the place of the originals,
-//! so that a crash leaves either. Which log is cleaned when is the broker's business.
+//! This module builds the offset map and cleans groups of segments. `dirt` decides how far to clean, `filter` handles
+//! one batch, and `swap` replaces the originals in a crash-safe way. The broker decides when to clean which log.
 
 mod dirt;
 mod filter;
@@ -31,11 +30,11 @@ use super::record::Records;
 use super::segment::{Segment, Stored};
 use super::transactions::EndMarker;
 
-/// Keys that one cleaning can remember: `log.cleaner.dedupe.buffer.size` (128 MiB) in entries of 24 bytes, nine
-/// tenths full (`log.cleaner.io.buffer.load.factor`). What does not fit waits for the next cleaning.
+/// The capacity of the offset map: `log.cleaner.dedupe.buffer.size` (128 MiB) in entries of 24 bytes, nine tenths full
+/// (`log.cleaner.io.buffer.load.factor`). Further keys wait for the next cleaning.
 pub const OFFSET_MAP_KEYS: usize = (128 << 20) / 24 * 9 / 10;
 
-/// What a cleaning did.
+/// The result of a cleaning.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cleaned {
     /// Everything below is clean now (`cleaner-offset-checkpoint`).
@@ -43,7 +42,7 @@ pub struct Cleaned {
     pub rewritten: Rewritten,
     pub records_before: u64,
     pub records_after: u64,
-    /// Tombstones that went for their age, though they were the latest of their keys.
+    /// The offsets of expired tombstones that were removed although they were the latest records of their keys.
     pub tombstones: Vec<Offset>,
 }
 
@@ -52,13 +51,13 @@ pub struct Cleaned {
 pub struct Rewritten {
     /// Base offset of the first segment replaced.
     pub from: Offset,
-    /// Where the last one ends.
+    /// The end of the last segment replaced.
     pub to: Offset,
-    /// Every batch between them now.
+    /// All batches that the range now holds.
     pub batches: Vec<BatchInfo>,
 }
 
-/// Why a log cannot be cleaned.
+/// The reason a log cannot be cleaned.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// Kafka marks the partition uncleanable and leaves it alone until the next start.
@@ -68,7 +67,7 @@ pub enum CleanError {
     Io(#[from] io::Error),
 }
 
-/// Offsets of the latest record of each key (`OffsetMap`). Kafka keeps hashes of the keys, here they are kept whole.
+/// The latest offset of each key (`OffsetMap`). Kafka stores hashes of the keys, but this map stores whole keys.
 #[derive(Default)]
 struct OffsetMap {
     latest_of: FxHashMap<Vec<u8>, Offset>,
@@ -77,10 +76,10 @@ struct OffsetMap {
 }
 
 impl Log {
-    /// Compacts the log up to `dirt.first_uncleanable`, or as far as `keys_max` keys go (`Cleaner.doClean`).
-    /// `wall_clock_ms` sets and judges delete horizons. What it returns is durable.
+    /// Compacts the log up to `dirt.first_uncleanable`, or until `keys_max` keys are mapped (`Cleaner.doClean`). Delete
+    /// horizons are set and checked against `wall_clock_ms`. The result is durable.
     ///
-    /// As in Kafka CRCs are not checked: damage within a sealed segment gets a valid CRC when its batch is rewritten.
+    /// As in Kafka, CRCs are not checked, so a corrupted batch gets a valid CRC when it is rewritten.
     pub fn clean(&mut self, dirt: &Dirt, wall_clock_ms: i64, keys_max: usize) -> Result<Cleaned, CleanError> {
         let map = self.build_offset_map(dirt, keys_max)?;
         let end = map.latest.map_or(dirt.first_dirty, |latest| latest + 1);
@@ -91,7 +90,7 @@ impl Log {
             horizon_by_mtime: self.horizon_by_mtime(dirt.first_dirty, wall_clock_ms),
             modified_ms: wall_clock_ms,
             round_end: dirt.first_uncleanable,
-            // Of a producer that is still known the last sequence is needed.
+            // The last sequence of every known producer must survive.
             last_records: self.producers.last_records(),
             transactions: CleanedTransactions::default(),
             records_before: 0,
@@ -109,7 +108,7 @@ impl Log {
         Ok(Cleaned { end, rewritten, records_before, records_after, tombstones })
     }
 
-    /// With [`Defect::DeleteHorizonByMtime`]: tombstones in segments that were modified no later than this go
+    /// With [`Defect::DeleteHorizonByMtime`], tombstones are removed from segments modified no later than this
     /// (`legacyDeleteHorizonMs`, which Kafka keeps for batches older than v2).
     fn horizon_by_mtime(&self, first_dirty: Offset, wall_clock_ms: i64) -> Option<i64> {
         if !self.config.defects.has(Defect::DeleteHorizonByMtime) {
@@ -136,14 +135,14 @@ impl Log {
         for (index, segment) in self.segments_between(dirt.first_dirty, dirt.first_uncleanable) {
             for stored in segment.batches().iter().filter(|stored| stored.info.last_offset >= dirt.first_dirty) {
                 let (header, bytes) = read(segment, stored)?;
-                // What an aborted transaction wrote replaces nothing.
-                let is_passed_over = if header.is_control() {
-                    transactions.is_marker_idle(&header, EndMarker::read(&header, &bytes));
+                // Records of an aborted transaction do not supersede older ones.
+                let is_skipped = if header.is_control() {
+                    transactions.is_marker_obsolete(&header, EndMarker::read(&header, &bytes));
                     true
                 } else {
                     transactions.is_aborted(&header)
                 };
-                if !is_passed_over && !map.put_batch(&header, &bytes, dirt.first_dirty, keys_max)? {
+                if !is_skipped && !map.put_batch(&header, &bytes, dirt.first_dirty, keys_max)? {
                     return Ok(map);
                 }
                 map.latest = Some(header.last_offset());
@@ -162,7 +161,8 @@ impl Log {
         indexed.take_while(move |(_, segment)| segment.base_offset() < to)
     }
 
-    /// How many of the segments below `end` are cleaned into one, each time (`groupSegmentsBySize`).
+    /// Groups the segments below `end`, and returns the group sizes. Each group becomes one segment
+    /// (`groupSegmentsBySize`).
     fn group_segments(&self, end: Offset, first_uncleanable: Offset) -> Vec<usize> {
         let count = self.segments.partition_point(|segment| segment.base_offset() < end);
         let (mut groups, mut at) = (Vec::new(), 0);
@@ -236,7 +236,7 @@ fn read(segment: &Segment, stored: &Stored) -> Result<(Header, Bytes), CleanErro
 }
 
 impl OffsetMap {
-    /// Notes a batch's keys from offset `from` on; false once there is no room for another.
+    /// Adds a batch's keys from offset `from` on. Returns false once the map is full.
     fn put_batch(&mut self, header: &Header, batch: &Bytes, from: Offset, keys_max: usize) -> Result<bool, CleanError> {
         let corrupt = |error| CleanError::Corrupt { at: header.base_offset, error };
         let mut records = Records::open(header, batch).map_err(corrupt)?;

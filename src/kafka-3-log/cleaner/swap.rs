@@ -1,12 +1,12 @@
-//! Puts a cleaned segment in the place of those that it was made of (Kafka's `LocalLog.replaceSegments`), and
-//! finishes or forgets at the next start what a crash interrupted (`LogLoader.removeTempFilesAndCollectSwapFiles`).
+//! Replaces segments with their cleaned copy (Kafka's `LocalLog.replaceSegments`). After a crash, the next start
+//! completes or rolls back the swap (`LogLoader.removeTempFilesAndCollectSwapFiles`).
 //!
-//! 1. The cleaned segment lies beside the others, complete and durable, under `.cleaned`: a crash forgets it.
-//! 2. It is renamed to `.swap`, the `.log` first: as long as a `.cleaned` file is left a crash forgets it.
-//! 3. From here on it counts. The originals are removed; a crash removes the rest of them.
-//! 4. The suffix goes. A crash takes the rest of it away.
+//! 1. The cleaned segment is written and synced with the suffix `.cleaned`. A crash rolls back.
+//! 2. Its files are renamed to `.swap`, the `.log` first. A crash rolls back while any `.cleaned` file is left.
+//! 3. The originals are removed. From here on, recovery completes the swap.
+//! 4. The suffix is removed.
 //!
-//! Between the steps the directory is synced, which Kafka leaves to the order that a file system's journal keeps.
+//! The directory is synced between the steps. Kafka relies on the order of the file system's journal instead.
 
 use std::io;
 use std::ops::Range;
@@ -39,7 +39,7 @@ impl SwapStep {
     }
 }
 
-/// Steps 2 to 4 in the log's directory `dir`: `cleaned`, durable under `.cleaned`, takes the place of `originals`.
+/// Lists steps 2 to 4 for replacing `originals` with `cleaned` in the log directory `dir`.
 pub(super) fn steps(dir: &str, cleaned: &Segment, originals: &[Segment]) -> Vec<SwapStep> {
     let file =
         |base_offset, extension: &str, suffix: &str| format!("{}{suffix}", segment::file(dir, base_offset, extension));
@@ -78,8 +78,7 @@ impl Log {
     }
 }
 
-/// Finishes or forgets a swap that a crash interrupted in the log's directory `dir`, before the log is loaded.
-/// Returns what was replaced.
+/// Completes or rolls back an interrupted swap in `dir`, before the log is loaded. Returns the replaced range.
 pub fn finish_interrupted(disk: &Disk, dir: &str) -> io::Result<Option<Rewritten>> {
     let names = disk.read_dir(dir)?;
     let with_suffix = |suffix: &str| names.iter().filter_map(|name| temporary(name, suffix)).collect::<Vec<_>>();
@@ -88,9 +87,9 @@ pub fn finish_interrupted(disk: &Disk, dir: &str) -> io::Result<Option<Rewritten
         return Ok(None);
     }
     let first_cleaned = cleaned.iter().map(|file| file.base_offset).min();
-    let (forgotten, kept): (Vec<_>, Vec<_>) =
+    let (rolled_back, kept): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|file| first_cleaned.is_some_and(|cleaned| file.base_offset >= cleaned));
-    for file in forgotten.iter().chain(&cleaned) {
+    for file in rolled_back.iter().chain(&cleaned) {
         disk.remove_file(&format!("{dir}/{}", file.name))?;
     }
     disk.sync_dir(dir)?;
@@ -116,7 +115,7 @@ pub fn finish_interrupted(disk: &Disk, dir: &str) -> io::Result<Option<Rewritten
     Ok(rewritten)
 }
 
-/// Removes what is left of the segments that the swapped ones, which hold `offsets`, were made of.
+/// Removes the remaining files of the original segments in `offsets`.
 fn remove_originals(disk: &Disk, dir: &str, names: &[String], offsets: Range<Offset>) -> io::Result<()> {
     for name in names {
         let base_offset = EXTENSIONS.iter().find_map(|extension| segment::base_offset(name, extension));

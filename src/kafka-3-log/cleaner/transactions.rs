@@ -1,5 +1,5 @@
-//! Which transactions a cleaning has met on its way (Kafka's `CleanedTransactionMetadata`): records of aborted ones go, and a
-//! marker goes some time after the last record that it concerned.
+//! Tracks the transactions that a cleaning encounters (Kafka's `CleanedTransactionMetadata`). Aborted records are
+//! removed, and a marker is removed some time after the last record of its transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,18 +10,18 @@ use crate::transactions::{AbortedTransaction, EndMarker};
 
 #[derive(Default)]
 pub(super) struct CleanedTransactions {
-    /// Aborted transactions that begin further on, by their first offsets.
+    /// Aborted transactions that the cleaning has not reached yet, by first offset.
     ahead: BTreeMap<Offset, AbortedTransaction>,
-    /// Those that were begun, by producer, and whether a batch of theirs is left.
+    /// Aborted transactions in progress, by producer, and whether any of their batches was seen.
     aborted: BTreeMap<i64, (AbortedTransaction, bool)>,
-    /// Producers with batches whose marker is still to come, and says commit.
+    /// Producers with batches whose commit marker has not been reached yet.
     committed: BTreeSet<i64>,
-    /// Aborted transactions of which something is left: for the index of the segment that is written.
+    /// Aborted transactions that still had batches. They go into the index of the new segment.
     pub indexed: Vec<AbortedTransaction>,
 }
 
 impl CleanedTransactions {
-    /// Aborted transactions of what is read next.
+    /// Announces the aborted transactions of the range that is read next.
     pub fn expect(&mut self, aborted: impl IntoIterator<Item = AbortedTransaction>) {
         self.ahead.extend(aborted.into_iter().map(|transaction| (transaction.first_offset, transaction)));
     }
@@ -34,7 +34,7 @@ impl CleanedTransactions {
     }
 
     /// Whether a control batch has served its purpose: nothing is left of its transaction.
-    pub fn is_marker_idle(&mut self, header: &Header, marker: Option<EndMarker>) -> bool {
+    pub fn is_marker_obsolete(&mut self, header: &Header, marker: Option<EndMarker>) -> bool {
         self.begin_up_to(header.last_offset());
         match marker {
             Some(EndMarker { is_commit: true, .. }) => !self.committed.remove(&header.producer_id),
