@@ -1,4 +1,4 @@
-//! What the observer saw when an invariant broke: the facts as fields, and the only place that words them.
+//! The kinds of invariant violations. Each has its facts as fields, and its only wording is here.
 
 use faultline_protocol::observe::Sequences;
 use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
@@ -105,9 +105,9 @@ pub enum Breach {
     CommittedByMinority { controller: Name, offset: Offset, holders: usize },
 
     // Producers and transactions.
-    #[error("{} at offset {offset} are of records that were sent before those of the sequences before them", told(.batch))]
+    #[error("{} at offset {offset} are of records that were sent before those of the sequences before them", sequences_text(.batch))]
     SequencesReordered { batch: Sequences, offset: Offset },
-    #[error("{} at offset {offset} follow on {} in epoch {}", told(.batch), .before.last, .before.producer_epoch)]
+    #[error("{} at offset {offset} follow on {} in epoch {}", sequences_text(.batch), .before.last, .before.producer_epoch)]
     SequenceGap { batch: Sequences, offset: Offset, before: Sequences },
     #[error("broker-{broker} refused a batch as out of sequence that it has at offset {offset}")]
     RefusedKnownBatch { broker: BrokerId, offset: Offset },
@@ -172,7 +172,7 @@ pub enum Breach {
     Unreadable { seconds: u64 },
 }
 
-/// Why a member of the ISR must not be elected.
+/// The reason a member of the ISR must not be elected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(untagged)]
 pub enum Weakness {
@@ -183,7 +183,7 @@ pub enum Weakness {
 }
 
 impl Breach {
-    /// The name of the rule, as `[expect]` and reports have it.
+    /// The rule's name in `[expect]` and in reports.
     pub fn rule(&self) -> &'static str {
         use Breach::*;
         match self {
@@ -266,7 +266,7 @@ impl Breach {
         }
     }
 
-    /// The record concerned, or where a member began to read.
+    /// The offset of the affected record, or the offset at which a member began to read.
     pub fn offset(&self) -> Option<Offset> {
         match self {
             Breach::CorruptCopy { offset, .. } | Breach::Rewound { offset, .. } | Breach::Skipped { offset, .. } => {
@@ -276,7 +276,7 @@ impl Breach {
         }
     }
 
-    /// The consumer group whose members saw it.
+    /// The affected consumer group and its members.
     pub fn group(&self) -> Option<GroupCase> {
         use Breach::*;
         let (group, members) = match self {
@@ -300,7 +300,7 @@ fn ends(log_ends: &[(Name, Offset)]) -> String {
     log_ends.iter().map(|(machine, end)| format!("{machine} {end}")).collect::<Vec<_>>().join(", ")
 }
 
-fn told(Sequences { producer_id, producer_epoch, first, last }: &Sequences) -> String {
+fn sequences_text(Sequences { producer_id, producer_epoch, first, last }: &Sequences) -> String {
     format!("sequences {first} to {last} in epoch {producer_epoch} of producer {producer_id}")
 }
 

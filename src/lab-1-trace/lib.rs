@@ -1,7 +1,9 @@
-//! What happened in a run, event by event: what the processes observed ([`faultline_protocol::observe`]), what clients did, what the
-//! faults did; and what each replica held when ([`Replica`]).
+//! The record of a run, as plain data: the trace of all events ([`TraceEvent`]), the clients' [`history`], the
+//! invariant violations ([`breach`]) and the [`outcome`]. [`Replica`] replays a trace to find what one replica held.
 //!
-//! Facts only: whether something may happen is for [`faultline_judge`].
+//! The runner writes these types. The judge, the reports and the fuzzer read them. This crate states facts only, and
+//! `faultline-judge` decides whether they are allowed. Digests hash trace events with `derive(Hash)`, so reordering
+//! their variants or fields changes every digest.
 
 pub mod breach;
 pub mod history;
@@ -18,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 pub use text::{DIGESTED_EVENTS, Line, digests, leading_up_to, reset_text, saved_line, seconds, write};
 
-/// The machine of what the test itself does: faults and phases.
+/// The machine name on the test's own events: faults and phases.
 pub const SUPERVISOR: &str = "lab";
 pub use timeline::{Gone, Replica, at_base, covering, range};
 
@@ -56,9 +58,9 @@ pub enum TraceKind {
         value: u64,
         error: String,
     },
-    /// A producer sent a batch that holds `values` to `broker`: its attempt number `attempt` (1-based). The CRC names
-    /// the batch: every attempt sends the same bytes, and logs keep them. A `restated` batch is another one with the same
-    /// records: its idempotent producer has begun a new epoch since the attempt before.
+    /// A producer sent a batch with `values` to `broker`. `attempt` counts from 1. The CRC identifies the batch,
+    /// because every attempt sends the same bytes. A `restated` batch has the same records but a new CRC, because its
+    /// idempotent producer has bumped its epoch since the last attempt.
     BatchSent {
         partition: Name,
         crc: u32,
@@ -68,7 +70,7 @@ pub enum TraceKind {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restated: bool,
     },
-    /// An attempt ended with an error, and the producer will try again; with smaller batches, if it was too large.
+    /// An attempt failed, and the producer will retry. It splits the batch first if the batch was too large.
     BatchRetried {
         partition: Name,
         crc: u32,
@@ -82,11 +84,11 @@ pub enum TraceKind {
         to: i64,
         reason: ResetReason,
     },
-    /// The application of a group's member has done its work on a record.
+    /// A group member's application finished processing a record.
     Processed {
         partition: Name,
         offset: i64,
-        /// `null` for a record without one.
+        /// `null` for a record without a value.
         value: Option<u64>,
     },
     /// When the run ended, the application of a group's member still had to process these offsets.
@@ -105,7 +107,7 @@ pub enum TraceKind {
         id: Name,
         call: TransactionCall,
     },
-    /// A consumer met an error that it cannot get past.
+    /// A consumer hit an error from which it cannot recover.
     ReadFailed {
         /// `None` for an error of its group.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,7 +122,7 @@ pub enum TraceKind {
     Joined {
         generation: i32,
     },
-    /// The omniscient observer saw an invariant broken by the event before.
+    /// The invariant checker found that the previous event broke an invariant.
     Violated {
         name: String,
         partition: String,
@@ -135,7 +137,7 @@ pub enum TraceKind {
         index: usize,
         targets: Vec<String>,
     },
-    /// Fault `index` (0-based) of the schedule did something to one thing of many: a message.
+    /// Fault `index` (0-based) of the schedule affected one message.
     FaultHit {
         index: usize,
         detail: String,
@@ -149,7 +151,7 @@ pub enum TraceKind {
     Phase(Phase),
 }
 
-/// `KafkaProducer.beginTransaction`, `commitTransaction` and `abortTransaction`.
+/// An application's call of `KafkaProducer.beginTransaction`, `commitTransaction` or `abortTransaction`.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TransactionCall {
@@ -160,6 +162,7 @@ pub enum TransactionCall {
     Abort,
 }
 
+/// A phase of a run. The phases follow each other in this order.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
@@ -172,12 +175,12 @@ pub enum Phase {
     Done,
 }
 
-/// The id in `broker-1`.
+/// Parses the broker id from a machine name such as `broker-1`.
 pub fn broker_of(machine: &str) -> Option<BrokerId> {
     machine.strip_prefix("broker-")?.parse().ok().map(BrokerId)
 }
 
-/// `controller`, or `controller-2` if there are several.
+/// Whether the machine is a controller: `controller`, or `controller-2` if there are several.
 pub fn is_controller(machine: &str) -> bool {
     machine.starts_with("controller")
 }

@@ -1,4 +1,4 @@
-//! What one run yields: plain data, kept outside the runtime so that a panic still reports.
+//! The result of one run. It is plain data that lives outside the runtime, so a run that panics still has a report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use super::breach::Breach;
 use crate::TraceEvent;
 use crate::history::HistoryEvent;
 
-/// The consumer that reads everything once it is healed.
+/// The name of the consumer that reads all records after the faults have been healed.
 pub const FINAL_READER: &str = "final-reader";
 /// The error of records whose application aborted their transaction.
 pub const ABORTED: &str = "aborted";
 /// The error of records whose program left their transaction open.
 pub const ABANDONED: &str = "the program ended within a transaction";
-/// Why nobody knows what became of a record whose producer did not close.
+/// The error of records whose outcome is unknown because their producer was not closed.
 pub const EXITED: &str = "the program ended without flush() or close()";
 
-/// A record that a topic holds in the end.
+/// A record that a topic holds at the end of the run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Content {
     pub partition: i32,
@@ -38,16 +38,16 @@ pub type Contents = BTreeMap<String, Vec<Content>>;
 pub struct FiredFault {
     /// Index in the scenario's schedule, 0-based.
     pub index: usize,
-    /// Since the workloads started.
+    /// The start of the fault, measured from the start of the workloads.
     pub at: Time,
     pub ended_at: Option<Time>,
     /// The machines that the target resolved to: `broker-1`.
     pub resolved: Vec<String>,
-    /// Why the cluster refused what an administrator asked of it.
+    /// The reason the cluster rejected an administrator's request.
     pub refused: Option<String>,
 }
 
-/// A broken invariant, seen by the omniscient observer.
+/// A violation that the invariant checker found.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
     /// Name: `log-matching`, `leader-completeness`, `one-leader-per-epoch`, `high-watermark-went-back`, …
@@ -63,7 +63,7 @@ impl Violation {
     }
 }
 
-/// Which group a violation concerns, and whom in it.
+/// The group and the members that a violation concerns.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupCase {
     pub group: String,
@@ -78,14 +78,15 @@ pub struct GroupFigures {
     pub processed: u64,
     /// Records processed more than once.
     pub reprocessed: u64,
-    /// Acknowledged records below what the group has committed that nobody processed, and nobody is going to.
+    /// Acknowledged records below the group's committed offset that no member processed or will process.
     pub skipped: u64,
-    /// Generations in which somebody was assigned something again.
+    /// Generations in which a member received a new assignment.
     pub rebalances: u64,
-    /// Averages and maxima that members printed, and those that are not of consecutive records of one partition.
+    /// The number of aggregates that members printed, and of those not over consecutive records of one partition.
     pub windows: u64,
     pub broken_windows: u64,
-    /// Milliseconds without an owner, summed over partitions, from when all had one until the workloads ended.
+    /// Milliseconds without an owner, summed over partitions, from the first complete assignment to the end of the
+    /// workloads.
     pub unowned_ms: u64,
 }
 
@@ -103,18 +104,18 @@ impl GroupFigures {
     }
 }
 
-/// How a run ended.
+/// The way in which a run ended.
 #[derive(Clone, Debug, PartialEq)]
 pub enum End {
-    /// Healed, read back, judged.
+    /// The cluster was healed and the final read was done.
     Complete,
-    /// It panicked: our bug. The message with its place.
+    /// Faultline itself panicked. This holds the message and its location.
     Panicked(String),
-    /// It did not reach its end within the bound of simulated time; says what it was waiting for.
+    /// The run exceeded its limit of simulated time. This says what it was waiting for.
     Unfinished(String),
 }
 
-/// One run, complete.
+/// Everything that one run produced.
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
     pub seed: u64,
@@ -123,18 +124,19 @@ pub struct RunOutcome {
     pub trace: Vec<TraceEvent>,
     pub faults: Vec<FiredFault>,
     pub violations: Vec<Violation>,
-    /// Of all consumer groups together; none without groups.
+    /// The totals of all consumer groups, or `None` if there are no groups.
     pub groups: Option<GroupFigures>,
     pub digest: u64,
-    /// When the workloads began; `at` of scenario times counts from here.
+    /// The start of the workloads, from which a scenario's times count.
     pub started_at: Time,
     pub ended_at: Time,
     pub wall_ms: u64,
-    /// What the run's thread used, where the system tells.
+    /// The processor time of the run's thread, if the system reports it.
     pub cpu: Option<Duration>,
-    /// The defects that its decisions came to; any other, switched on, gives the same run ([`asked`](faultline_protocol::defect::asked)).
+    /// The defect switches that the run consulted. Enabling any other defect gives the same run
+    /// ([`asked`](faultline_protocol::defect::asked)).
     pub asked: Asked,
-    /// By topic, what it holds in the end, if somebody asked.
+    /// The final contents of each topic, if the caller requested them.
     pub contents: Contents,
     /// Frames delivered by the network.
     pub messages: u64,

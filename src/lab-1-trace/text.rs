@@ -1,5 +1,6 @@
-//! The trace as text, for people: `12.345678s broker-1 truncated orders-0 from 210 to 200 (diverging epoch)`; and
-//! saved, one JSON object per line, `{"ns": …, "machine": "broker-1", "what": {…}}`, from which it can be read back.
+//! The two text forms of a trace. People read `12.345678s broker-1 truncated orders-0 from 210 to 200 (diverging
+//! epoch)`. A saved trace has one JSON object per line, `{"ns": …, "machine": "broker-1", "what": {…}}`, and can be
+//! read back.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -20,7 +21,7 @@ impl fmt::Display for Line<'_> {
     }
 }
 
-/// `12.345s`
+/// Formats milliseconds as `12.345s`.
 pub fn seconds(ms: u64) -> String {
     format!("{}.{:03}s", ms / 1000, ms % 1000)
 }
@@ -44,7 +45,7 @@ pub fn digests(trace: &[TraceEvent]) -> Vec<String> {
     trace.chunks(DIGESTED_EVENTS).map(digest).collect()
 }
 
-/// What is hashed, as bytes that are the same on machines of 32 and 64 bits.
+/// A hasher whose input bytes are the same on 32-bit and 64-bit machines.
 struct Bytes(Vec<u8>);
 
 impl Hasher for Bytes {
@@ -77,8 +78,8 @@ pub fn write(out: &mut impl Write, trace: &[TraceEvent]) -> io::Result<()> {
     Ok(())
 }
 
-/// The last `events_max` events up to `until` that tell how `partition` (any, if `None`) came to where it
-/// is: what brokers, the controller and the nemesis did; not each record sent and served.
+/// The last `events_max` events up to `until` that explain the state of `partition` (of any, if `None`). They are the
+/// decisions of brokers, the controller and the nemesis, not the individual records.
 pub fn leading_up_to(trace: &[TraceEvent], until: Time, partition: Option<&str>, events_max: usize) -> Vec<String> {
     let concerns = |event: &&TraceEvent| match &event.what {
         TraceKind::Observed(observation) => concerns(observation, partition),
@@ -115,7 +116,7 @@ pub fn leading_up_to(trace: &[TraceEvent], until: Time, partition: Option<&str>,
     lines
 }
 
-/// What only says that a record went its usual way does not concern anybody.
+/// Whether an observation is a decision about the partition `of`. The routine progress of a record is not.
 fn concerns(observation: &Observation, of: Option<&str>) -> bool {
     let is_decision = match observation {
         Observation::Log(_, event) => !matches!(event, LogEvent::Flushed { .. }),
@@ -199,7 +200,7 @@ impl fmt::Display for What<'_> {
     }
 }
 
-/// Why a consumer's position was moved, in words.
+/// Describes why a consumer's position was reset.
 pub fn reset_text(reason: ResetReason) -> &'static str {
     match reason {
         ResetReason::OutOfRange => "OFFSET_OUT_OF_RANGE",
@@ -209,7 +210,7 @@ pub fn reset_text(reason: ResetReason) -> &'static str {
     }
 }
 
-/// `12`, `12 to 14`, `12, 15 and 17`, or how many if they are scattered.
+/// Formats values as `12`, `12 to 14`, or `3 values from 12 to 17`.
 struct Values<'a>(&'a [u64]);
 
 impl fmt::Display for Values<'_> {

@@ -1,20 +1,20 @@
-//! One replica's log, played again from what its broker observed: what it held when, and how it lost each record.
+//! Replays one replica's log from the trace, to find what it held at each time and how it lost each record.
 
 use faultline_protocol::observe::{BatchInfo, LogEvent, TruncationReason};
 use faultline_protocol::{LeaderEpoch, Offset};
 
-/// Why a replica does not hold a record.
+/// The reason a replica does not hold a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Gone {
     NeverHad,
     Truncated(TruncationReason),
-    /// Lost power before it was flushed.
+    /// The machine lost power before the record was flushed.
     PowerLoss,
-    /// Lost power, though it had been flushed.
+    /// A power loss destroyed the record although it had been flushed.
     FlushedAndLost,
-    /// Not found at a start, without any power loss.
+    /// The record was missing after a restart without a power loss.
     Restart,
-    /// Deleted by retention, or at a client's wish.
+    /// Retention or a client deleted the record.
     Expired,
     /// Its topic was deleted.
     TopicDeleted,
@@ -36,23 +36,23 @@ impl Gone {
     }
 }
 
-/// A replica, as far as the trace says.
+/// The state of a replica, as far as the trace shows it.
 #[derive(Clone, Default, Debug)]
 pub struct Replica {
-    /// What its log holds, in the order of offsets. Compaction, retention and bad disks leave holes.
+    /// The batches of its log, in offset order. Compaction, retention and bad disks leave gaps.
     pub batches: Vec<BatchInfo>,
     log_end: i64,
     log_start: i64,
-    /// Where its log began again when it was cut below its log start. It never gets what its leader has below
-    /// (`UnifiedLog.truncateTo`, `truncateFullyAndStartAt`).
+    /// The offset at which its log restarted after a truncation below its log start. It never fetches the leader's
+    /// records below that (`UnifiedLog.truncateTo`, `truncateFullyAndStartAt`).
     pub begun_anew_at: i64,
     flushed: i64,
     /// It lost power and has not loaded its log since.
     pub power_lost: bool,
-    /// It lost power since the controller last registered its broker. Its leader may still want it in the ISR for what it
-    /// fetched before, and the controller has no reason to refuse (KIP-903).
+    /// It lost power since the controller last registered its broker. Its leader may still add it to the ISR because of
+    /// earlier fetches, and the controller has no reason to reject that (KIP-903).
     pub loss_is_unheard: bool,
-    /// While in the ISR it lost power, or stopped with a disk that does not keep what it has. It has not left the ISR since.
+    /// It lost power or stopped with an unreliable disk while in the ISR, and has not left the ISR since.
     pub impaired: bool,
     /// The leader epoch in which it leads or follows, by its own belief.
     pub epoch: Option<LeaderEpoch>,
@@ -70,7 +70,7 @@ impl Replica {
         Offset(self.log_start)
     }
 
-    /// Everything below is on the disk.
+    /// All records below this offset were flushed.
     pub fn flushed(&self) -> Offset {
         Offset(self.flushed)
     }
@@ -79,23 +79,24 @@ impl Replica {
         at_base(&self.batches, batch.base_offset) == Some(batch)
     }
 
-    /// Up to where it surely holds what it had: without power only what was flushed.
+    /// The offset up to which it certainly still holds its records. After a power loss that is the flushed offset.
     pub fn sure_end(&self) -> Offset {
         if self.power_lost { self.log_end().min(self.flushed()) } else { self.log_end() }
     }
 
-    /// Why it does not hold `offset`.
+    /// The reason it does not hold `offset`.
     pub fn gone(&self, offset: Offset) -> Gone {
         self.gone_to(offset).0
     }
 
-    /// The same, and up to where it lost records with this one.
+    /// Like [`Replica::gone`], with the end of the range that was lost together with `offset`.
     pub fn gone_to(&self, offset: Offset) -> (Gone, Offset) {
         let covers = |(from, end, _): &&(Offset, Offset, Gone)| *from <= offset && offset < *end;
         self.removed.iter().rev().find(covers).map_or((Gone::NeverHad, offset), |(_, end, gone)| (*gone, *end))
     }
 
-    /// Its broker changed its log. `deleted_to`: the highest log start that retention or a client has made on any replica.
+    /// Applies a change of its log. `deleted_to` is the highest log start that retention or a client set on any
+    /// replica.
     pub fn apply(&mut self, event: &LogEvent, deleted_to: Offset) {
         match event {
             LogEvent::Loaded { batches, log_start, log_end, .. } => {
@@ -106,9 +107,9 @@ impl Replica {
                 self.log_end = batches.last().map_or(self.log_end, |last| last.last_offset.0 + 1);
             }
             LogEvent::Truncated { to, reason, .. } => {
-                let begins_behind = to.0 < self.log_start;
+                let is_below_start = to.0 < self.log_start;
                 self.remove_from(*to, Gone::Truncated(*reason));
-                if begins_behind {
+                if is_below_start {
                     self.begun_anew_at = to.0;
                 }
             }
@@ -123,7 +124,7 @@ impl Replica {
         }
     }
 
-    /// It begins to lead or to follow. On an empty directory that is all it says about its log.
+    /// Records that it became leader or follower. A broker with an empty directory reports nothing else about its log.
     pub fn begin(&mut self, epoch: LeaderEpoch, leads: bool, log_end: Offset) {
         (self.epoch, self.leads, self.power_lost) = (Some(epoch), leads, false);
         if log_end < self.log_end() {
@@ -132,7 +133,7 @@ impl Replica {
         }
     }
 
-    /// It has nothing from `to` on any more.
+    /// Removes all records from `to` on.
     pub fn remove_from(&mut self, to: Offset, gone: Gone) {
         if to < self.log_end() {
             self.removed.push((to, self.log_end(), gone));
@@ -155,14 +156,14 @@ impl Replica {
         self.log_end = self.log_end.max(to.0);
     }
 
-    /// The files in which its log began are gone, although nobody deleted them.
+    /// Records that the first segments are missing although nothing deleted them.
     fn lose_below(&mut self, log_start: Offset) {
         let last = self.batches.iter().map(|batch| batch.last_offset).take_while(|last| *last < log_start).last();
         let gone = last.map_or(Gone::Restart, |last| self.lost_at_start(last));
         self.remove_below(log_start, gone);
     }
 
-    /// Why a batch up to `last` is not there any more when it starts.
+    /// The reason a batch that ends at `last` is missing after a restart.
     fn lost_at_start(&self, last: Offset) -> Gone {
         match self.power_lost {
             true if last.0 < self.flushed => Gone::FlushedAndLost,
@@ -176,18 +177,18 @@ impl Replica {
         // Deleted records may still have been in its files when it last loaded them.
         self.remove_below(log_start.min(deleted_to), Gone::Expired);
         self.lose_below(log_start);
-        // It may begin earlier than before: a crash can forget a log start, and then deleted records come back.
+        // The log may start earlier than before, because a crash can lose the log start and restore deleted records.
         let start = self.batches.first().map_or(Offset::ZERO, |first| first.base_offset);
         let known = &batches[batches.partition_point(|batch| batch.last_offset < start)..];
         let kept = self.batches.iter().zip(known).take_while(|(old, new)| old == new).count();
         let lost = self.batches.get(kept).map(|first| (first.base_offset, first.last_offset));
-        // Perhaps everything in it was deleted, and its end is lost.
+        // If all its records were deleted, it may have lost only its end offset.
         if let Some((from, last)) = lost.or((log_end < self.log_end()).then_some((log_end, log_end))) {
             let gone = self.lost_at_start(last);
             self.remove_from(from.min(log_end), gone);
         }
         self.power_lost = false;
-        // A crash may have forgotten that it began again.
+        // A crash may have undone the restart of the log.
         self.begun_anew_at = self.begun_anew_at.min(log_start.0);
         self.batches = batches.to_vec();
         self.log_end = log_end.0;
@@ -195,19 +196,18 @@ impl Replica {
     }
 }
 
-/// The batches, in the order of their offsets, that overlap [from, to): none if that is empty.
+/// The batches that overlap [from, to). `batches` must be in offset order.
 pub fn range(batches: &[BatchInfo], from: Offset, to: Offset) -> &[BatchInfo] {
     if to <= from {
         return &[];
     }
-    let start = place(batches, |b| b.last_offset < from);
-    let end = place(batches, |b| b.base_offset < to);
+    let start = search_from_end(batches, |b| b.last_offset < from);
+    let end = search_from_end(batches, |b| b.base_offset < to);
     &batches[start..end]
 }
 
-/// The first batch that is not `before`, of batches in the order of their offsets. What is asked for nearly always lies
-/// near the end: the search begins there.
-fn place(batches: &[BatchInfo], before: impl Fn(&BatchInfo) -> bool) -> usize {
+/// Like `partition_point`, but gallops back from the end, where the result nearly always is.
+fn search_from_end(batches: &[BatchInfo], before: impl Fn(&BatchInfo) -> bool) -> usize {
     let mut back = 1;
     while back < batches.len() && !before(&batches[batches.len() - back]) {
         back *= 2;
@@ -216,9 +216,9 @@ fn place(batches: &[BatchInfo], before: impl Fn(&BatchInfo) -> bool) -> usize {
     from + batches[from..].partition_point(before)
 }
 
-/// The batch that begins at `base_offset` of batches in the order of their offsets.
+/// The batch that begins at `base_offset`. `batches` must be in offset order.
 pub fn at_base(batches: &[BatchInfo], base_offset: Offset) -> Option<&BatchInfo> {
-    let at = place(batches, |batch| batch.base_offset < base_offset);
+    let at = search_from_end(batches, |batch| batch.base_offset < base_offset);
     batches.get(at).filter(|batch| batch.base_offset == base_offset)
 }
 

@@ -1,4 +1,5 @@
-//! Helpers that the tests of several crates share. No production code depends on this crate.
+//! Test helpers that several crates share: record batches and a simulated machine ([`log`]), and golden scripts
+//! ([`script`]). This crate is only ever a dev-dependency.
 
 pub mod log;
 pub mod script;
@@ -6,7 +7,7 @@ pub mod script;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, LeaderEpoch, PartitionEpoch, TopicPartition};
 
-/// Another state of a partition with the replicas 1, 2 and 3. `epochs`: of the leader, of the partition.
+/// Builds a change of a partition with the replicas 1, 2 and 3. `epochs` are the leader epoch and the partition epoch.
 pub fn partition_changed(
     partition: TopicPartition,
     leader: i32,

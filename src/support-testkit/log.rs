@@ -1,4 +1,4 @@
-//! What the log's tests share: batches, and a machine whose process and power can be cut.
+//! Helpers for tests of logs: batch builders, and a machine whose process can be killed or lose power.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,9 +23,13 @@ pub fn batch_of(count: usize, value_bytes: usize, timestamp: i64) -> Bytes {
 pub fn batch_at(timestamps: &[i64], value_bytes: usize) -> Bytes {
     let records: Vec<Record> =
         timestamps.iter().enumerate().map(|(at, &timestamp)| record(at, timestamp, value_bytes)).collect();
+    encode(&records)
+}
+
+fn encode(records: &[Record]) -> Bytes {
     let mut buffer = BytesMut::new();
     let options = RecordEncodeOptions { version: 2, compression: Compression::None };
-    RecordBatchEncoder::encode(&mut buffer, &records, &options).unwrap();
+    RecordBatchEncoder::encode(&mut buffer, records, &options).unwrap();
     buffer.freeze()
 }
 
@@ -39,7 +43,7 @@ fn record(at: usize, timestamp: i64, value_bytes: usize) -> Record {
         producer_epoch: NO_PRODUCER_EPOCH,
         timestamp_type: TimestampType::Creation,
         offset: at as i64,
-        // The encoder begins another batch where offset and sequence do not run in step.
+        // The encoder starts a new batch if offset and sequence do not advance together.
         sequence: at as i32,
         timestamp,
         key: None,
@@ -57,17 +61,13 @@ pub fn keyed_batch(records: &[(&str, Option<&str>)], timestamp: i64) -> Bytes {
         ..record(at, timestamp + at as i64, 0)
     };
     let records: Vec<Record> = records.iter().enumerate().map(keyed).collect();
-    let mut buffer = BytesMut::new();
-    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
-    RecordBatchEncoder::encode(&mut buffer, &records, &options).unwrap();
-    buffer.freeze()
+    encode(&records)
 }
 
 /// The batch as a producer sends it in a transaction.
 pub fn transactional(plain: &Bytes, producer_id: i64, producer_epoch: i16, base_sequence: i32) -> Bytes {
-    const TRANSACTIONAL: i16 = 0x10;
     let header = batch::Header::parse(plain).unwrap();
-    let attributes = header.attributes | TRANSACTIONAL;
+    let attributes = header.attributes | batch::TRANSACTIONAL;
     let header = batch::Header { attributes, producer_id, producer_epoch, base_sequence, ..header };
     batch::encode(&header, &plain[batch::HEADER_BYTES..])
 }
@@ -146,17 +146,15 @@ impl Machine {
         self.boot().await;
         self.disk()
     }
-}
 
-impl Machine {
-    /// Cuts the power and boots again; `choose` says what survives of what was not synced.
+    /// Cuts the power and boots again. `choose` decides which unsynced changes survive.
     pub async fn lose_power_choosing(&self, choose: &mut Chooser<'_>) -> Disk {
         self.simulation.power_off_choosing(NAME, choose);
         self.boot().await;
         self.disk()
     }
 
-    /// The process gets to make so many more changes to the disk; every one after them fails.
+    /// Lets the process make `calls` more changes to the disk, and fails all later ones.
     pub fn crash_after_disk_calls(&self, calls: u64) {
         self.simulation.crash_after_disk_calls(NAME, calls);
     }
@@ -194,7 +192,7 @@ pub fn create(disk: &Disk, config: &LogConfig) -> (LogDirectory, Log) {
     (directory, log)
 }
 
-/// The log as the next process finds it.
+/// Loads the only log of the directory, as a restarted broker would.
 pub fn reopen(disk: &Disk, config: &LogConfig) -> (LogDirectory, Log, RecoveryReport) {
     let (directory, mut logs) = open_directory(disk, config);
     let loaded = logs.pop().expect("the log is there");
@@ -202,7 +200,7 @@ pub fn reopen(disk: &Disk, config: &LogConfig) -> (LogDirectory, Log, RecoveryRe
     (directory, loaded.log, loaded.recovery)
 }
 
-/// Appends a producer's batch; its first and last offset.
+/// Appends a producer's batch and returns its first and last offset.
 pub fn append(log: &mut Log, count: usize, epoch: i32) -> (i64, i64) {
     let appended = log.append_from_client(&batch_of(count, 100, 1_000), LeaderEpoch(epoch), 0).unwrap();
     (appended.base_offset.0, appended.last_offset.0)

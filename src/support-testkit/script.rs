@@ -1,5 +1,5 @@
-//! Golden scripts: tests of decisions, in the `testdata` folder of the module that decides. A script opens with the claim
-//! that it shows. Then come blocks: one or more commands, `----`, and all that follows from them.
+//! Golden scripts, which test decision code from the `testdata` folder of its module. A script opens with the claim
+//! that it shows. Each block then has one or more commands, `----`, and their full output.
 //!
 //! `FAULTLINE_BLESS=1` rewrites the outputs. Commit them only when you understand them.
 
@@ -13,8 +13,8 @@ use faultline_protocol::ErrorCode;
 
 const SEPARATOR: &str = "----";
 
-/// Runs every script in `dir`, a path from the folder of the crate under test. `run` takes a script and returns it with its outputs as they are
-/// now.
+/// Checks every script in `dir`, which is relative to the crate under test. `run` takes a script and returns it with
+/// its current outputs.
 pub fn check(dir: &str, run: impl Fn(&str) -> String) {
     let dir = Path::new(dir);
     let mut paths: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -45,7 +45,7 @@ pub fn run(text: &str, mut execute: impl FnMut(&Args<'_>) -> String) -> String {
 /// A script while it runs.
 pub struct Script<'a> {
     lines: Peekable<Lines<'a>>,
-    /// The commands of this block that are still to come.
+    /// The remaining commands of the current block.
     commands: VecDeque<&'a str>,
     /// The script as far as it has run. The caller adds the output of each command.
     pub out: String,
@@ -68,7 +68,7 @@ impl<'a> Script<'a> {
                 self.commands.push_back(line);
             }
             self.copy(SEPARATOR);
-            // The output of an earlier run.
+            // This skips the recorded output.
             while self.lines.next_if(|line| !line.is_empty()).is_some() {}
         }
         let command = self.commands.pop_front()?;

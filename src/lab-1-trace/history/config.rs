@@ -1,21 +1,21 @@
-//! The optional first line of a history, `{"config": {…}}`: what the clients and the cluster were set to.
-//! It decides what is allowed, never what is detected.
+//! The optional first line of a history, `{"config": {…}}`, which holds the settings of the clients and the cluster. It
+//! decides which anomalies are allowed, never which are detected.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The configuration as written. Keys that nobody knows are kept; a known one with an unusable value is a
-/// mistake. Kafka's property names (`isolation.level`) are understood as well as Jepsen's (`isolation-level`).
+/// The configuration as written. Unknown keys are kept, but an invalid value of a known key is an error. Both Kafka's
+/// property names (`isolation.level`) and Jepsen's (`isolation-level`) are accepted.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HistoryConfig {
     pub entries: Map<String, Value>,
 }
 
-/// What a known key may hold.
-enum Holds {
+/// The type of a known key's value.
+enum ValueType {
     Flag,
     Number,
     OneOf(&'static [&'static str]),
@@ -24,48 +24,51 @@ enum Holds {
 }
 
 /// The keys that decide what is allowed; see `check::Context::of_history`.
-const KNOWN: &[(&str, Holds)] = &[
-    ("acks", Holds::OneOf(&["0", "1", "all", "-1"])),
-    ("auto_offset_reset", Holds::OneOf(&["earliest", "latest", "none"])),
-    ("cleanup_policy", Holds::AnyOf(&["delete", "compact"])),
-    ("duplicates_possible", Holds::Flag),
-    ("enable_idempotence", Holds::Flag),
-    ("flush_messages", Holds::Number),
-    ("gave_up_without_idempotence", Holds::Flag),
-    ("idempotence", Holds::Flag),
-    ("isolation_level", Holds::OneOf(&["read_committed", "read_uncommitted", "read-committed", "read-uncommitted"])),
-    ("leader_changed", Holds::Flag),
-    ("lossy_crashes", Holds::Number),
-    ("max_in_flight", Holds::Number),
-    ("max_in_flight_requests_per_connection", Holds::Number),
-    ("min_insync_replicas", Holds::Number),
-    ("producers_forgotten", Holds::Flag),
-    ("reads_from_beginning", Holds::Flag),
-    ("retention_bytes", Holds::Number),
-    ("retention_ms", Holds::Number),
-    ("retries", Holds::Number),
-    ("retries_without_idempotence", Holds::Flag),
-    ("sequences_restated", Holds::Flag),
-    ("sub_via", Holds::AnyOf(&["assign", "subscribe"])),
-    ("unclean_election", Holds::Flag),
-    ("unclean_leader_election_enable", Holds::Flag),
-    ("ww_deps", Holds::Flag),
+const KNOWN: &[(&str, ValueType)] = &[
+    ("acks", ValueType::OneOf(&["0", "1", "all", "-1"])),
+    ("auto_offset_reset", ValueType::OneOf(&["earliest", "latest", "none"])),
+    ("cleanup_policy", ValueType::AnyOf(&["delete", "compact"])),
+    ("duplicates_possible", ValueType::Flag),
+    ("enable_idempotence", ValueType::Flag),
+    ("flush_messages", ValueType::Number),
+    ("gave_up_without_idempotence", ValueType::Flag),
+    ("idempotence", ValueType::Flag),
+    (
+        "isolation_level",
+        ValueType::OneOf(&["read_committed", "read_uncommitted", "read-committed", "read-uncommitted"]),
+    ),
+    ("leader_changed", ValueType::Flag),
+    ("lossy_crashes", ValueType::Number),
+    ("max_in_flight", ValueType::Number),
+    ("max_in_flight_requests_per_connection", ValueType::Number),
+    ("min_insync_replicas", ValueType::Number),
+    ("producers_forgotten", ValueType::Flag),
+    ("reads_from_beginning", ValueType::Flag),
+    ("retention_bytes", ValueType::Number),
+    ("retention_ms", ValueType::Number),
+    ("retries", ValueType::Number),
+    ("retries_without_idempotence", ValueType::Flag),
+    ("sequences_restated", ValueType::Flag),
+    ("sub_via", ValueType::AnyOf(&["assign", "subscribe"])),
+    ("unclean_election", ValueType::Flag),
+    ("unclean_leader_election_enable", ValueType::Flag),
+    ("ww_deps", ValueType::Flag),
 ];
 
 impl HistoryConfig {
-    /// The first known key whose value cannot be used, and what it must be. `null` is as good as absent.
+    /// Describes the first known key with an invalid value. `null` counts as absent.
     pub fn mistake(&self) -> Option<String> {
-        for (name, holds) in KNOWN {
+        for (name, value_type) in KNOWN {
             let Some(value) = self.get(name).filter(|value| !value.is_null()) else { continue };
             let within = |words: &[&str], allowed: &[&str]| words.iter().all(|word| allowed.contains(word));
-            let (is_usable, expected) = match holds {
-                Holds::Flag => (self.flag(name).is_some(), "true or false".to_owned()),
-                Holds::Number => (self.number(name).is_some(), "an integer".to_owned()),
-                Holds::OneOf(words) => {
+            let (is_usable, expected) = match value_type {
+                ValueType::Flag => (self.flag(name).is_some(), "true or false".to_owned()),
+                ValueType::Number => (self.number(name).is_some(), "an integer".to_owned()),
+                ValueType::OneOf(words) => {
                     let text = self.text(name);
                     (text.is_some_and(|text| within(&[text.as_str()], words)), format!("one of {}", words.join(", ")))
                 }
-                Holds::AnyOf(allowed) => {
+                ValueType::AnyOf(allowed) => {
                     let strings = value.as_array().is_none_or(|items| items.iter().all(Value::is_string));
                     let words = self.words(name).filter(|_| strings);
                     let is_usable = words.is_some_and(|words| words.iter().all(|word| within(&[word], allowed)));
@@ -87,7 +90,7 @@ impl HistoryConfig {
         self.entries.insert(key.to_owned(), value.into());
     }
 
-    /// The entry under `key`, with `_`, `-` and `.` taken as equal.
+    /// The entry under `key`, treating `_`, `-` and `.` as equal.
     fn get(&self, key: &str) -> Option<&Value> {
         let plain = |c: char| if matches!(c, '-' | '.') { '_' } else { c };
         self.entries.iter().find(|(name, _)| name.chars().map(plain).eq(key.chars().map(plain))).map(|(_, value)| value)
@@ -115,13 +118,13 @@ impl HistoryConfig {
         self.text(key)?.parse().ok()
     }
 
-    /// An object whose values are texts.
+    /// The string entries of an object.
     pub fn texts(&self, key: &str) -> Option<BTreeMap<String, String>> {
         let entries = self.get(key)?.as_object()?.iter();
         Some(entries.filter_map(|(name, text)| Some((name.clone(), text.as_str()?.to_owned()))).collect())
     }
 
-    /// The configuration of one topic: its entry under `topics` goes before the others.
+    /// The configuration of one topic. Its entries under `topics` override the general ones.
     pub fn of_topic(&self, topic: &str) -> HistoryConfig {
         let mut config = self.clone();
         if let Some(Value::Object(own)) = self.get("topics").and_then(|topics| topics.get(topic)) {

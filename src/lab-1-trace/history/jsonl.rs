@@ -5,20 +5,20 @@ use std::io::{self, BufRead, Write};
 
 use super::{HistoryConfig, HistoryEvent, MicroOp};
 
-/// How many bad lines are reported.
+/// The number of bad lines that are reported in detail.
 const BAD_LINES_MAX: usize = 10;
 
 /// A history that cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// Some lines are no events.
+    /// Some lines are not events.
     #[error("{0}")]
     Lines(BadLines),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// The lines that are no events: the first few with the reason, and how many there are. Lines count from 1.
+/// The lines that are not events: the first few with their reasons, and the total. Lines count from 1.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BadLines {
     pub first: Vec<(usize, String)>,
@@ -60,7 +60,7 @@ pub fn write(out: &mut impl Write, config: &HistoryConfig, events: &[HistoryEven
     Ok(())
 }
 
-/// Reads a history. Empty lines are skipped, and so are the events of Jepsen's nemesis, which is no client.
+/// Reads a history, skipping empty lines and the events of Jepsen's nemesis.
 pub fn read(mut input: impl BufRead) -> Result<(HistoryConfig, Vec<HistoryEvent>), HistoryError> {
     let mut config = None;
     let mut events = Vec::new();
@@ -107,7 +107,7 @@ pub fn read(mut input: impl BufRead) -> Result<(HistoryConfig, Vec<HistoryEvent>
     Ok((config.unwrap_or_default(), events))
 }
 
-/// A line that is no event of a client.
+/// A line that is not a client's event.
 enum OtherLine {
     Config(HistoryConfig),
     Nemesis,

@@ -1,8 +1,8 @@
-//! The history of client operations: what a client could see. JSON Lines, one event per line, as
-//! Jepsen's Kafka workload writes it. Plain data that can be saved and loaded.
+//! The history of client operations, which holds only what clients can see. The format is JSON Lines with one event per
+//! line, as in Jepsen's Kafka workload.
 //!
-//! [`read`] is liberal, because histories come from other tools too: gaps in the indexes, completions
-//! without an invocation, integer keys and any scalar value are accepted.
+//! [`read`] is lenient, because histories also come from other tools. It accepts gaps in the indexes, completions
+//! without an invocation, integer keys and any scalar value.
 
 mod config;
 mod jsonl;
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 pub use tools::{Joined, join, tell_apart};
 
-/// How an event stands to its operation.
+/// The stage or outcome of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventType {
@@ -32,7 +32,7 @@ pub enum EventType {
     Info,
 }
 
-/// What the operation does.
+/// The kind of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Function {
@@ -57,10 +57,10 @@ pub enum MicroOp {
         value: serde_json::Value,
         #[serde(skip_serializing_if = "Option::is_none")]
         offset: Option<i64>,
-        /// The record's own key, where it has one: compaction keeps the latest value of each. Ours, not Jepsen's.
+        /// The Kafka record key, by which compaction works. Jepsen does not have this field.
         #[serde(rename = "record_key", skip_serializing_if = "Option::is_none")]
         record_key: Option<String>,
-        /// A record without a value, which deletes the record key; `value` tells it from others in the history.
+        /// The record is a tombstone, which deletes the record key. `value` only identifies it in the history.
         #[serde(skip_serializing_if = "is_false")]
         tombstone: bool,
     },
@@ -74,7 +74,7 @@ impl MicroOp {
         MicroOp::Send { key: key.into(), value, offset, record_key: None, tombstone: false }
     }
 
-    /// The partitions that it is about.
+    /// The partitions that it sends to or reads from.
     pub fn keys(&self) -> impl Iterator<Item = Name> {
         let (sent, polled) = match self {
             MicroOp::Send { key, .. } => (Some(*key), None),
@@ -118,7 +118,7 @@ pub struct HistoryEvent {
     pub time: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// Why an operation failed or is unknown: Kafka's error name.
+    /// The name of the Kafka error, if the operation failed or its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "error_text")]
     pub error: Option<String>,
     #[serde(default, rename = "seek_to_beginning", skip_serializing_if = "Option::is_none")]
@@ -218,7 +218,7 @@ impl TryFrom<RawOp> for MicroOp {
     }
 }
 
-/// Tells `null`, which is a value, from nothing.
+/// Distinguishes `null`, which is a value, from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<serde_json::Value>, D::Error> {
     serde_json::Value::deserialize(deserializer).map(Some)
 }

@@ -1,8 +1,8 @@
-//! Histories from what Kafka's own tools print: `kafka-verifiable-producer`, `kafka-verifiable-consumer`,
-//! `kafka-console-consumer`, and `kcat -J`.
+//! Builds histories from the output of `kafka-verifiable-producer`, `kafka-verifiable-consumer`,
+//! `kafka-console-consumer` and `kcat -J`.
 //!
-//! Each file is the output of one client, so several files make one history. They know records by their payloads, which an
-//! application may send twice ([`tell_apart`]).
+//! Each file is the output of one client, so several files make one history. The tools identify records only by
+//! payload, which an application may send twice ([`tell_apart`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Cursor, Read};
@@ -18,7 +18,7 @@ use super::{EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Ops, Reco
 /// A tool may print a few lines of text before its first record.
 const FIRST_LINES_MAX: usize = 20;
 
-/// What stands for the topic if nothing names it: `kafka-console-consumer` does not.
+/// The topic name to use if no file names one. `kafka-console-consumer` does not print it.
 const UNNAMED_TOPIC: &str = "topic";
 
 /// A history from one or several files.
@@ -26,15 +26,15 @@ const UNNAMED_TOPIC: &str = "topic";
 pub struct Joined {
     pub config: HistoryConfig,
     pub events: Vec<HistoryEvent>,
-    /// Every event says when it was. `kcat` and `kafka-console-consumer` do not know.
+    /// Every event has a timestamp. `kcat` and `kafka-console-consumer` do not print one.
     pub has_times: bool,
 }
 
-/// Reads files that belong together, each with its name. They may be histories, or what Kafka's tools print. `group`: the
-/// consumer group of the tools' consumers, because no tool prints it.
+/// Merges named files into one history. Each file is a history or the output of one of Kafka's tools. `group` is the
+/// consumer group of the tools' consumers, which no tool prints.
 ///
 /// # Errors
-/// With the name of the file that cannot be read.
+/// Returns the name of the first file that cannot be read, with the reason.
 pub fn join<N>(
     files: impl IntoIterator<Item = (N, Box<dyn BufRead>)>,
     group: Option<&str>,
@@ -61,7 +61,7 @@ pub fn join<N>(
     Ok(Joined { config, events: merge(parts, group), has_times })
 }
 
-/// What one file holds.
+/// The content of one file.
 enum Part {
     History(HistoryConfig, Vec<HistoryEvent>),
     Printed(Tool, Vec<Line>),
@@ -103,7 +103,7 @@ enum Tool {
 }
 
 impl Tool {
-    /// The one that prints such a line.
+    /// Detects the tool that printed this line.
     fn of(line: &str) -> Option<Tool> {
         if console_record(line).is_some() {
             return Some(Tool::ConsoleConsumer);
@@ -117,7 +117,7 @@ impl Tool {
     }
 }
 
-/// Something that a tool prints, as far as it matters here.
+/// A relevant line of a tool's output.
 struct Line {
     /// Nanoseconds; 0 if it is unknown.
     time: u64,
@@ -221,7 +221,7 @@ fn lines(tool: Tool, mut input: impl BufRead) -> Result<Vec<Line>, HistoryError>
                 None if text.is_empty() => {}
                 None => bad.add(number, "no record with its partition and offset".to_owned()),
             },
-            // Text between the records is for people.
+            // The tools print messages for people between the records.
             _ if !text.starts_with('{') => {}
             Tool::Kcat => match serde_json::from_str::<Kcat>(text) {
                 Ok(Kcat { topic, partition, offset, payload }) => {
@@ -261,7 +261,7 @@ fn verifiable(text: &str, polled: &mut Poll, found: &mut Vec<Line>) -> Result<()
     let what = match serde_json::from_str(text).map_err(error)? {
         Verifiable::StartupComplete {} => What::Started,
         Verifiable::ProducerSendSuccess { topic, partition, offset, value } => {
-            // With acks=0 nobody says where the record is, or whether.
+            // With acks=0 the producer learns neither the offset nor whether the record was written.
             let (offset, error) = if offset < 0 { (None, Some("acks=0".to_owned())) } else { (Some(offset), None) };
             What::Sent { topic, partition: Some(partition), offset, payload: scalar(value), error }
         }
@@ -291,8 +291,8 @@ fn verifiable(text: &str, polled: &mut Poll, found: &mut Vec<Line>) -> Result<()
     Ok(())
 }
 
-/// A record as `kafka-console-consumer` prints it with `print.partition` and `print.offset` (`DefaultMessageFormatter`). What
-/// comes after the offset stands for the record, be it its value, or its key and its value.
+/// Parses a record that `kafka-console-consumer` printed with `print.partition` and `print.offset`
+/// (`DefaultMessageFormatter`). The payload is everything after the offset, including the key if it was printed.
 fn console_record(line: &str) -> Option<Seen> {
     let is_time = |column: &str| column == "NO_TIMESTAMP" || column.contains("Time:");
     let line = line.split_once('\t').filter(|(first, _)| is_time(first)).map_or(line, |(_, rest)| rest);
@@ -302,7 +302,7 @@ fn console_record(line: &str) -> Option<Seen> {
     Some(Seen { topic: None, partition, offset, payload: payload.into() })
 }
 
-/// A payload as a history has it: lists and objects as text.
+/// Converts a list or object to text, because a history holds only scalars.
 fn scalar(payload: Json) -> Json {
     if payload.is_array() || payload.is_object() { payload.to_string().into() } else { payload }
 }
@@ -322,7 +322,7 @@ fn merge(parts: Vec<Part>, group: Option<&str>) -> Vec<HistoryEvent> {
             Part::History(_, events) => events,
             Part::Printed(tool, lines) => printed(tool, lines, &known, group, &mut process),
         };
-        // Those whose times are unknown come last.
+        // Events without timestamps come last.
         let mut latest = if is_timed { 0 } else { u64::MAX };
         events.extend(of_part.into_iter().map(|event| {
             latest = latest.max(event.time);
@@ -334,18 +334,18 @@ fn merge(parts: Vec<Part>, group: Option<&str>) -> Vec<HistoryEvent> {
     numbered.map(|((_, event), index)| HistoryEvent { index, ..event }).collect()
 }
 
-/// What some tools leave out and others say.
+/// Facts that some tools omit, collected from the other files.
 struct Known {
-    /// The one that all records are in, if there is one.
+    /// The topic of all records, if there is only one.
     topic: Option<String>,
     /// By topic and payload: the partition in which a consumer found it.
-    places: BTreeMap<(String, String), i32>,
+    partitions_by_payload: BTreeMap<(String, String), i32>,
 }
 
 impl Known {
     fn of(parts: &[Part]) -> Known {
         let mut topics = BTreeSet::new();
-        let mut places = BTreeMap::new();
+        let mut partitions_by_payload = BTreeMap::new();
         for part in parts {
             match part {
                 Part::History(_, events) => {
@@ -360,7 +360,7 @@ impl Known {
                                 for Seen { topic, partition, payload, .. } in records {
                                     topics.extend(topic.clone());
                                     let topic = topic.clone().unwrap_or_default();
-                                    places.insert((topic, payload.to_string()), *partition);
+                                    partitions_by_payload.insert((topic, payload.to_string()), *partition);
                                 }
                             }
                             What::Started | What::Committed(_) => {}
@@ -370,7 +370,7 @@ impl Known {
             }
         }
         let topic = topics.pop_first().filter(|_| topics.is_empty());
-        Known { topic, places }
+        Known { topic, partitions_by_payload }
     }
 
     fn key_of(&self, seen: &Seen) -> Name {
@@ -378,9 +378,9 @@ impl Known {
         format!("{}-{}", topic.map_or(UNNAMED_TOPIC, String::as_str), seen.partition).into()
     }
 
-    /// Where a record went whose producer does not know: a consumer may have found it.
-    fn place_of(&self, topic: &str, payload: &Json) -> Name {
-        let in_topic = |topic: &str| self.places.get(&(topic.to_owned(), payload.to_string()));
+    /// The partition of a record whose producer did not learn it. A consumer may have found the record.
+    fn partition_of(&self, topic: &str, payload: &Json) -> Name {
+        let in_topic = |topic: &str| self.partitions_by_payload.get(&(topic.to_owned(), payload.to_string()));
         match in_topic(topic).or_else(|| in_topic("")) {
             Some(partition) => format!("{topic}-{partition}").into(),
             None => format!("{topic}-?").into(),
@@ -388,7 +388,7 @@ impl Known {
     }
 }
 
-/// The events of one file. `process`: the next number that is free.
+/// Converts one file to events. `process` is the next free process number.
 fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, process: &mut i64) -> Vec<HistoryEvent> {
     let mut events: Vec<HistoryEvent> = Vec::new();
     // All but kcat are members of a group.
@@ -403,7 +403,7 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
             What::Sent { topic, partition, offset, payload, error } => {
                 let key = match partition {
                     Some(partition) => format!("{topic}-{partition}").into(),
-                    None => known.place_of(&topic, &payload),
+                    None => known.partition_of(&topic, &payload),
                 };
                 let kind = if offset.is_some() { EventType::Ok } else { EventType::Info };
                 let sent = Value::Ops(Ops::from_buf([MicroOp::send(key, payload, offset)]));
@@ -438,12 +438,12 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
     events
 }
 
-/// Tells records with equal payloads apart: where an application sent one payload twice to a partition, and both were
-/// acknowledged, the offsets become part of the values. Other records with this payload are left out, because nobody knows
-/// whether they are a third one or the copy of a retry.
+/// Distinguishes records with equal payloads. If one payload was acknowledged twice in a partition, the offsets become
+/// part of the values. Other records with that payload are dropped, because each could be a third send or a retry's
+/// copy.
 pub fn tell_apart(events: &mut Vec<HistoryEvent>) {
     let mut first: FxHashMap<(Name, &Json), i64> = FxHashMap::default();
-    // Offsets of those that were sent twice, by partition and payload.
+    // These are the offsets of payloads that were acknowledged twice, by partition and payload.
     let mut acknowledged: BTreeMap<(Name, String), BTreeSet<i64>> = BTreeMap::new();
     for op in events.iter().filter(|event| event.kind == EventType::Ok).flat_map(HistoryEvent::ops) {
         if let MicroOp::Send { key, value, offset: Some(offset), .. } = op {
@@ -456,7 +456,7 @@ pub fn tell_apart(events: &mut Vec<HistoryEvent>) {
     if acknowledged.is_empty() {
         return;
     }
-    // Whether the record stays.
+    // The closure returns whether the record is kept.
     let rename = |key: Name, value: &mut Json, offset: Option<i64>| {
         let Some(offsets) = acknowledged.get(&(key, value.to_string())) else { return true };
         let Some(offset) = offset.filter(|offset| offsets.contains(offset)) else { return false };

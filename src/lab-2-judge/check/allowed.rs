@@ -1,6 +1,5 @@
-//! What is allowed in a history that comes without a trace, and why: which anomalies its configuration line explains
-//! ([`Context`]). Everything that is not in the table is an error. Runs of the laboratory are judged case by case instead,
-//! by `crate`.
+//! Decides which anomalies are allowed in a history that has no trace, from its configuration line ([`Context`]). Every
+//! anomaly that is not in the table is an error. Simulated runs are judged case by case instead, by the crate's root.
 
 use std::borrow::Cow;
 
@@ -9,7 +8,7 @@ use serde::Serialize;
 
 use super::context::Context;
 
-/// What no setting of Kafka prevents.
+/// The anomalies that no setting of Kafka prevents.
 pub const ALWAYS_ALLOWED: [&str; 4] = ["int-send-skip", "G0", "G0-process", "G0-realtime"];
 
 /// One line of the table.
@@ -20,7 +19,7 @@ pub struct Allowance {
     pub reason: Cow<'static, str>,
 }
 
-/// The table for a context: for each name at most one reason, the weightiest.
+/// Builds the table for a context. Each anomaly gets at most one reason, the strongest.
 pub fn allowed(context: &Context) -> Vec<Allowance> {
     if let Some(expected) = &context.expected {
         let row = |(anomaly, reason): (&String, &String)| Allowance {
@@ -98,8 +97,7 @@ fn allow_lost_sequences(context: &Context, table: &mut Table) {
     }
 }
 
-/// An acknowledgement under acks=0 or 1 promises no more than that the request was sent, or appended by
-/// the leader of that moment.
+/// With acks=0 a send succeeds once the request is sent, and with acks=1 once the current leader has appended it.
 fn allow_weak_acks(context: &Context, table: &mut Table) {
     let reason = match context.acks {
         Acks::Zero => "acks=0 promises nothing: the send counts as done before any broker has it",
@@ -113,9 +111,8 @@ fn allow_weak_acks(context: &Context, table: &mut Table) {
     }
 }
 
-/// Consumers that rightly pass over records. A lost write is inferred from somebody having read beyond it,
-/// which means nothing where reading beyond is no reading past; the same goes for a commit before anything
-/// was handed out.
+/// Some settings let consumers skip records. `lost-write` and `committed-too-far` assume that a consumer reads every
+/// record before its position, so they prove nothing with these settings.
 fn allow_gaps(context: &Context, table: &mut Table) {
     if context.offset_reset_latest {
         let reason = "auto.offset.reset=latest jumps to the end of the log";
@@ -142,8 +139,8 @@ fn allow_gaps(context: &Context, table: &mut Table) {
     }
 }
 
-/// Records that every in-sync replica had can vanish only with an unclean election or with the page caches
-/// of min.insync.replicas machines.
+/// Records that every in-sync replica had can be lost only through an unclean election, or when min.insync.replicas
+/// machines lose their page caches.
 fn allow_loss(context: &Context, table: &mut Table) {
     let reason = if context.unclean_election {
         "an unclean election made a replica outside the ISR the leader: committed records that it lacks are gone"

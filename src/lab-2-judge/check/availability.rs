@@ -1,4 +1,4 @@
-//! Time without a successful send, per key.
+//! Measures the time without a successful send, per key.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,19 +10,19 @@ use rustc_hash::FxHashSet;
 /// A time without a successful send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stretch {
-    /// When the first of the sends that waited was made, or the last one before it succeeded.
+    /// The time of the first send that had to wait, or of the last success before it.
     pub since: Time,
-    /// When one succeeded, or the end.
+    /// The time of the next success, or the end of the history.
     pub until: Time,
-    /// How long at least one send was pending.
+    /// The total time during which at least one send was pending.
     pub tried: Duration,
 }
 
-/// Times without a successful send count as pauses beyond this. Well above a linger, a round trip and one retry back-off,
-/// well below the shortest failover.
+/// A longer wait for a successful send counts as a pause. The limit is well above a linger, a round trip and one retry
+/// back-off, and well below the shortest failover.
 pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
 
-/// Key -> the times during which sends waited for long without any success.
+/// The stretches longer than [`PAUSE_BEYOND`] in which sends were pending and none succeeded, by key.
 pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
     let mut pauses = without_successful_send(history);
     pauses.values_mut().for_each(|stretches| stretches.retain(|stretch| stretch.tried > PAUSE_BEYOND));
@@ -30,7 +30,7 @@ pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
     pauses
 }
 
-/// One key: its pending operations, and since when nothing succeeded.
+/// The pending sends of one key, and its current stretch without a success.
 #[derive(Default)]
 struct Partition<'a> {
     pending: FxHashSet<&'a serde_json::Value>,

@@ -1,35 +1,31 @@
-//! `committed-too-far`: a consumer group's committed position passed records that none of its members had
-//! been handed. After a crash or a rebalance the group resumes behind them: they are skipped for good.
+//! Detects `committed-too-far`: a group's committed position passed records that none of its members had received.
+//! After a crash or a rebalance the group resumes after them, so they are skipped forever.
 //!
-//! The rule is that of Jepsen's auto-commit workload for Redpanda (and KAFKA-18641): Kafka commits, inside
-//! of a poll, the position after what earlier polls returned, or a later one only if the application asks.
+//! The rule comes from Jepsen's auto-commit workload for Redpanda (and KAFKA-18641). Inside a poll, Kafka commits the
+//! position after the records of earlier polls. It commits a later one only if the application asks.
 
 use faultline_trace::history::HistoryEvent;
 use rustc_hash::FxHashMap;
 
 use super::Anomalies;
-use super::evidence::{CommittedTooFar, Evidence};
+use super::evidence::{CommittedTooFar, Evidence, SKIPPED_VALUES_MAX};
 use super::facts::{Facts, KeyId, SeenRecord};
 use super::order::VersionOrders;
 
-/// How many of the records passed over a piece of evidence names.
-const SKIPPED_VALUES_MAX: usize = 16;
-
-/// What happens to a group: members are handed records, and see commits. Handing comes first in a tie: an
-/// operation may commit what it polled.
+/// A delivery to a group's member, or a commit. Deliveries sort first, because an operation may commit what it polled.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum GroupProgress {
     Handed(KeyId, i64),
     Committed(KeyId, i64),
 }
 
-/// Each commit against the highest offset that the group had been handed by then. Records count as handed
-/// from the invocation of their poll on: when during an operation they were, nobody knows.
+/// Compares each commit with the highest offset that the group had received by then. Records count as received from the
+/// invocation of their poll, because the exact time is unknown.
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     if facts.ops.iter().all(|op| op.event.committed.is_none()) {
         return;
     }
-    let groups = groups(facts);
+    let groups = facts.groups();
     let group_of = |event: &HistoryEvent| groups.get(&event.process).copied();
     let mut steps: Vec<(usize, GroupProgress, usize)> = Vec::new();
     for (at, op) in facts.ops.iter().enumerate() {
@@ -75,12 +71,6 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
             }
         }
     }
-}
-
-/// Process -> the group that any of its operations names.
-fn groups<'a>(facts: &Facts<'a>) -> FxHashMap<i64, &'a str> {
-    let named = facts.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?)));
-    named.collect()
 }
 
 #[cfg(test)]

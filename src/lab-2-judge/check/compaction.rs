@@ -1,7 +1,7 @@
-//! What compaction must not do: lose the latest value of a record key, or hide a delete from somebody who reads on.
+//! Detects what compaction must not do: lose the latest value of a record key, or hide a delete from a consumer.
 //!
-//! Compaction may remove a value once a later one has the same record key, so that `unseen` and `poll-skip` say nothing
-//! on a compacted topic. These say what is left to say, for histories whose sends name their record keys.
+//! Compaction may remove any value that a later one supersedes, so `unseen` and `poll-skip` prove nothing on a
+//! compacted topic. These checks replace them for histories whose sends name their record keys.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use super::evidence::{Evidence, LostLatest, TombstoneMissed};
 use super::facts::{Facts, KeyId, ValueId};
 use super::order::VersionOrders;
 
-/// The latest of what was sent with one record key: its offset, or that nobody can tell which it is.
+/// The latest value sent with one record key.
 #[derive(Clone, Copy)]
 enum Latest {
     Known {
         offset: i64,
         value: ValueId,
     },
-    /// A tombstone whose send has no certain outcome, and which nobody read, may have been the latest and be gone.
+    /// An unread tombstone with an unknown outcome may have been the latest value, and compaction may have removed it.
     Uncertain,
 }
 
@@ -58,7 +58,7 @@ fn is_failed(facts: &Facts<'_>, value: ValueId) -> bool {
     facts.value(value).writer.is_some_and(|writer| facts.op(writer).event.kind == EventType::Fail)
 }
 
-/// `lost-latest`: the latest value of a record key was acknowledged, and no ok poll returned it. A tombstone may go.
+/// `lost-latest`: the latest value of a record key was acknowledged, but no ok poll returned it. Tombstones are exempt.
 fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomalies) {
     for ((key, record_key), latest) in latests {
         let Latest::Known { offset, value } = *latest else { continue };
@@ -77,10 +77,10 @@ fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomali
     }
 }
 
-/// `tombstone-missed`: a process read a value, read on beyond the tombstone that is the latest of its record key, and
-/// never read that: it keeps the deleted key.
+/// `tombstone-missed`: a process read a value, and later read past the record key's final tombstone without seeing it.
+/// So the process keeps the deleted key.
 fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomalies) {
-    /// What a process read last of a record key.
+    /// A process's last read of a record key.
     struct Seen {
         offset: i64,
         value: ValueId,

@@ -9,7 +9,7 @@ use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent,
 use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind, machine_of};
 
-/// What decides on the table: configuration, and what happened.
+/// The settings and events that decide which anomalies are allowed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Context {
     /// The weakest `acks` of any producer.
@@ -18,9 +18,9 @@ pub struct Context {
     pub retries_without_idempotence: bool,
     /// A producer without idempotence gave up a batch that may still arrive.
     pub gave_up_without_idempotence: bool,
-    /// An idempotent producer sent batches again in a new epoch that may be in the log of the one before.
+    /// An idempotent producer resent batches in a new epoch, and the log may already hold them from the old epoch.
     pub sequences_restated: bool,
-    /// A leader may have met a batch of an idempotent producer that it knew nothing of any more.
+    /// A leader may have received a batch from an idempotent producer whose state it had dropped.
     pub producers_forgotten: bool,
     /// A producer had more than one request in flight.
     pub several_in_flight: bool,
@@ -28,7 +28,7 @@ pub struct Context {
     pub leader_changed: bool,
     /// A leader was elected from outside the ISR (`unclean.leader.election.enable`).
     pub unclean_election: bool,
-    /// Replicas of one partition that lost power and had not yet rejoined the ISR, at most at one time.
+    /// The most replicas of one partition that had, at the same time, lost power and not yet rejoined the ISR.
     pub lossy_crashes: u32,
     pub min_insync_replicas: u32,
     /// `flush.messages=1`: nothing is acknowledged that is not on the disk.
@@ -37,7 +37,7 @@ pub struct Context {
     pub offset_reset_latest: bool,
     /// Retention may have removed records.
     pub records_expire: bool,
-    /// Compaction may have.
+    /// Compaction may have removed records.
     pub records_compacted: bool,
     /// Sends name record keys.
     pub has_record_keys: bool,
@@ -45,18 +45,17 @@ pub struct Context {
     pub reads_from_beginning: bool,
     /// Consumers subscribe: a group rebalances between their polls.
     pub subscribes: bool,
-    /// Cycles were looked for with write-write edges.
+    /// The search for cycles included write-write edges.
     pub ww_deps: bool,
     /// Transactions are read with `isolation.level=read_uncommitted`.
     pub read_uncommitted: bool,
-    /// The judge of a run has ruled on it: these anomalies are expected, for these reasons, and no others.
+    /// The anomalies that the judge of a simulated run allowed, with reasons. If this is set, no others are allowed.
     pub expected: Option<BTreeMap<String, String>>,
 }
 
 impl Context {
-    /// The context of a saved history. A missing setting is treated as Kafka's default
-    /// (acks=all, idempotence), as transactions read committed, and as nothing having happened that a
-    /// client cannot see, except a leader change.
+    /// The context of a saved history. Missing settings default to acks=all, idempotence and `read_committed`. Of the
+    /// events that clients cannot see, only a leader change is assumed.
     pub fn of_history(config: &HistoryConfig, history: &[HistoryEvent]) -> Context {
         let acks = match config.text("acks").as_deref() {
             Some("0") => Acks::Zero,
@@ -102,7 +101,7 @@ impl Context {
     }
 }
 
-/// Retention that a run may live to see.
+/// A retention below this limit may take effect during a run.
 const SHORT_RETENTION_MS: i64 = 3_600_000;
 
 impl Context {
@@ -176,7 +175,7 @@ impl Context {
     }
 }
 
-/// How many machines had lost power at one time and not come back into the ISR of every partition that they left.
+/// The most machines that had, at the same time, lost power and not yet reappeared in an ISR.
 fn lossy_crashes(trace: &[TraceEvent]) -> u32 {
     let (mut lacking, mut most) = (BTreeMap::new(), 0);
     for event in trace {
@@ -204,7 +203,7 @@ fn names_record_key(event: &HistoryEvent) -> bool {
     event.ops().iter().any(|op| matches!(op, MicroOp::Send { record_key: Some(_), .. }))
 }
 
-/// As in configuration: `0`, `1`, `all`.
+/// The value of `acks` as it is configured: `0`, `1` or `all`.
 pub fn acks_name(acks: Acks) -> &'static str {
     match acks {
         Acks::Zero => "0",

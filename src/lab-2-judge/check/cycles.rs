@@ -1,11 +1,9 @@
-//! Cycles of dependencies between operations, as Elle finds them for Jepsen's Kafka workload (Adya's G0 and
-//! G1c): nobody can have come before himself. [`detect`] finds them, one case per strongly connected
-//! component.
+//! Finds cycles of dependencies between operations (Adya's G0 and G1c), as Elle does for Jepsen's Kafka workload.
+//! [`detect`] reports one case per strongly connected component.
 //!
-//! Operations are numbered in the order of their completion. Dependencies of process and of real time always
-//! go forward in it, so every cycle holds a write-write or write-read dependency that goes backward, and all
-//! of its operations lie in the union of the stretches that such dependencies go back over. Only these
-//! stretches ([`Window`]) become graphs; a healthy history has hardly any.
+//! Operations are numbered in order of completion. Process and real-time dependencies always point forward, so every
+//! cycle has a write-write or write-read edge that points backward. All operations of a cycle lie within the ranges
+//! that such edges span. Only these ranges ([`Window`]) become graphs, and a healthy history has hardly any.
 
 use std::ops::RangeInclusive;
 
@@ -17,8 +15,8 @@ use super::facts::{Facts, KeyId, OpId, ValueId};
 use super::graph::{Components, Edge, Link, Links, OrderedOp, Window};
 use super::order::VersionOrders;
 
-/// Anomalies of one kind of cycles, each over more links than the one before: a case of one is a cycle through
-/// an edge of kind `closing` that no cycle over the links before goes through.
+/// Related anomalies, each over more kinds of links than the one before. A case is a cycle through a `closing` edge
+/// that lies on no cycle over the previous anomaly's links.
 struct Family {
     closing: Link,
     kinds: [(&'static str, Links); 3],
@@ -45,14 +43,14 @@ const FAMILIES: [Family; 2] = [
     },
 ];
 
-/// Finds cycles. `ww_deps`: neighbours in a version order are dependencies too.
+/// Finds cycles. With `ww_deps`, neighbours in a version order also depend on each other.
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalies: &mut Anomalies) {
     let mut edges = Vec::new();
     if ww_deps {
         write_write_edges(facts, orders, &mut edges);
     }
     write_read_edges(facts, &mut edges);
-    let stretches = stretches_gone_back_over(&edges);
+    let stretches = backward_ranges(&edges);
     let mut windows: Vec<Vec<Edge>> = vec![Vec::new(); stretches.len()];
     for edge in edges {
         let at = stretches.partition_point(|stretch| *stretch.end() < edge.from.0);
@@ -97,8 +95,8 @@ fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies:
     }
 }
 
-/// Links the writers of values that are neighbours in the version order of a key. A value at several
-/// offsets, or one that shares its offset, has no place there and is passed over like a hole.
+/// Links the writers of neighbouring values in a key's version order. A value that has several offsets, or shares its
+/// offset, is skipped like a hole.
 fn write_write_edges(facts: &Facts<'_>, orders: &VersionOrders, edges: &mut Vec<Edge>) {
     for key in (0..facts.keys.len() as u32).map(KeyId) {
         let mut before: Option<ValueId> = None;
@@ -117,7 +115,7 @@ fn write_write_edges(facts: &Facts<'_>, orders: &VersionOrders, edges: &mut Vec<
     }
 }
 
-/// Links the writer of a value to everyone who read it, one edge per pair of operations in a row.
+/// Links the writer of a value to each reader. Consecutive records of one writer get a single edge.
 fn write_read_edges(facts: &Facts<'_>, edges: &mut Vec<Edge>) {
     for to in facts.op_ids() {
         let mut last = None;
@@ -131,8 +129,8 @@ fn write_read_edges(facts: &Facts<'_>, edges: &mut Vec<Edge>) {
     }
 }
 
-/// The union of what edges go back over, as disjoint ranges of operations, ascending.
-fn stretches_gone_back_over(edges: &[Edge]) -> Vec<RangeInclusive<u32>> {
+/// The operations that backward edges span, as disjoint ascending ranges.
+fn backward_ranges(edges: &[Edge]) -> Vec<RangeInclusive<u32>> {
     let mut back: Vec<(u32, u32)> =
         edges.iter().filter(|edge| edge.from > edge.to).map(|edge| (edge.to.0, edge.from.0)).collect();
     back.sort_unstable();

@@ -1,12 +1,15 @@
-//! What an anomaly's case consists of: operations by their `index` in the history, keys, offsets, values.
-//! Plain data; as JSON each case is one flat object, as text ([`std::fmt::Display`]) one readable line.
+//! The evidence for an anomaly: operations (by their `index` in the history), keys, offsets and values. Each case is
+//! one flat object in JSON, and one line of text through [`std::fmt::Display`].
 
 use std::fmt;
 
 use serde::Serialize;
 use serde_json::Value;
 
-/// One case of an anomaly. Which anomaly it is, is the name that it is filed under.
+/// The number of skipped values that a piece of evidence lists.
+pub(super) const SKIPPED_VALUES_MAX: usize = 16;
+
+/// One case of an anomaly. Several anomalies share a variant, so the name is stored beside it.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Evidence {
@@ -25,7 +28,7 @@ pub enum Evidence {
 }
 
 impl Evidence {
-    /// The key (topic-partition) that it is about; `None` for a cycle.
+    /// The affected key (topic-partition), or `None` for a cycle.
     pub fn key(&self) -> Option<&str> {
         match self {
             Evidence::LostWrite(LostWrite { key, .. })
@@ -54,10 +57,10 @@ impl Evidence {
 pub struct LostWrite {
     pub key: String,
     pub value: Value,
-    /// Where it was last known to be.
+    /// The value's last known offset.
     pub offset: Option<i64>,
     pub writer: u64,
-    /// The bound: what an ok operation read at or beyond the lost value.
+    /// The highest offset that an ok operation read, which is at or beyond the lost value.
     pub highest_read_offset: Option<i64>,
     /// The operation that read there.
     pub reader: Option<u64>,
@@ -90,7 +93,7 @@ pub struct InconsistentOffsets {
     pub offset: i64,
     /// Two or more.
     pub values: Vec<Value>,
-    /// Per value, who sent it.
+    /// The operation that sent each value.
     pub writers: Vec<Option<u64>>,
     /// Per value, the first operation that read it, whatever its outcome.
     pub readers: Vec<Option<u64>>,
@@ -136,9 +139,9 @@ pub struct Jump {
     /// From, to.
     pub values: [Value; 2],
     pub offsets: [Option<i64>; 2],
-    /// In dense indexes of the version order: 1 would be right.
+    /// The distance in dense indexes of the version order. A correct step has 1.
     pub distance: i64,
-    /// The first values passed over; empty for a step back.
+    /// The first skipped values. Empty for a step back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<Value>,
 }
@@ -153,7 +156,7 @@ pub struct Cycle {
     pub steps: Vec<Dependency>,
 }
 
-/// Why one operation happened before another.
+/// The reason one operation happened before another.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Dependency {
     pub from: u64,
@@ -162,7 +165,7 @@ pub struct Dependency {
     pub because: Because,
 }
 
-/// The kinds of dependencies, Adya's names where he has one.
+/// The kinds of dependencies, with Adya's names where they exist.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[serde(tag = "edge", rename_all = "lowercase")]
 pub enum Because {
@@ -188,7 +191,7 @@ pub struct CommittedTooFar {
     pub committed: i64,
     /// Highest offset that a member had been handed until then; `null` if none.
     pub handed: Option<i64>,
-    /// How many known records lie between.
+    /// The number of known records in between.
     pub passed: u64,
     /// The first of them.
     pub skipped: Vec<Value>,
@@ -204,17 +207,17 @@ pub struct LostLatest {
     pub writer: u64,
 }
 
-/// `tombstone-missed`: a delete that a process passed over, after it had read the value.
+/// `tombstone-missed`: a process read a value and then skipped its tombstone.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct TombstoneMissed {
     pub key: String,
     pub record_key: String,
     pub process: i64,
-    /// What it read last of the record key, where, and in which operation.
+    /// The last value that it read of the record key, with its offset and operation.
     pub value: Value,
     pub offset: i64,
     pub operation: u64,
-    /// What stands for the delete in the history.
+    /// The value that identifies the tombstone in the history.
     pub tombstone: Value,
     pub tombstone_offset: i64,
 }
@@ -318,7 +321,7 @@ fn tombstone_missed(found: &TombstoneMissed, f: &mut fmt::Formatter<'_>) -> fmt:
 }
 
 impl Because {
-    /// How the sentence goes on to operation `to`.
+    /// The rest of the sentence, which leads to operation `to`.
     fn then(&self, to: u64) -> String {
         match self {
             Because::Ww { key, value, next } => format!("sent {value} to {key} before {next} by operation {to}"),
@@ -354,7 +357,7 @@ impl<T: fmt::Display> fmt::Display for List<'_, T> {
     }
 }
 
-/// The first values of so many.
+/// Formats the first values of a longer list, given its total length.
 struct First<'a>(&'a [Value], u64);
 
 impl fmt::Display for First<'_> {

@@ -1,5 +1,5 @@
-//! A history in compact form: keys and values interned, completions with their records, who wrote and who
-//! read each value. Built in one pass; everything the detectors ask is an index away.
+//! An index of a history, built in one pass: interned keys and values, completions with their records, and the writer
+//! and readers of each value. The detectors use it instead of the raw events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -32,24 +32,24 @@ pub struct Op<'a> {
     pub event: &'a HistoryEvent,
     sends: Range<usize>,
     polls: Range<usize>,
-    /// Where in the history the completion is.
+    /// The completion's position in the history.
     pub position: usize,
-    /// Where its invocation is, if the history has one.
+    /// The invocation's position, if the history has one.
     pub invoked: Option<usize>,
 }
 
 impl Op<'_> {
-    /// Where in the history the operation began, as far as is known.
+    /// The position at which the operation began, as far as is known.
     pub fn began(&self) -> usize {
         self.invoked.unwrap_or(self.position)
     }
 }
 
-/// What is known of one value of one key.
+/// The facts about one value of one key.
 pub struct ValueFacts<'a> {
     pub key: KeyId,
     pub value: &'a serde_json::Value,
-    /// The record's own key, if a send says it.
+    /// The Kafka record key, if a send names it.
     pub record_key: Option<&'a str>,
     /// It deletes the record key.
     pub is_tombstone: bool,
@@ -59,7 +59,7 @@ pub struct ValueFacts<'a> {
     pub sent_at: Option<usize>,
     /// Last invocation that mentions sending it.
     invoked: Option<usize>,
-    /// An invocation that mentions sending it has no completion: how that ended, nobody knows.
+    /// An invocation that sends it has no completion, so the outcome is unknown.
     pub has_open_send: bool,
     /// First ok operation that read it.
     pub reader: Option<OpId>,
@@ -114,7 +114,7 @@ impl<'a> Facts<'a> {
                 EventType::Invoke => facts.add_invocation(position, event, open),
                 EventType::Ok | EventType::Fail | EventType::Info => {
                     let invoked = facts.invocation_of(event, open, history);
-                    // A completion that says nothing of its sends is that of what was invoked.
+                    // A completion without a value inherits the sends of its invocation.
                     let silent = event.value.is_none() && event.kind != EventType::Ok;
                     let ops = match invoked.filter(|_| silent) {
                         Some(invoked) => history[invoked].ops(),
@@ -154,6 +154,11 @@ impl<'a> Facts<'a> {
         self.op(id).event.index
     }
 
+    /// The group of each process that names one in any of its operations.
+    pub fn groups(&self) -> BTreeMap<i64, &'a str> {
+        self.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?))).collect()
+    }
+
     pub fn op_ids(&self) -> impl Iterator<Item = OpId> + use<> {
         (0..self.ops.len() as u32).map(OpId)
     }
@@ -171,7 +176,7 @@ impl<'a> Facts<'a> {
         self.committed[op.0 as usize]
     }
 
-    /// `read`: what ok operations have read at offsets that info operations got.
+    /// `read` holds the records of info operations that ok operations read at the same offset.
     fn must_have_committed(&self, op: &Op<'a>, read: &FxHashSet<(ValueId, i64)>) -> bool {
         let was_read = |record: &SeenRecord| match record.offset {
             Some(offset) => read.contains(&(record.value, offset)),
@@ -184,8 +189,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// A value may have been sent again elsewhere, after a transaction that was aborted: only a read at the very offset
-    /// shows that the first one was committed.
+    /// A value may be sent again after its transaction aborted. So only a read at the same offset proves that the first
+    /// send was committed.
     fn read_at_offsets_in_doubt(&self) -> FxHashSet<(ValueId, i64)> {
         let of = |kind| self.ops.iter().filter(move |op| op.event.kind == kind);
         let place = |record: &SeenRecord| Some((record.value, record.offset?));
@@ -217,9 +222,8 @@ impl<'a> Facts<'a> {
         };
     }
 
-    /// The invocation of a completion: the last one of its process that names its first sent value;
-    /// without sends the process's last open one without. A completion that names nothing belongs to the
-    /// only open one.
+    /// Finds a completion's invocation: its process's last one with the same first sent value, or for a poll the last
+    /// open poll. A completion that names no value belongs to the only open invocation.
     fn invocation_of(&mut self, event: &'a HistoryEvent, open: &mut Open, history: &[HistoryEvent]) -> Option<usize> {
         let first_sent = event.ops().iter().find_map(|micro_op| match micro_op {
             MicroOp::Send { key, value, .. } => Some((key, value)),
@@ -342,7 +346,7 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// Sends, polls and transactions; the others move or end consumers.
+/// Whether the event is a send, poll or transaction. Other events reposition or end consumers.
 fn is_transactional(event: &HistoryEvent) -> bool {
     match event.f {
         Function::Send | Function::Poll | Function::Txn => true,

@@ -1,4 +1,4 @@
-//! What consumers read from followers (KIP-392).
+//! Counts reads from followers (KIP-392).
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use faultline_protocol::TopicPartition;
 use faultline_protocol::observe::{Observation, ReplicaEvent, ResponseEvent};
 use faultline_trace::{TraceEvent, TraceKind};
 
-/// How many offsets consumers were served by brokers that did not lead the partition, each time that they were.
+/// The number of offsets that followers served to consumers. An offset that was served twice counts twice.
 pub fn read_from_followers(trace: &[TraceEvent]) -> u64 {
     let mut leaders: BTreeSet<(&TopicPartition, &str)> = BTreeSet::new();
     let mut read = 0;

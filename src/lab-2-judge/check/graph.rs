@@ -1,10 +1,10 @@
-//! The graph of dependencies in one stretch of operations: the operations that share a cycle
-//! ([`Window::components`]), and the shortest cycle through given edges ([`Window::shortest_cycle`]).
+//! The dependency graph of a range of operations. It finds the operations that share a cycle ([`Window::components`]),
+//! and the shortest cycle through given edges ([`Window::shortest_cycle`]).
 //!
-//! Process order and real time are quadratic in the operations if every pair gets an edge. Here each order
-//! has a chain of instants, one per operation that ended: the operation leads to the instant of its end,
-//! instants lead to later instants, the last instant before an operation's begin leads to the operation.
-//! That is linear, and an operation reaches exactly those that began after it had ended.
+//! An edge for every ordered pair would make process order and real time quadratic. So each order has a chain of
+//! instants, one per finished operation. An operation points to the instant of its end, and each instant to the next.
+//! The last instant before an operation begins points to that operation. The graph stays linear, and an operation
+//! reaches exactly those that began after it ended.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -16,11 +16,11 @@ use rustc_hash::FxHashMap;
 
 use super::facts::{OpId, ValueId};
 
-/// Edges looked at while a shortest cycle is sought in one component. Beyond, the shortest found so far is
-/// the evidence: a component of thousands of operations has a short cycle near any of its edges.
+/// The most edges to examine in one component. After that the shortest cycle found so far is reported, which is enough
+/// because a large component has a short cycle near any of its edges.
 const EDGES_SEARCHED_MAX: usize = 4_000_000;
 
-/// Why one operation happened before another.
+/// The reason one operation happened before another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Link {
     Ww,
@@ -63,18 +63,18 @@ pub struct Edge {
     pub next: ValueId,
 }
 
-/// When an operation ran: positions in the history.
+/// An operation's start and end, as positions in the history.
 #[derive(Clone, Copy, Debug)]
 pub struct OrderedOp {
     pub process: i64,
-    /// Without one, real time orders nothing before it, and its process did nothing else at the time.
+    /// Without an invocation, real time orders nothing before it, and its process is assumed to do nothing else.
     pub invoked: Option<usize>,
     pub completed: usize,
-    /// What began later came after it: true of ok operations only.
+    /// Operations that began later are ordered after it. This holds only for ok operations.
     pub ends_for_certain: bool,
 }
 
-/// What a graph's edge stands for.
+/// The label of an edge in the graph.
 #[derive(Clone, Copy)]
 struct Arc {
     link: Link,
@@ -82,7 +82,7 @@ struct Arc {
     edge: Option<u32>,
 }
 
-/// Operations `first`, `first + 1`, … in the order of their completion, and what orders them.
+/// The operations `first`, `first + 1`, … in order of completion, with their dependencies.
 pub struct Window {
     first: OpId,
     ops: usize,
@@ -115,7 +115,7 @@ impl Components {
 }
 
 impl Window {
-    /// `edges`: write-write and write-read ones among `ops`, the first of which is `first`.
+    /// Builds the graph of `ops`, which start at `first`, from their write-write and write-read `edges`.
     pub fn of(first: OpId, ops: &[OrderedOp], edges: Vec<Edge>) -> Window {
         let mut graph = DiGraph::with_capacity(ops.len(), edges.len());
         for _ in ops {
@@ -135,7 +135,7 @@ impl Window {
         self.edges.iter()
     }
 
-    /// What lies on a common cycle over `links`.
+    /// The strongly connected components over `links`.
     pub fn components(&self, links: Links) -> Components {
         let filtered = EdgeFiltered::from_fn(&self.graph, |arc: <&DiGraph<(), Arc> as IntoEdgeReferences>::EdgeRef| {
             links.has(arc.weight().link)
@@ -173,18 +173,18 @@ impl Window {
         (node.index() < self.ops).then(|| OpId(self.first.0 + node.index() as u32))
     }
 
-    /// The chains of instants: one of real time, one per process.
+    /// Adds the chains of instants: one for real time, and one per process.
     fn add_orders(&mut self, ops: &[OrderedOp]) {
         // (position, begins, operation): at one position an operation without invocation begins before it ends.
-        let mut moments: Vec<(usize, Reverse<bool>, usize)> = Vec::with_capacity(2 * ops.len());
+        let mut endpoints: Vec<(usize, Reverse<bool>, usize)> = Vec::with_capacity(2 * ops.len());
         for (at, op) in ops.iter().enumerate() {
-            moments.push((op.invoked.unwrap_or(op.completed), Reverse(true), at));
-            moments.push((op.completed, Reverse(false), at));
+            endpoints.push((op.invoked.unwrap_or(op.completed), Reverse(true), at));
+            endpoints.push((op.completed, Reverse(false), at));
         }
-        moments.sort_unstable();
+        endpoints.sort_unstable();
         let mut now: Option<NodeIndex> = None;
         let mut now_of: FxHashMap<i64, NodeIndex> = FxHashMap::default();
-        for (_, Reverse(begins), at) in moments {
+        for (_, Reverse(begins), at) in endpoints {
             let (op, node) = (&ops[at], NodeIndex::new(at));
             if begins {
                 if let Some(instant) = now.filter(|_| op.invoked.is_some()) {
@@ -225,11 +225,11 @@ struct Search<'w> {
 
 #[derive(Clone, Copy)]
 struct Reached {
-    /// Of an earlier round: not reached yet.
+    /// The search that reached the node. An entry of an earlier round means "not reached".
     round: u32,
-    /// From the start.
+    /// The distance from the start.
     steps: usize,
-    /// Where from; `None` at the start.
+    /// The predecessor, or `None` at the start.
     by: Option<(NodeIndex, Arc)>,
 }
 

@@ -1,4 +1,4 @@
-//! What each consumer group made of its partitions: the records that its members processed, processed again, and skipped.
+//! Counts the records that each consumer group processed, processed again, and skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,21 +11,21 @@ use serde_json::Value;
 use super::facts::{Facts, KeyId, ValueId};
 use super::order::VersionOrders;
 
-/// How many skipped records are named.
+/// The number of skipped records that are listed.
 const FIRST_SKIPPED_MAX: usize = 8;
 
 /// One group that the history names. A record counts as processed when a successful poll returned it.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct GroupFigures {
     pub group: String,
-    /// Records, each counted once, at however many offsets Kafka has it.
+    /// The number of distinct records processed, however many offsets each has.
     pub processed: u64,
     /// Those that were processed more than once.
     pub reprocessed: u64,
     /// Of these, those that the group found at several offsets, because a producer had sent them again.
     pub written_twice: u64,
-    /// Acknowledged records that no member processed, between the first record that the group processed and its position. The
-    /// group does not return to them. What other consumers passed over as well is lost, and does not count here.
+    /// Acknowledged records between the group's first record and its position that no member processed. A record that
+    /// other consumers also missed is lost, and does not count here.
     pub skipped: u64,
     /// Of these, those that another consumer read, so Kafka has them.
     pub read_by_others: u64,
@@ -43,7 +43,7 @@ pub struct SkippedRecord {
     pub value: Value,
 }
 
-/// The members of a group read together, and a process without a group by itself.
+/// A unit of consumption: a whole group, or a process without a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Consumer<'a> {
     Group(&'a str),
@@ -52,8 +52,7 @@ enum Consumer<'a> {
 
 /// The groups in the order of their names.
 pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
-    let named = facts.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?)));
-    let groups: BTreeMap<i64, &str> = named.collect();
+    let groups = facts.groups();
     if groups.is_empty() {
         return Vec::new();
     }

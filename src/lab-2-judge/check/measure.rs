@@ -1,5 +1,5 @@
-//! What is measured of a history and never wrong: how far consumers were behind, how long records took, how
-//! often they were consumed, how long nothing could be sent.
+//! Measures a history without judging it: consumer lag, latency, repeated deliveries, and time without a successful
+//! send.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +12,21 @@ use super::availability::without_successful_send;
 use super::facts::{Facts, KeyId, Op, OpId, ValueId};
 use super::groups::{self, GroupFigures};
 
-/// How many of the most often consumed records are named.
+/// The number of most often consumed records that are listed.
 const MOST_CONSUMED_MAX: usize = 8;
 
 /// Measurements of one history. Times are in milliseconds; `None` where there is no sample.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Measured {
     pub values: Fates,
-    /// How long a consumer had been behind when it polled: Jepsen's real-time lag. One sample for each key
-    /// that a poll returned records of, and one for the last poll of each time in which an assigned key gave
-    /// nothing. A consumer that was sent to the beginning counts once it has caught up.
+    /// Jepsen's real-time lag: how long a consumer had been behind when it polled. Each key in a poll's result gives
+    /// one sample, and so does the last of a series of empty polls of an assigned key. A consumer that seeks to the
+    /// beginning counts once it has caught up.
     pub realtime_lag_ms: Option<Spread>,
     /// The worst of them.
     pub worst_realtime_lag: Option<Lag>,
-    /// From the begin of a send to the end of the first ok poll that returned it, unless by a consumer that
-    /// reads from the beginning and has not caught up yet.
+    /// The time from the start of a send to the end of the first ok poll that returned it. Consumers that are still
+    /// catching up from the beginning do not count.
     pub end_to_end_latency_ms: Option<Spread>,
     /// Per key; the time between two successful sends during which a send was pending.
     pub without_successful_send_ms: BTreeMap<String, Spread>,
@@ -34,7 +34,7 @@ pub struct Measured {
     pub groups: Vec<GroupFigures>,
 }
 
-/// Values by what became of them. `sent` = `acknowledged` + `failed` + `unknown`.
+/// The number of values by outcome. `sent` = `acknowledged` + `failed` + `unknown`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Fates {
     pub sent: u64,
@@ -43,11 +43,11 @@ pub struct Fates {
     pub unknown: u64,
     /// Returned by an ok poll.
     pub read: u64,
-    /// Of the unknown ones, those that no ok poll returned: with acks=0 all that is missing.
+    /// The unknown values that no ok poll returned. With acks=0 this covers every missing value.
     pub sent_and_missing: u64,
 }
 
-/// How samples are spread: nearest-rank percentiles.
+/// The nearest-rank percentiles of a set of samples.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
 pub struct Spread {
     pub samples: u64,
@@ -62,16 +62,16 @@ pub struct Spread {
 pub struct Lag {
     pub key: String,
     pub process: i64,
-    /// Since the start: when the poll began.
+    /// The start of the poll, measured from the start of the history.
     pub at_ms: f64,
     pub lag_ms: f64,
 }
 
-/// How often records were consumed, by groups (members together) and by processes that subscribe outside of a
-/// named group. A consumer that assigns its own partitions may reread freely.
+/// Delivery counts of groups, and of processes that subscribe without a named group. A consumer that assigns its own
+/// partitions is not counted, because it may reread freely.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct Consumed {
-    /// Times -> records of which one consumer had so many ok deliveries.
+    /// Maps a number of ok deliveries to the number of records that one consumer received that often.
     pub distribution: BTreeMap<u64, u64>,
     /// Those consumed more than once, the most often consumed first.
     pub most: Vec<MostConsumed>,
@@ -89,7 +89,7 @@ pub struct MostConsumed {
 /// Measures a history.
 pub fn measure(history: &[HistoryEvent]) -> Measured {
     let facts = Facts::of(history);
-    let (lags, latencies) = Clock::new(&facts, history).run();
+    let (lags, latencies) = Sampler::new(&facts, history).run();
     let worst = lags.iter().enumerate().max_by_key(|(at, lag)| (lag.nanos, std::cmp::Reverse(*at)));
     Measured {
         values: fates(&facts),
@@ -114,7 +114,7 @@ pub fn measure(history: &[HistoryEvent]) -> Measured {
 }
 
 impl Spread {
-    /// Of nanoseconds, in any order.
+    /// Summarises samples in nanoseconds, which may be unsorted. `None` if there are none.
     pub fn of(mut nanos: Vec<u64>) -> Option<Spread> {
         nanos.sort_unstable();
         let max = *nanos.last()?;
@@ -129,7 +129,7 @@ impl Spread {
     }
 }
 
-/// To the microsecond.
+/// Converts to milliseconds, rounded down to a microsecond.
 fn millis(nanos: u64) -> f64 {
     (nanos / 1_000) as f64 / 1_000.0
 }
@@ -151,8 +151,7 @@ fn fates(facts: &Facts<'_>) -> Fates {
 }
 
 fn consumed(facts: &Facts<'_>) -> Consumed {
-    let groups: FxHashMap<i64, &str> =
-        facts.ops.iter().filter_map(|op| Some((op.event.process, op.event.group.as_deref()?))).collect();
+    let groups = facts.groups();
     let mut names: BTreeMap<String, u32> = BTreeMap::new();
     let mut subscribed: FxHashMap<i64, u32> = FxHashMap::default();
     let mut deliveries: Vec<(u32, ValueId)> = Vec::new();
@@ -202,38 +201,38 @@ struct LagSample {
     nanos: u64,
 }
 
-/// Where a process stands in a key.
+/// A process's position in a key.
 #[derive(Clone, Copy)]
-struct Stand {
+struct Position {
     /// The last offset it was handed; -1 before the first.
     offset: i64,
     /// Number of the process's poll that gave the last sample.
     sampled: u64,
-    /// Sent to the beginning, and not at the end since.
+    /// It sought to the beginning and has not caught up since.
     catching_up: bool,
 }
 
-/// What a process has assigned, and its polls so far.
+/// A process's assigned keys and its polls so far.
 #[derive(Default)]
 struct Consumer {
-    keys: BTreeMap<KeyId, Stand>,
+    keys: BTreeMap<KeyId, Position>,
     polls: u64,
-    /// When the last poll began.
+    /// The start of the last poll.
     polled_at: u64,
 }
 
-/// Goes through a history once, after what was known of each log at which time has been noted.
-struct Clock<'f, 'a> {
+/// Samples lag and latency in one pass over a history.
+struct Sampler<'f, 'a> {
     facts: &'f Facts<'a>,
     history: &'a [HistoryEvent],
-    /// Per key, ascending in both: the highest offset known, since when.
+    /// For each key, every new highest offset and the time at which it became known, ascending in both.
     ends: Vec<Vec<(i64, u64)>>,
     lags: Vec<LagSample>,
     latencies: Vec<u64>,
 }
 
-impl<'f, 'a> Clock<'f, 'a> {
-    fn new(facts: &'f Facts<'a>, history: &'a [HistoryEvent]) -> Clock<'f, 'a> {
+impl<'f, 'a> Sampler<'f, 'a> {
+    fn new(facts: &'f Facts<'a>, history: &'a [HistoryEvent]) -> Sampler<'f, 'a> {
         let mut ends: Vec<Vec<(i64, u64)>> = vec![Vec::new(); facts.keys.len()];
         for op in &facts.ops {
             let sends = if op.event.kind == EventType::Ok { facts.sends(op) } else { &[] };
@@ -244,7 +243,7 @@ impl<'f, 'a> Clock<'f, 'a> {
                 }
             }
         }
-        Clock { facts, history, ends, lags: Vec::new(), latencies: Vec::new() }
+        Sampler { facts, history, ends, lags: Vec::new(), latencies: Vec::new() }
     }
 
     fn run(mut self) -> (Vec<LagSample>, Vec<u64>) {
@@ -276,13 +275,13 @@ impl<'f, 'a> Clock<'f, 'a> {
         (self.lags, self.latencies)
     }
 
-    /// Keeps the place in keys that stay assigned.
+    /// Applies an assignment. Keys that stay assigned keep their positions.
     fn assign(&self, op: &Op<'_>, consumer: &mut Consumer) {
         let from_beginning = op.event.seek_to_beginning == Some(true);
         let keys: BTreeSet<KeyId> = op.event.keys().iter().filter_map(|key| self.facts.key_id(key)).collect();
-        let fresh = Stand { offset: -1, sampled: consumer.polls, catching_up: from_beginning };
-        let stand = |key: &KeyId| consumer.keys.get(key).copied().filter(|_| !from_beginning).unwrap_or(fresh);
-        consumer.keys = keys.iter().map(|key| (*key, stand(key))).collect();
+        let fresh = Position { offset: -1, sampled: consumer.polls, catching_up: from_beginning };
+        let position = |key: &KeyId| consumer.keys.get(key).copied().filter(|_| !from_beginning).unwrap_or(fresh);
+        consumer.keys = keys.iter().map(|key| (*key, position(key))).collect();
     }
 
     fn poll(&mut self, id: OpId, op: &Op<'a>, consumer: &mut Consumer) {
@@ -292,18 +291,18 @@ impl<'f, 'a> Clock<'f, 'a> {
         for records in facts.polls(op).chunk_by(|a, b| a.key == b.key) {
             let key = records[0].key;
             let Some(offset) = records.iter().filter_map(|record| record.offset).max() else { continue };
-            let fresh = Stand { offset: -1, sampled: consumer.polls, catching_up: false };
-            let mut stand = consumer.keys.get(&key).copied().unwrap_or(fresh);
-            self.sample_quiet_stretch(key, process, &mut stand, consumer);
-            if !stand.catching_up {
+            let fresh = Position { offset: -1, sampled: consumer.polls, catching_up: false };
+            let mut position = consumer.keys.get(&key).copied().unwrap_or(fresh);
+            self.sample_quiet_stretch(key, process, &mut position, consumer);
+            if !position.catching_up {
                 let first_read = records.iter().filter(|record| facts.value(record.value).reader == Some(id));
                 let latencies: Vec<u64> = first_read.filter_map(|record| self.latency(record.value, op)).collect();
                 self.latencies.extend(latencies);
             }
-            stand.offset = offset.max(stand.offset);
-            stand.sampled = consumer.polls + 1;
-            self.sample(key, process, &mut stand, began);
-            consumer.keys.insert(key, stand);
+            position.offset = offset.max(position.offset);
+            position.sampled = consumer.polls + 1;
+            self.sample(key, process, &mut position, began);
+            consumer.keys.insert(key, position);
         }
         consumer.polls += 1;
         consumer.polled_at = began;
@@ -315,29 +314,29 @@ impl<'f, 'a> Clock<'f, 'a> {
         Some(op.event.time.saturating_sub(sent_at))
     }
 
-    /// Samples what the process's last polls did not return.
+    /// Samples the keys for which the process's last polls returned nothing.
     fn finish(&mut self, process: i64, consumer: &mut Consumer) {
-        for (key, stand) in std::mem::take(&mut consumer.keys) {
-            let mut stand = stand;
-            self.sample_quiet_stretch(key, process, &mut stand, consumer);
-            consumer.keys.insert(key, stand);
+        for (key, position) in std::mem::take(&mut consumer.keys) {
+            let mut position = position;
+            self.sample_quiet_stretch(key, process, &mut position, consumer);
+            consumer.keys.insert(key, position);
         }
     }
 
-    fn sample_quiet_stretch(&mut self, key: KeyId, process: i64, stand: &mut Stand, consumer: &Consumer) {
-        if stand.sampled < consumer.polls {
-            stand.sampled = consumer.polls;
-            self.sample(key, process, stand, consumer.polled_at);
+    fn sample_quiet_stretch(&mut self, key: KeyId, process: i64, position: &mut Position, consumer: &Consumer) {
+        if position.sampled < consumer.polls {
+            position.sampled = consumer.polls;
+            self.sample(key, process, position, consumer.polled_at);
         }
     }
 
-    /// The lag of a poll that began at `at`: how long before it something behind the stand was known to exist.
-    fn sample(&mut self, key: KeyId, process: i64, stand: &mut Stand, at: u64) {
+    /// Samples the lag of a poll that began at `at`: the time since a record after the position was known to exist.
+    fn sample(&mut self, key: KeyId, process: i64, position: &mut Position, at: u64) {
         let known = &self.ends[key.0 as usize];
-        let behind = known.get(known.partition_point(|(offset, _)| *offset <= stand.offset));
+        let behind = known.get(known.partition_point(|(offset, _)| *offset <= position.offset));
         let nanos = behind.map_or(0, |(_, since)| at.saturating_sub(*since));
-        stand.catching_up &= nanos > 0;
-        if !stand.catching_up {
+        position.catching_up &= nanos > 0;
+        if !position.catching_up {
             self.lags.push(LagSample { key, process, at, nanos });
         }
     }

@@ -1,5 +1,5 @@
-//! Checkers: what of a history is wrong ([`analyze`], Jepsen's names). Pure functions over plain data. Detecting is not
-//! judging: that is [`crate`]'s for runs of the laboratory, and [`allowed`]'s for histories from elsewhere.
+//! Finds anomalies in a history, under Jepsen's names ([`analyze`]). These are pure functions that detect but do not
+//! judge. The [crate root](crate) judges simulated runs, and [`allowed()`] judges histories from elsewhere.
 //!
 //! The definitions follow Jepsen's Kafka workload. Every detector is linear or n log n in the history.
 
@@ -83,7 +83,7 @@ impl Anomalies {
         self.found.is_empty()
     }
 
-    /// Forgets an anomaly that means nothing here.
+    /// Removes an anomaly that does not apply to this history.
     pub fn remove(&mut self, name: &str) {
         self.found.remove(name);
     }
@@ -99,7 +99,7 @@ pub fn analyze(history: &[HistoryEvent]) -> Anomalies {
     analyze_with(history, Options::default())
 }
 
-/// What is taken as evidence. Options only ever find more.
+/// Optional kinds of evidence. An option can only add anomalies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Options {
     /// Neighbours in the version order of a key depend on each other: G0 can be found then, and G1c follows

@@ -137,8 +137,7 @@ impl VersionOrders {
     }
 }
 
-/// Keys of which an ok operation read something, with the highest first index among the values read and a
-/// value that has it.
+/// For each key, the highest first index among the values that ok operations read, and a value with that index.
 pub fn read_bounds(facts: &Facts<'_>, orders: &VersionOrders) -> Vec<Option<(usize, ValueId)>> {
     let mut bounds: Vec<Option<(usize, ValueId)>> = vec![None; facts.keys.len()];
     for (position, value) in facts.values.iter().enumerate() {

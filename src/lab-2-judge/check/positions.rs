@@ -7,12 +7,9 @@ use faultline_trace::history::{EventType, Function};
 use rustc_hash::FxHashMap;
 
 use super::Anomalies;
-use super::evidence::{Evidence, Jump};
+use super::evidence::{Evidence, Jump, SKIPPED_VALUES_MAX};
 use super::facts::{Facts, KeyId, Op, OpId, SeenRecord};
 use super::order::VersionOrders;
-
-/// How many skipped values a piece of evidence names.
-const SKIPPED_VALUES_MAX: usize = 16;
 
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     let detector = Detector { facts, orders };
@@ -24,7 +21,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
     detector.across_sends(anomalies);
 }
 
-/// Where each process stands: key -> the last record and the operation that it came from.
+/// Each process's position: for each key, the last record and its operation.
 type Positions = FxHashMap<i64, BTreeMap<KeyId, (SeenRecord, OpId)>>;
 
 struct Detector<'f, 'a> {
@@ -44,7 +41,7 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// What failed has no order: its values may have been sent again, one by one.
+    /// A failed operation has no order, because its values may have been sent again one by one.
     fn within_sends(&self, op: &Op<'_>, anomalies: &mut Anomalies) {
         if op.event.kind == EventType::Fail {
             return;
@@ -59,7 +56,7 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// The last record of the last ok poll against the first of the next poll of any outcome: only ok polls
+    /// Compares the last record of the last ok poll with the first of the next poll of any outcome. Only ok polls
     /// advance the position, so an aborted transaction must rewind.
     fn across_polls(&self, anomalies: &mut Anomalies) {
         let mut positions = Positions::default();
@@ -83,8 +80,8 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// The last sent value against the next one's first, across ok and info operations, in the order in
-    /// which the process began them: a producer has several in flight.
+    /// Compares each operation's first sent value with the previous one's last, across ok and info operations. They are
+    /// ordered by invocation, because a producer has several sends in flight.
     fn across_sends(&self, anomalies: &mut Anomalies) {
         let mut in_order: Vec<OpId> = self
             .facts
