@@ -1,10 +1,10 @@
-//! A campaign: one scenario per seed, over all cores, until the seeds or the time are over.
+//! A campaign runs one scenario per seed on all cores, until it runs out of seeds or time.
 //!
-//! Its seeds come in blocks, and what a block is and finds depends on nothing outside it. So several machines can share a
-//! campaign, each with every so many blocks of it ([`Shard`]).
+//! Seeds come in blocks, and a block's runs and results depend on nothing outside it. So several machines can share a
+//! campaign, each taking every nth block ([`Shard`]).
 //!
-//! With defects it is a hunt for them ([`hunt`]): variations are tried of seeds that come to them, and what fails without
-//! them too does not count.
+//! With defects enabled, a campaign hunts for them ([`hunt`]). It tries variations of the seeds that reach a defect,
+//! and ignores failures that also occur without the defects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,30 +23,30 @@ use super::shrink::{self, Budget, Oracle, Shrunk, unexcused, unexpected};
 use super::{Profile, generate, reparsed};
 use crate::shard::{self, Plan, Shard};
 
-/// Which runs to make, on however many machines.
+/// The definition of a campaign's runs, independent of how many machines share them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Campaign {
     pub profile: Profile,
     /// Defects that are on in every scenario.
     pub defects: Defects,
     pub first_seed: u64,
-    /// How many seeds, at most; variations come on top.
+    /// The number of seeds, not counting variations.
     pub seeds: u64,
-    /// Without it the cluster, its topics and its clients are drawn too.
+    /// The user's scenario. Without one, the cluster, topics and clients are generated too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<Own>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steering: Option<Steering>,
 }
 
-/// The file of `--coverage` as it was when the campaign began. All shards must have read the same.
+/// The `--coverage` file at the start of the campaign. All shards must have read the same content.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Steering {
     pub file: String,
     pub store: Store,
 }
 
-/// A scenario of the user's, of which a campaign draws the faults only. What it expects must hold.
+/// A user's scenario, for which a campaign generates only the faults. Its expectations must hold.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Own {
     pub file: String,
@@ -88,7 +88,7 @@ impl Plan for Campaign {
 }
 
 impl Campaign {
-    /// So many seeds from 1 on, without defects.
+    /// A campaign over the seeds 1 to `seeds`, without defects.
     pub const fn plain(profile: Profile, seeds: u64) -> Campaign {
         Campaign { profile, defects: Defects::NONE, first_seed: 1, seeds, own: None, steering: None }
     }
@@ -104,18 +104,18 @@ impl Campaign {
         with_defects(generate::schedule(&own, self.profile, seed), defects)
     }
 
-    /// What makes a run fail.
+    /// The function that decides whether a run fails.
     pub fn oracle(&self) -> Oracle<'static> {
         if self.own.is_some() { &unexpected } else { &unexcused }
     }
 
-    /// The first run of a seed that fails, made small.
+    /// Shrinks the failing run with the lowest seed.
     pub fn shrink(&self, found: &Found) -> Shrunk {
         shrink::shrink(&self.scenario(found.seed()), found.failure.clone(), self.oracle(), Budget::default())
     }
 }
 
-/// Which part of a campaign to run now, and when to stop.
+/// The part of a campaign to run now, and its limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Part {
     pub shard: Shard,
@@ -129,7 +129,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// All of it, without a bound.
+    /// The whole campaign, without limits.
     pub fn whole(jobs: usize) -> Part {
         Part { shard: Shard::WHOLE, blocks_done: 0, time: None, jobs, failures_max: usize::MAX }
     }
@@ -138,25 +138,25 @@ impl Part {
 /// Failures with the same signature.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Found {
-    /// Of the lowest seed.
+    /// The failure of the lowest seed.
     pub failure: Failure,
     /// Every seed that fails like this.
     pub seeds: BTreeSet<u64>,
 }
 
 impl Found {
-    /// The seed that stands for all of them.
+    /// The lowest seed, which represents all of them.
     pub fn seed(&self) -> u64 {
         *self.seeds.first().expect("it was found with a seed")
     }
 }
 
-/// What runs have come to.
+/// The accumulated results of some runs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Tally {
     pub runs: u64,
     pub found: Vec<Found>,
-    /// Only blocks and their sums have it.
+    /// This is filled only for blocks and their sums.
     #[serde(default)]
     pub coverage: Coverage,
     #[serde(skip)]
@@ -173,7 +173,7 @@ impl Tally {
         self.found.iter().map(|found| found.seeds.len()).sum()
     }
 
-    /// Of blocks in any order.
+    /// Adds up blocks, which may come in any order.
     pub fn sum<'a>(blocks: impl IntoIterator<Item = &'a Block>) -> Tally {
         let mut tally = Tally::default();
         blocks.into_iter().for_each(|block| tally.add(block.result.clone()));
@@ -205,13 +205,13 @@ impl Tally {
         }
     }
 
-    /// In the order of seeds, which does not depend on which run ended first.
+    /// Sorts the failures by seed, so that their order does not depend on which run finished first.
     pub fn sort(&mut self) {
         self.found.sort_by_key(Found::seed);
     }
 }
 
-/// Seeds and the variations that follow from them, all done.
+/// A finished block of seeds, with the variations that followed from them.
 pub type Block = shard::Block<Tally>;
 
 /// The scenario of one seed of a campaign.
@@ -249,11 +249,11 @@ struct Started {
     seeds_left: u64,
     variations_left: usize,
     /// Seeds that are worth variations.
-    came: Vec<u64>,
+    promising: Vec<u64>,
     tally: Tally,
 }
 
-/// What is still to be tried, and what was found.
+/// The remaining work and the results so far.
 #[derive(Default)]
 struct Work {
     /// Seeds of the shard that were taken so far, those of an earlier process included.
@@ -284,8 +284,8 @@ impl Work {
         Some(Task { seed, block, is_variation: false })
     }
 
-    /// Once a block is through its variations are next, whatever the order in which its seeds were done. Returns the block
-    /// if this run was its last.
+    /// Records a finished run, and returns its block if that is now complete. A block's variations are queued once all
+    /// its seeds are done, so they do not depend on the order of completion.
     fn done(&mut self, task: Task, Attempt { is_promising, failure, points }: Attempt) -> Option<Block> {
         let Task { seed, block, is_variation } = task;
         self.tally.add_run(seed, failure.clone());
@@ -295,11 +295,11 @@ impl Work {
         if is_variation {
             started.variations_left -= 1;
         } else {
-            started.came.extend((is_promising && generate::variation(seed, 0) == seed).then_some(seed));
+            started.promising.extend((is_promising && generate::variation(seed, 0) == seed).then_some(seed));
             started.seeds_left -= 1;
             if started.seeds_left == 0 {
-                started.came.sort_unstable();
-                let variations = hunt::variations(&started.came, (block + 1) * hunt::BLOCK);
+                started.promising.sort_unstable();
+                let variations = hunt::variations(&started.promising, (block + 1) * hunt::BLOCK);
                 let before = self.variations.len();
                 self.variations.extend(variations.map(|seed| Task { seed, block, is_variation: true }));
                 started.variations_left = self.variations.len() - before;
@@ -333,11 +333,10 @@ fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
     Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), points }
 }
 
-/// Runs a part of a campaign. `stop` ends it early; `progress` sees the tally after every run, `complete` each block as soon
-/// as all of it is done.
+/// Runs a part of a campaign until it is done or `stop` is set. `progress` receives the tally after every run, and
+/// `complete` receives each finished block.
 ///
-/// Failures come sorted by the seed that showed them first. Without `stop` or a bound in time or failures, they are the
-/// same however many jobs run.
+/// Failures are sorted by their lowest seed. Unless the campaign ends early, they do not depend on the number of jobs.
 pub fn run(
     campaign: &Campaign,
     part: &Part,
@@ -390,7 +389,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs per second of each profile, measured: the figures of the ledger.
+/// Runs `runs` seeds of a profile on one thread, to measure runs per second.
 pub fn speed(profile: Profile, runs: u64) -> Tally {
     run(&Campaign::plain(profile, runs), &Part::whole(1), &AtomicBool::new(false), |_| (), |_| ())
 }

@@ -1,5 +1,5 @@
-//! A failure as a scenario file: title, explanation, expectation. The file is an executable claim: run as it is, its
-//! verdict is as expected.
+//! Writes a failure as a scenario file with a title, an explanation and expectations. Running the file reproduces the
+//! failure and meets those expectations.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +11,20 @@ use faultline_scenario::{Axis, Comparison, DEFECTS_AXIS, Expectation, Scenario};
 use super::shrink::Shrunk;
 use super::{Profile, reparsed};
 
-/// Columns of a comment.
+/// The width of a comment in the file.
 const WIDTH: usize = 112;
 
 /// A file to write.
 #[derive(Clone, Debug)]
 pub struct File {
-    /// Without directory, ends in `.toml`.
+    /// The file name, without a directory and ending in `.toml`.
     pub name: String,
     pub text: String,
     /// The verdict of the file as written.
     pub verdict: Verdict,
 }
 
-/// Where a shrunk scenario came from, for its explanation.
+/// The origin of a shrunk scenario, for its explanation.
 #[derive(Clone, Copy, Debug)]
 pub enum Origin<'a> {
     /// The fuzzer's profile and seed.
@@ -35,7 +35,7 @@ pub enum Origin<'a> {
 
 /// The scenario file of a shrunk failure.
 ///
-/// With defects, the file has two variants, without and with them, if the run without them is as it should be.
+/// With defects, the file has one variant without them and one with them, provided that the first passes.
 pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     let defects = shrunk.scenario.variants[0].cluster.defects;
     let stem = stem(shrunk, defects);
@@ -43,7 +43,7 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     let mut rules: BTreeSet<String> = shrunk.failure.broken.keys().cloned().collect();
     rules.retain(|rule| faultline_scenario::metric(rule).is_some());
     let mut report = expect(&mut scenario, &rules);
-    // What follows from the failure.
+    // The failure may break further rules, which the file must expect too.
     if report.verdict == Verdict::Unexpected {
         rules.extend(report.unnamed_bugs().map(|finding| finding.rule.to_owned()));
         report = expect(&mut scenario, &rules);

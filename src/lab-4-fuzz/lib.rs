@@ -1,12 +1,13 @@
-//! The fuzzer: makes whole scenarios, runs them, judges each with every checker, and makes what fails small.
+//! The fuzzer: it generates whole scenarios, runs and judges them, and shrinks those that fail. The command line and
+//! the library's proptest strategies call it.
 //!
-//! [`generate`] draws a scenario from a seed, [`faultline_judge`] says whether its run shows a bug, [`campaign`] does it over
-//! many seeds, [`hunt`] is about known defects, [`shrink`] keeps of a failing
-//! scenario what the failure needs, [`found`] writes it down as a scenario file that is an executable claim, [`report`] lists
-//! all failures, and [`coverage`] steers the next campaign.
+//! [`generate`] draws a scenario from a seed, and [`faultline_judge`] decides whether its run shows a bug. [`campaign`]
+//! repeats that over many seeds, which [`shard`] splits between machines, and [`hunt`] searches for known defects.
+//! [`shrink`] reduces a failing scenario, [`found`] writes it as a scenario file, and [`report`] lists all failures.
+//! [`coverage`] steers the next campaign.
 //!
-//! A generated scenario is rendered and read back before it runs: it is a valid file by construction, and nothing is
-//! drawn at random while it runs but what its seed says.
+//! A generated scenario is rendered and parsed again before it runs. So it is always a valid file, and that file and
+//! its seed determine the run.
 
 pub mod campaign;
 pub mod coverage;
@@ -21,19 +22,19 @@ pub mod table;
 use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
-/// What a campaign looks at.
+/// The area of Kafka on which a campaign concentrates.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Profile {
     /// Leadership, ISR, high watermark and truncation: network faults, pauses and crashes of three brokers or so.
     Replication,
-    /// What disks keep: power losses, crashes, orderly stops and isolated brokers with small segments and rare flushes.
+    /// Durability: power losses, crashes, clean shutdowns and isolated brokers, with small segments and rare flushes.
     Storage,
     /// Consumer groups: members that come and go, coordinators that fail, `__consumer_offsets` on one to three brokers.
     Groups,
     /// Transactional producers, and groups that read, transform and write in transactions.
     Transactions,
-    /// Replication and storage, with everything that a scenario can say.
+    /// Replication and storage, combined with every other feature of scenarios.
     All,
 }
 
@@ -41,11 +42,12 @@ impl Profile {
     pub const ALL: [Profile; 5] =
         [Profile::Replication, Profile::Storage, Profile::Groups, Profile::Transactions, Profile::All];
 
+    /// Looks a profile up by its [name](Profile::name).
     pub fn named(name: &str) -> Option<Profile> {
         Profile::ALL.into_iter().find(|profile| profile.name() == name)
     }
 
-    /// As on the command line.
+    /// The profile's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Profile::Replication => "replication",
@@ -57,13 +59,12 @@ impl Profile {
     }
 }
 
-/// The scenario as it is once written to a file and read again: checked, its configurations typed. `None` if it is not
-/// a valid scenario.
+/// Renders a scenario and parses it again, which validates it and types its configurations. `None` if it is invalid.
 pub fn reparsed(draft: &Scenario) -> Option<Scenario> {
     faultline_scenario::parse(&draft.name, &draft.file, &faultline_scenario::render(draft, &[])).ok()
 }
 
-/// One variant as a scenario without a matrix: its configurations hold what the axes set.
+/// Extracts one variant as a scenario without a matrix. Its configurations keep the values that the axes set.
 pub fn single(scenario: &Scenario, index: usize) -> Option<Scenario> {
     let mut variant = scenario.variants[index].clone();
     variant.point.clear();

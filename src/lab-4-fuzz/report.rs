@@ -1,4 +1,4 @@
-//! What a campaign found, for people and programs: the result of `faultline fuzz`, and of `faultline merge`.
+//! The report of a campaign as text, JSON and HTML. `faultline fuzz` and `faultline merge` print it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,23 +14,24 @@ use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::shard::Plan as _;
 
-/// Seeds that a report names of each failure.
+/// The number of seeds that a report lists for each failure.
 const SEEDS_NAMED: usize = 10;
 
+/// The results of a campaign, or of its merged shards.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     schema: u32,
     profile: &'static str,
     defects: Vec<&'static str>,
     first_seed: u64,
-    /// With variations.
+    /// The number of runs, including variations.
     seeds_run: u64,
     failing_runs: usize,
-    /// Of one process. Shards take their time on several machines.
+    /// The speed of a single process. Merged shards have none, because they ran on several machines.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     speed: Option<Speed>,
     failures: Vec<FailureReport>,
-    /// Of a merged campaign.
+    /// The coverage, which only a merged campaign reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Discovery>,
 }
@@ -41,23 +42,24 @@ struct Speed {
     runs_per_second: f64,
 }
 
+/// One distinct failure in a report.
 #[derive(Clone, Debug, Serialize)]
 pub struct FailureReport {
     pub signature: String,
-    /// No earlier campaign found it; `None` if none was asked.
+    /// No earlier campaign found it. `None` if the campaign was not compared with earlier ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_new: Option<bool>,
-    /// The lowest that fails like this.
+    /// The lowest seed that fails this way.
     seed: u64,
-    /// The lowest ten.
+    /// The lowest ten seeds that fail this way.
     seeds: Vec<u64>,
     /// Runs that failed like this.
     runs: usize,
-    /// Runs the lowest seed again.
+    /// The command that reruns the lowest seed.
     command: String,
     /// The file that shows it; `null` if it was not shrunk.
     pub scenario: Option<String>,
-    /// Its runs to watch, as seen from the report.
+    /// The page that plays its runs, relative to the report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
     faults_before: usize,
@@ -66,14 +68,14 @@ pub struct FailureReport {
     certificate: Option<&'static str>,
     /// Every broken rule and its first case.
     broken: BTreeMap<String, String>,
-    /// What became of the first record that was lost or duplicated, and why.
+    /// The fate of the first lost or duplicated record, and its cause.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub explanation: Vec<String>,
 }
 
 const LOOK: Look = Look { color: false, width: 80 };
 
-/// The scenario of a failure as it was drawn, to look into it.
+/// The unshrunk scenario of a failure, as a file.
 pub fn as_drawn(found: &Found, campaign: &Campaign) -> found::File {
     let (seed, rule) = (found.seed(), &found.failure.signature.rule);
     let scenario = campaign.scenario(seed);
@@ -104,7 +106,7 @@ impl FailureReport {
         }
     }
 
-    /// Makes the scenario of a failure small; the caller writes the file.
+    /// Shrinks the scenario of a failure. The caller writes the file.
     pub fn shrunk(found: &Found, campaign: &Campaign) -> (FailureReport, found::File) {
         let shrunk = campaign.shrink(found);
         let report = FailureReport {
@@ -146,7 +148,7 @@ impl FailureReport {
 }
 
 impl Report {
-    /// New failures come first.
+    /// Builds a report that lists new failures first.
     pub fn of(campaign: &Campaign, tally: &Tally, mut failures: Vec<FailureReport>) -> Report {
         failures.sort_by_key(|failure| failure.is_known());
         let speed = || Speed {
@@ -187,7 +189,7 @@ impl Report {
         }
     }
 
-    /// What was run, and how much of it failed.
+    /// Summarises how many runs were made and how many failed.
     fn what(&self) -> String {
         let Report { profile, defects, first_seed, seeds_run, failing_runs, .. } = self;
         let with = if defects.is_empty() { String::new() } else { format!(" with {}", defects.join(", ")) };
@@ -201,13 +203,13 @@ impl Report {
         )
     }
 
-    /// Whether more seeds are worth their time. The chance that the next run shows something new is about the share of runs
-    /// that showed something nobody else did (Good and Turing's estimate).
+    /// Estimates whether more seeds are worth their time. The chance that the next run finds a new failure is about the
+    /// share of runs whose failure was unique (Good and Turing).
     fn outlook(&self) -> String {
         let once = self.failures.iter().filter(|failure| failure.runs == 1).count() as u64;
         match once {
             0 if self.failures.is_empty() => {
-                // The rule of three: 95 % certain.
+                // The rule of three gives this bound with 95 % confidence.
                 format!("Fewer than one in {} such runs fails.", (self.seeds_run / 3).max(1))
             }
             0 => format!("Fewer than one in {} further runs would show another failure.", (self.seeds_run / 3).max(1)),
@@ -215,7 +217,7 @@ impl Report {
         }
     }
 
-    /// What the runs reached, and whether more of them would reach more, by the same estimate.
+    /// Summarises the coverage, and estimates in the same way whether more runs would add to it.
     fn reach(&self) -> String {
         let Some(Discovery { points, new_points, reached_once, never_reached, phases_never_reached, .. }) =
             &self.coverage
@@ -237,14 +239,14 @@ impl Report {
 
     pub fn text(&self) -> String {
         let failures: String = self.failures.iter().map(FailureReport::text).collect();
-        // A campaign that ended early says little of what is left.
+        // A single process may have stopped early, so only a merged campaign gets an outlook.
         let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
         let mut text = String::new();
         wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
         text + &outlook + &failures
     }
 
-    /// A page without a request to anywhere. `command`: makes it again.
+    /// Renders a self-contained HTML page. `command` is the command that reproduces it.
     pub fn page(&self, command: &str) -> Result<String, minijinja::Error> {
         let mut environment = Environment::new();
         environment.add_template("campaign.html", include_str!("campaign.html"))?;

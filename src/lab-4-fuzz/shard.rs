@@ -1,9 +1,9 @@
-//! Work that several machines share: each does some of the shards into which it is cut, and [`join`] puts them together.
+//! Splits work into shards for several machines, and merges their results ([`join`]).
 //!
-//! A shard keeps a file, JSON Lines: a [`Head`], then each [`Block`] that is complete. Nothing in it depends on time or on the
-//! number of jobs. So a shard that was killed continues after its last whole line, and ends with the same bytes.
+//! Each shard writes a JSON Lines file: a [`Head`], then each completed [`Block`]. Nothing in it depends on time or on
+//! the number of jobs. So a killed shard resumes after its last whole line, and ends with the same bytes.
 //!
-//! `fuzz` shares a campaign like this, and `run` the scenarios of a folder. What a block is, they say ([`Plan`]).
+//! `fuzz` shards a campaign, and `run` the scenarios of a folder. Each defines its blocks with a [`Plan`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,24 +14,24 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// What is to be done, in blocks that do not depend on each other.
+/// Work that consists of independent blocks.
 pub trait Plan: Clone + PartialEq + Serialize + DeserializeOwned {
-    /// Begins the names of its files.
+    /// The prefix of its file names.
     const NAME: &'static str;
-    /// Of a block.
+    /// The result of one block.
     type Result: Clone + Serialize + DeserializeOwned;
 
     fn blocks(&self) -> u64;
     /// The command line that does all of it on one machine.
     fn command(&self) -> String;
-    /// The input that makes `other` differ although it has the same command: `the scenario min-isr-1`.
+    /// Names the input in which `other` differs despite having the same command: `the scenario min-isr-1`.
     fn changed_input(&self, other: &Self) -> String;
 }
 
-/// One of the parts into which work is cut: every so many blocks of it.
+/// One share of the work: every nth block.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Shard {
-    /// From 1 on.
+    /// The shard's number, counting from 1.
     #[serde(rename = "shard")]
     number: u64,
     of: u64,
@@ -40,17 +40,17 @@ pub struct Shard {
 impl Shard {
     pub const WHOLE: Shard = Shard { number: 1, of: 1 };
 
-    /// `None`: there is no such shard.
+    /// Returns `None` unless `number` is between 1 and `of`.
     pub fn new(number: u64, of: u64) -> Option<Shard> {
         (1..=of).contains(&number).then_some(Shard { number, of })
     }
 
-    /// The number in the whole of this shard's block `index`.
+    /// The global number of this shard's block `index`.
     pub fn block(self, index: u64) -> u64 {
         (self.number - 1).saturating_add(index.saturating_mul(self.of))
     }
 
-    /// Of so many blocks, those that belong to this shard.
+    /// The number of this shard's blocks, out of `blocks` in total.
     pub fn share(self, blocks: u64) -> u64 {
         blocks.saturating_sub(self.number - 1).div_ceil(self.of)
     }
@@ -80,11 +80,11 @@ impl FromStr for Shard {
     }
 }
 
-/// What a shard's file is about: its first line.
+/// The first line of a shard's file, which identifies the work.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Head<P> {
     schema: u32,
-    /// Tells one build of Faultline from another: only the same build gives the same runs.
+    /// Identifies the build of Faultline, because only the same build gives the same runs.
     pub build: String,
     #[serde(flatten)]
     pub plan: P,
@@ -101,12 +101,12 @@ impl<P: Plan> Head<P> {
         format!("{}-{}-of-{}.jsonl", P::NAME, self.shard.number, self.shard.of)
     }
 
-    /// Does the shard.
+    /// The command that runs the shard.
     fn command(&self, directory: &str) -> String {
         format!("{} --shard {} --out {directory}", self.plan.command(), self.shard)
     }
 
-    /// Blocks of the shard.
+    /// The number of blocks in the shard.
     pub fn blocks(&self) -> u64 {
         self.shard.share(self.plan.blocks())
     }
@@ -115,24 +115,24 @@ impl<P: Plan> Head<P> {
 /// A block that is complete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Block<R> {
-    /// From 0 on, in the whole.
+    /// The block's global number, counting from 0.
     pub block: u64,
     #[serde(flatten)]
     pub result: R,
 }
 
-/// What a shard's file holds.
+/// The content of a shard's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Kept<P: Plan> {
     pub head: Head<P>,
-    /// Without holes, from the shard's first one on.
+    /// The shard's completed blocks, from its first one and without gaps.
     pub blocks: Vec<Block<P::Result>>,
     /// The length of all complete lines, in bytes. The file may end with a line that was cut off.
     pub length: usize,
 }
 
 impl<P: Plan> Kept<P> {
-    /// `None`: not even the head is there. An error: the file is not a shard's.
+    /// Parses a shard's file. Returns `None` if the head is incomplete, and an error if it is invalid.
     pub fn parse(text: &str) -> Result<Option<Kept<P>>, serde_json::Error> {
         let mut lines = text.split_inclusive('\n').take_while(|line| line.ends_with('\n'));
         let Some(first) = lines.next() else { return Ok(None) };
@@ -162,7 +162,7 @@ pub fn line(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("plain data") + "\n"
 }
 
-/// Why shards cannot be joined. Files are named as they were given.
+/// The reason shards cannot be joined. Files are named as they were given.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum JoinError {
     #[error("{} and {} were written by different builds of Faultline", .0[0], .0[1])]
@@ -173,7 +173,7 @@ pub enum JoinError {
     Inputs([String; 2], String),
     #[error("{} and {} belong to different numbers of shards", .0[0], .0[1])]
     Cuts([String; 2]),
-    /// A line each.
+    /// `shards` has one line per incomplete shard.
     #[error("{} of {of} shards are not complete; these commands continue them:{}", .shards.len(), .shards.concat())]
     Incomplete { shards: Vec<String>, of: u64 },
 }
@@ -181,14 +181,14 @@ pub enum JoinError {
 /// A block, and the file that it comes from.
 pub type Joined<'a, P> = (&'a str, &'a Block<<P as Plan>::Result>);
 
-/// All blocks in their order, as one machine would have done them. `files`: by name, one at least; `directory`: where a
-/// missing shard is to be written.
+/// Returns all blocks in order, as one machine would have produced them. `files` maps names to contents and must not be
+/// empty. `directory` appears in the commands that complete missing shards.
 pub fn join<'a, P: Plan>(
     files: &'a BTreeMap<String, Kept<P>>,
     directory: &str,
 ) -> Result<(&'a P, Vec<Joined<'a, P>>), JoinError> {
     let (first_name, Kept { head: first, .. }) = files.first_key_value().expect("there is a shard");
-    // A shard that was begun on two machines is there twice, with the same blocks.
+    // A shard that was started on two machines has two files with the same blocks, and the longer one is used.
     let mut shards: BTreeMap<Shard, (&str, &Kept<P>)> = BTreeMap::new();
     for (name, kept) in files {
         let Head { schema: _, build, plan, shard } = &kept.head;

@@ -1,10 +1,10 @@
-//! What the runs of campaigns have reached, and how that steers the next campaign to what is rare.
+//! Records what campaigns have reached, and steers the next campaign to rare situations.
 //!
-//! A *point* is a kind of fault that hit a machine in some role and phase ([`situations`]), or a decision of the product that
-//! a known defect marks. A [`Store`] counts the runs that reached each point, and keeps some of their seeds.
+//! A *point* is either a kind of fault that hit a machine in some role and phase, or a decision in Kafka's code that a
+//! known defect marks. A [`Store`] counts the runs that reached each point, and keeps some of their seeds.
 //!
-//! A steered campaign replaces most of its seeds by variations of those that reached rare points. Such a variation is an
-//! ordinary seed, so a failure can be repeated without the store.
+//! A steered campaign replaces most of its seeds with variations of seeds that reached rare points. A variation is an
+//! ordinary seed, so a failure can be reproduced without the store.
 
 mod situations;
 
@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Profile, generate};
 
-/// Stands in place of a situation for the points that are decisions.
+/// The pseudo-situation of the points that are decisions.
 const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
 const SEEDS_KEPT: usize = 128;
@@ -40,7 +40,7 @@ pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 struct Reached {
     runs: u64,
-    /// The score and the seed of those with the highest scores.
+    /// The highest-scoring runs, as score and seed.
     best: BTreeSet<(usize, u64)>,
 }
 
@@ -104,10 +104,10 @@ impl Coverage {
     }
 }
 
-/// What a report says about the coverage of one campaign.
+/// The coverage section of a campaign's report.
 #[derive(Clone, Debug, Serialize)]
 pub struct Discovery {
-    /// With those of earlier campaigns, as all figures here.
+    /// The number of points reached. Like all figures here, it includes earlier campaigns.
     pub points: usize,
     pub new_points: usize,
     /// New points that only one run reached.
@@ -119,7 +119,7 @@ pub struct Discovery {
 }
 
 impl Discovery {
-    /// `blocks`: the runs of each block and what they reached, in the order of their seeds.
+    /// `blocks` yields each block's number of runs and coverage, in seed order.
     pub fn of<'a>(earlier: &Coverage, blocks: impl ExactSizeIterator<Item = (u64, &'a Coverage)>) -> Discovery {
         let known = earlier.iter().count();
         let (last, mut runs, mut all, mut curve) = (blocks.len(), 0, earlier.clone(), Vec::new());
@@ -140,7 +140,7 @@ impl Discovery {
     }
 }
 
-/// What all campaigns of one profile have reached: the file of `--coverage`.
+/// The coverage of all campaigns of one profile, which the `--coverage` file stores.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Store {
     pub profile: Profile,
@@ -163,9 +163,9 @@ impl Store {
         Ok(Store { coverage, ..Store::new(profile) })
     }
 
-    /// The seed to run in place of `seed`. One in four stays, so that the store continues to learn. The others become
-    /// variations: two for a decision and one for a fault, each drawn in inverse proportion to its runs. With
-    /// `defects`, all three are for the decisions at which these are switched on.
+    /// The seed to run in place of `seed`. One in four is kept, so that the store continues to learn. The others become
+    /// variations, two for a decision and one for a fault. A point is drawn in inverse proportion to its runs. With
+    /// `defects`, all three go to the decisions of those defects.
     pub fn steer(&self, seed: u64, defects: Defects) -> u64 {
         let draw = |stream, below: u64| xxh3_64_with_seed(&seed.to_le_bytes(), stream).checked_rem(below);
         let wants_decision = match seed % 4 {

@@ -1,4 +1,4 @@
-//! What a machine was doing when a fault hit it: its roles, and the phase of the protocol in each.
+//! Finds the situation of a machine when a fault hit it: its roles, and the protocol phase in each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -61,7 +61,7 @@ pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
             cluster.note(event);
             continue;
         };
-        // Bit rot names a file behind the machine.
+        // The target of bit rot has the form `machine:file`.
         let is_target = |machine: &str| targets.iter().any(|target| target.split(':').next() == Some(machine));
         for machine in cluster.began.keys().filter(|machine| targets.is_empty() || is_target(machine)) {
             hit.extend(cluster.situations(*machine, event.at).map(|situation| (*index, situation)));
@@ -73,12 +73,12 @@ pub fn of(trace: &[TraceEvent]) -> BTreeSet<(usize, Situation)> {
 
 #[derive(Default)]
 struct Cluster<'a> {
-    /// By machine, when each phase last began.
+    /// The last start of each phase, by machine.
     began: BTreeMap<Name, BTreeMap<Situation, Time>>,
     /// Leader, ISR and replicas, as the controller knows them.
     partitions: BTreeMap<TopicPartition, (BrokerId, &'a [BrokerId], &'a [BrokerId])>,
     stopped: BTreeSet<Name>,
-    /// When a member last joined a group.
+    /// The last time a member joined a group.
     joined_at: Option<Time>,
 }
 

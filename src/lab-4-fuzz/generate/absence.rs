@@ -1,49 +1,48 @@
-//! A group that nobody is in for a while, and whose members then come back, while a clock jumps. The fate of its
-//! offsets depends on whether the coordinator looks at them before, while or after the group gathers (KIP-211,
-//! KAFKA-13636). Some runs go through that in addition to their faults; without it offsets are never old enough, for the
-//! shortest that `offsets.retention.minutes` may be is longer than a run.
+//! Empties a group for a while and brings its members back, while a clock jumps. The group's offsets expire or not
+//! depending on whether the coordinator checks them before, during or after the rebalance (KIP-211, KAFKA-13636).
+//! Without the jump offsets never expire, because the smallest `offsets.retention.minutes` is longer than a run.
 
 use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, GroupProtocol};
 use faultline_scenario::{
-    Action, ClockAction, Cluster, Ending, EndingKind, Fault, Leeway, Membership, Target, When, Workload,
+    Action, ClockAction, Cluster, Ending, EndingKind, Fault, Leeway, Membership, Target, Workload,
 };
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::Shape;
+use super::{Shape, at_time};
 
-/// Of 100 scenarios with groups.
+/// The percentage of scenarios with groups that have an absence.
 const WEIGHT: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub(super) struct Absence {
     group: String,
     kind: EndingKind,
-    /// The first member ends so long after the workloads started, and the others within so long of it.
+    /// The first member stops at `at`, and the others within `spread` of it.
     at: Duration,
     spread: Duration,
-    /// The first comes back so long after the last has left the group.
+    /// The time from the last member leaving the group to the first one returning.
     away: Duration,
     target: Target,
-    moment: Moment,
-    /// How far ahead a clock jumps: beyond the shortest retention.
+    jump_time: JumpTime,
+    /// The size of the clock's jump, which exceeds the shortest retention.
     ahead: Duration,
     delay: Duration,
     check: Duration,
 }
 
-/// When the clock jumps.
+/// The time of the clock's jump.
 #[derive(Clone, Copy, Debug)]
-enum Moment {
-    /// So long before the first member ends.
+enum JumpTime {
+    /// This long before the first member stops.
     Before(Duration),
-    /// So long after the first is back: members gather.
+    /// This long after the first member returns, while the others rejoin.
     After(Duration),
 }
 
-/// Draws nothing where there are no groups.
+/// Makes no random draw if there are no groups.
 pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
     if shape.groups.is_empty() {
         return Just(None).boxed();
@@ -54,48 +53,48 @@ pub(super) fn absence(shape: &Shape) -> BoxedStrategy<Option<Absence>> {
     let times = (at, (0..100_u64).prop_map(Duration::from_millis), (50..2_000_u64).prop_map(move |ms| pace.time(ms)));
     let delay = select(vec![500, 1_000, 3_000_u64]).prop_map(Duration::from_millis);
     let check = select(vec![100, 100, 300_u64]).prop_map(Duration::from_millis);
-    let before = (0..1_500_u64).prop_map(|ms| Moment::Before(Duration::from_millis(ms)));
-    let after = (0..1_000_u64).prop_map(|ms| Moment::After(Duration::from_millis(ms)));
+    let before = (0..1_500_u64).prop_map(|ms| JumpTime::Before(Duration::from_millis(ms)));
+    let after = (0..1_000_u64).prop_map(|ms| JumpTime::After(Duration::from_millis(ms)));
     let ahead = prop_oneof![2 => 60..70_u64, 1 => 70..7_200_u64].prop_map(Duration::from_secs);
     let jump = (prop_oneof![1 => before, 2 => after], ahead, any::<bool>());
     (select(shape.groups.clone()), kind, times, delay, check, jump, 0..100_u32)
-        .prop_map(|(group, kind, (at, spread, away), delay, check, (moment, ahead, is_everywhere), draw)| {
+        .prop_map(|(group, kind, (at, spread, away), delay, check, (jump_time, ahead, is_everywhere), draw)| {
             let target = if is_everywhere { Target::Brokers } else { Target::Coordinator(group.clone()) };
-            let absence = Absence { group, kind, at, spread, away, target, moment, ahead, delay, check };
+            let absence = Absence { group, kind, at, spread, away, target, jump_time, ahead, delay, check };
             (draw < WEIGHT).then_some(absence)
         })
         .boxed()
 }
 
 impl Absence {
-    /// Another one of the same kind, because the timing decides.
+    /// Redraws the time of the jump, because the outcome depends on it.
     pub fn varied(&self) -> BoxedStrategy<Option<Absence>> {
         let absence = self.clone();
         let (before, after) = (0..1_500_u64, 0..1_000_u64);
         (before, after, any::<bool>())
             .prop_map(move |(before, after, is_before)| {
                 let ms = Duration::from_millis;
-                let moment = if is_before { Moment::Before(ms(before)) } else { Moment::After(ms(after)) };
-                Some(Absence { moment, ..absence.clone() })
+                let jump_time = if is_before { JumpTime::Before(ms(before)) } else { JumpTime::After(ms(after)) };
+                Some(Absence { jump_time, ..absence.clone() })
             })
             .boxed()
     }
 
-    /// Before anything is allowed for the way.
+    /// Shortens the retention of offsets. Call this before the timeouts are adjusted for latency.
     pub fn configure(&self, cluster: &mut Cluster) {
         let groups = &mut cluster.config.groups;
         groups.offsets_retention_minutes = 1;
         groups.offsets_retention_check_interval = self.check;
     }
 
-    /// The members of the group end and come back, and the clock jumps, if that is before the `end` of the run. Sessions
-    /// are as long as they will be.
-    pub fn happen(&self, cluster: &mut Cluster, workloads: &mut [Workload], end: Duration) -> Option<Fault> {
+    /// Makes the members stop and return, and returns the clock's jump if it is before the `end` of the run. The
+    /// session timeouts must be final.
+    pub fn apply(&self, cluster: &mut Cluster, workloads: &mut [Workload], end: Duration) -> Option<Fault> {
         let groups = &mut cluster.config.groups;
         let check = groups.offsets_retention_check_interval;
         groups.initial_rebalance_delay = self.delay.max(check + Duration::from_millis(100));
         let mut members: Vec<_> = workloads.iter_mut().filter_map(|workload| self.member(workload)).collect();
-        // Who crashes, or is static (KIP-345), is in the group until its session is over.
+        // A member that crashes or is static (KIP-345) stays in the group until its session expires.
         let session = |config: &ConsumerConfig| match config.group_protocol {
             GroupProtocol::Classic => config.session_timeout,
             GroupProtocol::Consumer => groups.consumer_session_timeout,
@@ -111,18 +110,18 @@ impl Absence {
             let back_after = Some(back - at + self.delay * number / (2 * count));
             membership.ending = Some(Ending { kind: self.kind, at, back_after, leeway: Leeway::default() });
         }
-        let at = match self.moment {
-            Moment::Before(before) => self.at.saturating_sub(before),
-            Moment::After(after) => back + after,
+        let at = match self.jump_time {
+            JumpTime::Before(before) => self.at.saturating_sub(before),
+            JumpTime::After(after) => back + after,
         };
         let by_ns = i64::try_from(self.ahead.as_nanos()).expect("some hours");
-        let start = (When::At(at), Duration::ZERO);
+        let start = at_time(at);
         let fault =
             Fault::generated(start, Action::Clock(ClockAction::Step { by_ns }), Some(self.target.clone()), None);
         (at < end).then_some(fault)
     }
 
-    /// One of the group, with when it starts.
+    /// The start time, configuration and membership of a workload, if it belongs to this group.
     fn member<'a>(
         &self,
         workload: &'a mut Workload,

@@ -1,23 +1,22 @@
-//! Brokers that return under other addresses, in some scenarios. They are drawn after everything else, so that a seed keeps
-//! the rest of its scenario.
+//! Changes the addresses of brokers in some scenarios. This is drawn last, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
 use faultline_config::MetadataRecovery;
-use faultline_scenario::{Action, Cluster, Fault, ProcessAction, Target, When, Workload};
+use faultline_scenario::{Action, Cluster, Fault, ProcessAction, Target, Workload};
 use proptest::prelude::*;
 
-use super::Pace;
 use super::cluster::slowest_link;
+use super::{Pace, at_time};
 
-/// Of 100 scenarios.
+/// The percentage of scenarios in which addresses change.
 const WEIGHT: u32 = 8;
 
 #[derive(Clone, Debug)]
 pub(super) struct Addresses {
     target: Target,
     at: Duration,
-    /// Until the old ones lead to the brokers again.
+    /// The time until the old addresses work again.
     lasts: Option<Duration>,
     recovery: MetadataRecovery,
     rebootstrap_trigger: Duration,
@@ -28,7 +27,7 @@ pub(super) fn addresses(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Addres
     let target = prop_oneof![2 => Just(Target::Brokers), 1 => (1..=brokers).prop_map(Target::Broker)];
     let lasts = prop_oneof![1 => Just(None), 1 => (500..15_000_u64).prop_map(Some)];
     let recovery = prop_oneof![3 => Just(MetadataRecovery::Rebootstrap), 1 => Just(MetadataRecovery::None)];
-    // With Kafka's minutes nothing would happen before everything is healed.
+    // With Kafka's defaults of minutes, nothing would happen before the faults are healed.
     let waits = (500..8_000_u64, 200..2_000_u64);
     let drawn = (0..100_u32, target, 1_000..20_000_u64, lasts, recovery, waits);
     drawn
@@ -66,6 +65,6 @@ impl Addresses {
             }
         }
         let action = Action::Process(ProcessAction::ChangeAddress);
-        Fault::generated((When::At(self.at), Duration::ZERO), action, Some(self.target), self.lasts)
+        Fault::generated(at_time(self.at), action, Some(self.target), self.lasts)
     }
 }

@@ -1,4 +1,5 @@
-//! What faults are aimed at: mostly roles, and in scenarios with a focus mostly one broker.
+//! Draws the targets and parameters of faults. Targets are mostly roles, or mostly one broker if the scenario has a
+//! focus.
 
 use std::time::Duration;
 
@@ -9,16 +10,16 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::disks::{self, DiskAims};
-use super::{Pace, Shape, groups};
+use super::{Pace, Shape, groups, request_of};
 
-/// Everything that a fault may be aimed at; its kind picks what it needs.
+/// Targets and parameters for every kind of fault. Each kind uses the fields that it needs.
 #[derive(Clone, Debug)]
 pub(super) struct Aim {
     pub partition: String,
     pub replicas: i16,
-    /// How many partitions the topic is to have instead.
+    /// The topic's new partition count.
     pub grown: i32,
-    /// The brokers to which it moves.
+    /// The partition's new replicas in a reassignment.
     pub destination: Vec<u32>,
     /// Brokers or the controller.
     pub server: Target,
@@ -35,11 +36,11 @@ pub(super) struct Aim {
     pub bandwidth: u64,
     pub survivors: Survivors,
     pub disks: DiskAims,
-    /// How far a clock moves.
+    /// The size of a clock step.
     pub shift_ns: i64,
-    /// Aim at the machines of the fault before.
+    /// The fault targets the machines of the previous fault.
     pub again: bool,
-    /// Strike while what the fault before holds back is on its way, after this share of the time (per cent).
+    /// The fault starts this far (in per cent) into the window that the previous fault opened.
     pub within: Option<u32>,
 }
 
@@ -47,16 +48,17 @@ pub(super) fn aim(shape: &Shape, clients: &[String]) -> BoxedStrategy<Aim> {
     let brokers_in_all = shape.brokers;
     let (shape, clients) = (shape.clone(), clients.to_vec());
     let aimed = select(shape.partitions()).prop_flat_map(move |partition| {
-        let spot = Spot { partition: partition.clone(), replicas: shape.replicas(&partition), shape: &shape };
+        let roles = Roles { partition: partition.clone(), replicas: shape.replicas(&partition), shape: &shape };
         let client = select(clients.clone()).prop_map(Target::Client).boxed();
         let clients = if shape.groups.is_empty() { 1 } else { 5 };
-        let anyone = prop_oneof![10 - clients => spot.server(), clients => client.clone()];
+        let anyone = prop_oneof![10 - clients => roles.server(), clients => client.clone()];
         let pace = shape.pace;
         let by = prop_oneof![3 => 5..500_u64, 3 => 500..5_000_u64, 1 => 5_000..15_000_u64];
         let by = by.prop_map(move |by| pace.time(by));
-        let targets = (spot.server(), spot.brokers(), anyone, spot.groups(&client), any::<bool>(), spot.links(), by);
+        let targets =
+            (roles.server(), roles.brokers(), anyone, roles.groups(&client), any::<bool>(), roles.links(), by);
         let details = (
-            spot.messages(),
+            roles.messages(),
             cycle(pace),
             (1..=60_u32).prop_map(|percent| Ppm(percent * 10_000)),
             1_000..100_000_u64,
@@ -66,7 +68,7 @@ pub(super) fn aim(shape: &Shape, clients: &[String]) -> BoxedStrategy<Aim> {
         );
         let within = prop_oneof![1 => Just(None), 1 => (0..=110_u32).prop_map(Some)];
         let partitions = shape.topic(&partition).map_or(1, |topic| topic.partitions);
-        (Just((partition, spot.replicas, partitions)), targets, details, (prop::bool::weighted(0.15), within))
+        (Just((partition, roles.replicas, partitions)), targets, details, (prop::bool::weighted(0.15), within))
     });
     aimed
         .prop_map(move |((partition, replicas, partitions), targets, details, (again, within))| {
@@ -99,19 +101,19 @@ pub(super) fn aim(shape: &Shape, clients: &[String]) -> BoxedStrategy<Aim> {
         .boxed()
 }
 
-/// A partition of a shape, and who is about it.
-struct Spot<'a> {
+/// A partition of a shape, from which targets are derived by role.
+struct Roles<'a> {
     partition: String,
     replicas: i16,
     shape: &'a Shape,
 }
 
-impl Spot<'_> {
+impl Roles<'_> {
     fn leader(&self) -> Target {
         Target::Leader(self.partition.clone())
     }
 
-    /// A partition with one replica has no follower: its leader.
+    /// A follower, or the leader if the partition has only one replica.
     fn follower(&self) -> BoxedStrategy<Target> {
         if self.replicas < 2 {
             return Just(self.leader()).boxed();
@@ -122,12 +124,12 @@ impl Spot<'_> {
         prop_oneof![1 => all, 3 => one].boxed()
     }
 
-    /// The same, or the controller.
+    /// A follower, or the controller if the partition has only one replica.
     fn other_side(&self) -> BoxedStrategy<Target> {
         if self.replicas < 2 { Just(Target::Controller).boxed() } else { self.follower() }
     }
 
-    /// The broker of the focus seven times in ten.
+    /// Draws the focus broker seven times in ten.
     fn focused(&self, otherwise: BoxedStrategy<Target>) -> BoxedStrategy<Target> {
         match self.shape.focus {
             Some(broker) => prop_oneof![7 => Just(Target::Broker(broker)), 3 => otherwise].boxed(),
@@ -222,7 +224,7 @@ impl Spot<'_> {
         (ends, any::<bool>()).prop_map(|((from, to), both_ways)| Links { from, to, both_ways }).boxed()
     }
 
-    /// What is said between brokers, the controller and clients about replication.
+    /// Draws messages between brokers, the controller and clients.
     fn messages(&self) -> BoxedStrategy<Messages> {
         let mut keys = vec![
             ApiKey::Fetch,
@@ -239,26 +241,25 @@ impl Spot<'_> {
             keys.extend(groups::REQUESTS);
         }
         let direction = prop_oneof![3 => Just(Direction::Request), 2 => Just(Direction::Response)];
-        // One that is late is overtaken by the next.
+        // Delaying only one message lets the next overtake it.
         let count = prop_oneof![3 => Just(Some(1)), 2 => (2..=3_u32).prop_map(Some), 2 => Just(None)];
         let someone = self.focused(prop_oneof![3 => Just(self.leader()), 3 => self.follower()].boxed());
         let someone = prop_oneof![1 => Just(None), 2 => someone.prop_map(Some)];
         let drawn = (select(keys), direction, count, someone);
         drawn
             .prop_map(|(key, direction, count, someone)| {
-                // Any sender.
+                // The drawn machine is the one that sends the request.
                 let (from, to) = match direction {
                     Direction::Request => (someone, None),
                     Direction::Response => (None, someone),
                 };
-                Messages { request: (format!("{key:?}"), key as i16), direction, from, to, count }
+                Messages { request: request_of(key), direction, from, to, count }
             })
             .boxed()
     }
 }
 
-/// What a power loss leaves of what was not synced: mostly nothing, else torn, in order or not, or the names of files and
-/// not what is in them.
+/// Draws what survives a power loss: often nothing, otherwise torn writes, or directory entries without their data.
 pub(super) fn survivors() -> BoxedStrategy<Survivors> {
     let some =
         || select(vec![Survival::Nothing, Survival::Everything, Survival::Prefix, Survival::Subset, Survival::Subset]);

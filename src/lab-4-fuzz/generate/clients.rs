@@ -1,25 +1,25 @@
-//! Clients in situations that independent faults rarely bring about. They are drawn with the operations, so a seed keeps
-//! the rest of its scenario.
+//! Puts clients into situations that independent faults rarely cause. These are drawn with the operations, so a seed
+//! keeps the rest of its scenario.
 
 use std::time::Duration;
 
 use faultline_config::{GroupProtocol, ReplicaSelector};
 use faultline_scenario::{
     Action, ClockAction, Ending, EndingKind, Fault, Leeway, Messages, NetworkAction, ProcessAction, Target, Variant,
-    When, Workload,
+    Workload,
 };
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 
-use super::Pace;
+use super::{Pace, at_time, request_of};
 
 /// More than Kafka's default retention.
 const TEN_DAYS_NS: i64 = 10 * 86_400 * 1_000_000_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Clients {
-    /// Transactional producers poll after every so many records.
+    /// Transactional producers poll once per this many records.
     polls: Option<usize>,
     restarts_in_rebalance: bool,
     falls_behind_replica: bool,
@@ -44,7 +44,7 @@ pub(super) fn clients() -> BoxedStrategy<Clients> {
 }
 
 impl Clients {
-    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+    pub fn apply(self, variant: &mut Variant, pace: Pace) {
         for workload in &mut variant.workloads {
             if let Workload::Produce { load, config, .. } = workload
                 && !config.transactional_id.is_empty()
@@ -78,13 +78,13 @@ impl Clients {
         let back_after = Some(Duration::from_millis(10));
         membership.ending =
             Some(Ending { kind: EndingKind::Crash, at: start + after, back_after, leeway: Leeway::default() });
-        let request = ("SyncGroup".to_owned(), ApiKey::SyncGroup as i16);
+        let request = request_of(ApiKey::SyncGroup);
         let messages = Messages { request, direction: Direction::Request, from: None, to: None, count: None };
         let delay = Action::Network(NetworkAction::DelayMessage { messages, by: timeout * 9 / 10 });
-        variant.faults.push(Fault::generated((When::At(start), Duration::ZERO), delay, None, Some(after)));
+        variant.faults.push(Fault::generated(at_time(start), delay, None, Some(after)));
     }
 
-    /// A consumer pauses, and a wrong clock makes the replica in its rack delete what it has not read (KIP-392).
+    /// A consumer pauses, and a wrong clock makes the replica in its rack delete records it has not read (KIP-392).
     fn fall_behind_replica(&self, variant: &mut Variant, pace: Pace) {
         let is_reader = |workload: &&mut Workload| matches!(workload, Workload::Consume { membership: None, .. });
         let Some(Workload::Consume { name, start, config, .. }) = variant.workloads.iter_mut().find(is_reader) else {
@@ -105,12 +105,7 @@ impl Clients {
             variant.cluster.config.set(key, "300").expect("a legal value");
         }
         let fault = |at, action, target, lasts| {
-            Fault::generated(
-                (When::At(start + pace.time(self.after + at)), Duration::ZERO),
-                action,
-                Some(target),
-                Some(pace.time(lasts)),
-            )
+            Fault::generated(at_time(start + pace.time(self.after + at)), action, Some(target), Some(pace.time(lasts)))
         };
         variant.faults.extend([
             fault(0, Action::Process(ProcessAction::Pause), client, 3_000),

@@ -1,8 +1,8 @@
-//! Brokers, their configuration, topics.
+//! Draws brokers, their configuration and topics.
 //!
-//! Timeouts are shorter than Kafka's defaults, so that within a run sessions end, replicas leave the ISR and come back;
-//! now and then they are the defaults. Where little comes in one fetch, and after a long way, a replica takes a while to
-//! catch up. Most rules are about that period.
+//! Timeouts are usually shorter than Kafka's defaults, so that sessions expire and replicas leave and rejoin the ISR
+//! within one run. Small fetches and high latency make replicas slow to catch up, and most invariants concern that
+//! period.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,16 +21,20 @@ use super::{Pace, Profile, Shape, groups};
 /// A configuration key with a value, or neither.
 pub(super) type Choice = Option<(&'static str, String)>;
 
-/// One of `values` for `key` in `weight` of 100 scenarios, Kafka's default in the others.
+pub(super) fn set(key: &'static str, value: &str) -> Choice {
+    Some((key, value.to_owned()))
+}
+
+/// Draws one of `values` for `key` in `weight` per cent of scenarios, and keeps Kafka's default otherwise.
 pub(super) fn sometimes(weight: u32, key: &'static str, values: &'static [&'static str]) -> BoxedStrategy<Choice> {
-    let set = select(values).prop_map(move |value| Some((key, value.to_owned())));
-    prop_oneof![100 - weight => Just(None), weight => set].boxed()
+    let chosen = select(values).prop_map(move |value| set(key, value));
+    prop_oneof![100 - weight => Just(None), weight => chosen].boxed()
 }
 
 pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
     let shape = shape.clone();
-    let ways = (latency(), far_links(&shape));
-    let parts = (timeouts(shape.pace), replication(&shape), retention(&shape), ways, clocks(&shape));
+    let latencies = (latency(), far_links(&shape));
+    let parts = (timeouts(shape.pace), replication(&shape), retention(&shape), latencies, clocks(&shape));
     let rack_aware = prop::bool::weighted(0.7);
     let built = (parts, rack_aware, groups::coordinators(&shape)).prop_map(move |(parts, rack_aware, coordinators)| {
         let (timeouts, replication, retention, (latency, links), clocks) = parts;
@@ -42,8 +46,8 @@ pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
         // `KafkaConfig.validateValues`
         let bound = config.replica_lag_time_max.min(config.replica_socket_timeout);
         config.replica_fetch_wait_max = config.replica_fetch_wait_max.min(bound);
-        let ways = links.iter().filter_map(|link| link.latency).chain([latency]);
-        allow_for_the_way(&mut config, ways.map(slowest).max().unwrap_or_default());
+        let latencies = links.iter().filter_map(|link| link.latency).chain([latency]);
+        allow_for_latency(&mut config, latencies.map(slowest).max().unwrap_or_default());
         let link = LinkModel { latency, ..LinkModel::default() };
         let log_dirs = match shape.log_dirs {
             1 => vec!["data".to_owned()],
@@ -68,9 +72,9 @@ pub(super) fn cluster(shape: &Shape) -> BoxedStrategy<Cluster> {
     built.boxed()
 }
 
-/// Where a round trip takes long, a quick cluster would fence healthy brokers and give up every request: sessions last
-/// several round trips, and a request may take two, plus its wait at the receiver.
-fn allow_for_the_way(config: &mut BrokerConfig, slowest: Duration) {
+/// Raises timeouts on slow links, where they would otherwise fence healthy brokers and fail every request. A session
+/// lasts several round trips, and a request may take two plus its wait at the receiver.
+fn allow_for_latency(config: &mut BrokerConfig, slowest: Duration) {
     config.broker_session_timeout =
         config.broker_session_timeout.max(config.broker_heartbeat_interval * 2 + slowest * 8);
     let request = slowest * 4;
@@ -87,14 +91,14 @@ fn slowest(latency: Latency) -> Duration {
     }
 }
 
-/// How long a message takes on the slowest link of a cluster.
+/// The latency of a cluster's slowest link.
 pub(super) fn slowest_link(cluster: &Cluster) -> Duration {
     let latencies = cluster.links.iter().filter_map(|link| link.latency).chain([cluster.link.latency]);
     latencies.map(slowest).max().unwrap_or_default()
 }
 
-/// One broker that is further away than the others, in some scenarios: from all of them, from one, or from the
-/// controller. It is always a bit behind, and who leads meanwhile has what it lacks.
+/// In some scenarios, moves one broker far from all others, from one of them, or from the controller. It then always
+/// lags a little behind the leader.
 fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
     let weight = match shape.profile {
         Profile::Replication => 30,
@@ -131,7 +135,7 @@ fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
     prop_oneof![100 - weight => Just(Vec::new()), weight => far].boxed()
 }
 
-/// Two or three racks that take turns.
+/// Assigns brokers to two or three racks, round-robin.
 pub(super) fn racks(brokers: u32) -> BoxedStrategy<Vec<String>> {
     let spread = move |racks: usize| ["a", "b", "c"].iter().cycle().take(racks).copied().collect::<Vec<_>>();
     let named = (2..=3_usize).prop_map(move |racks| {
@@ -155,9 +159,9 @@ fn clocks(shape: &Shape) -> BoxedStrategy<Vec<ClockSetting>> {
     }
 }
 
-/// The times that a cluster of some pace chooses from.
+/// The timeout values from which a cluster of one pace chooses.
 struct Timeouts {
-    /// Session and heartbeat: one must come several times in a session, or sessions end by themselves.
+    /// Session timeout and heartbeat interval. A session must span several heartbeats, or it expires without a fault.
     sessions: &'static [(&'static str, &'static str)],
     lags: &'static [&'static str],
     fetch_waits: &'static [&'static str],
@@ -203,7 +207,6 @@ fn timeouts(pace: Pace) -> BoxedStrategy<Vec<Choice>> {
     let parts = (select(times.sessions), select(times.lags), fetch_wait, backoff, sockets, controllers);
     parts
         .prop_map(|((session, heartbeat), lag, fetch_wait, backoff, socket, controller)| {
-            let set = |key, value: &str| Some((key, value.to_owned()));
             vec![
                 set("broker.session.timeout.ms", session),
                 set("broker.heartbeat.interval.ms", heartbeat),
@@ -223,7 +226,7 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         Profile::Storage => (40, 60),
         Profile::Transactions | Profile::All => (30, 30),
     };
-    // One setting for all topics: some replica of every topic must exist.
+    // All topics share this setting, so it must not exceed the smallest replication factor.
     let min_insync = i32::from(shape.topics.iter().map(|topic| topic.replication_factor).min().unwrap_or(1));
     let min_insync = (1..=min_insync).prop_map(|n| Some(("min.insync.replicas", n.to_string())));
     let min_insync = prop_oneof![1 => Just(None), 4 => min_insync];
@@ -233,16 +236,16 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     let segment = sometimes(segment, "segment.bytes", &["400", "1000", "4000", "20000"]);
     let checkpoints = sometimes(40, "replica.high.watermark.checkpoint.interval.ms", &["200", "1000", "30000"]);
     let recovery_point = sometimes(30, "log.flush.offset.checkpoint.interval.ms", &["500", "2000", "10000"]);
-    // Leadership that goes back and forth while all are alive.
+    // Frequent checks move leadership between live brokers.
     let rebalance = sometimes(35, "leader.imbalance.check.interval.seconds", &["1", "1", "2", "5", "10"]);
     let fetch_bytes = sometimes(40, "replica.fetch.max.bytes", &["100", "200", "1000", "10000"]);
     let parts = (min_insync, unclean, flush, segment, checkpoints, recovery_point, rebalance, fetch_bytes);
     parts.prop_map(|(a, b, c, d, e, f, g, h)| vec![a, b, c, d, e, f, g, h]).boxed()
 }
 
-/// What removes records on purpose, and how often it looks.
+/// Draws the settings of retention and compaction.
 fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
-    // Rot and wrong clocks are what retention may be misled by.
+    // Bit rot and wrong clocks can mislead retention.
     let is_misled = shape.episode == Some(Episode::Rot)
         || [Kind::BitRot, Kind::MoveClock].iter().any(|kind| shape.kinds.contains(kind));
     let weight = match shape.profile {
@@ -251,7 +254,6 @@ fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         Profile::Storage => 45,
         Profile::Transactions | Profile::All => 15,
     };
-    let set = |key, value: &str| Some((key, value.to_owned()));
     let compaction = if shape.compacts {
         let ratio = select(&["0", "0.1", "0.5"][..]);
         let retention = select(&["0", "1000", "86400000"][..]);

@@ -3,19 +3,19 @@
 
 use std::time::Duration;
 
-use faultline_scenario::{Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target, When};
+use faultline_scenario::{Action, CONTROLLERS, Cluster, Fault, NetworkAction, ProcessAction, Target};
 use faultline_world::sim::Survivors;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::Pace;
 use super::cluster::slowest_link;
+use super::{Pace, at_time};
 
 const COUNT: u32 = 3;
-/// Of 100 scenarios.
+/// The percentage of scenarios with three controllers.
 const WEIGHT: u32 = 20;
 
-/// What happens to the controllers.
+/// The faults of the controllers.
 #[derive(Clone, Debug)]
 pub(super) struct Controllers {
     faults: Vec<Fault>,
@@ -31,7 +31,7 @@ pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
         Action::Network(NetworkAction::Isolate),
         Action::Process(ProcessAction::ControlledShutdown),
     ]);
-    // The active one first: everything depends on it.
+    // The active controller is the likeliest target, because everything depends on it.
     let target = prop_oneof![
         4 => Just(Target::Controller),
         3 => (1..=COUNT).prop_map(Target::ControllerNode),
@@ -46,25 +46,25 @@ pub(super) fn controllers(pace: Pace) -> BoxedStrategy<Option<Controllers>> {
             (action, Some(target))
         };
         let duration = Some(pace.time(lasts));
-        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, duration)
+        Fault::generated(at_time(pace.time(at)), action, target, duration)
     });
     let faults = prop::collection::vec(fault, 1..=4);
     (0..100_u32, faults).prop_map(|(draw, faults)| (draw < WEIGHT).then_some(Controllers { faults })).boxed()
 }
 
 impl Controllers {
-    /// Makes room for them in the cluster, and returns what happens to them.
+    /// Adds the controllers to the cluster and returns their faults.
     pub fn join(self, cluster: &mut Cluster, pace: Pace) -> Vec<Fault> {
         cluster.controllers = COUNT;
         if pace == Pace::Swift {
-            // A vote and a fetch each take a way there and back, and a fetch waits for up to half a second in between.
+            // A vote and a fetch each take a round trip, and a fetch also waits for up to half a second.
             let slowest = slowest_link(cluster);
             let (election, fetch) = (pace.time(300) + slowest * 4, Duration::from_millis(700) + slowest * 8);
             let quorum = &mut cluster.config.quorum;
             (quorum.election_timeout, quorum.fetch_timeout) = (election, fetch);
             (quorum.election_backoff_max, quorum.request_timeout) = (election, fetch);
         }
-        // One of three is not always the same machine.
+        // The active controller changes, so a link setting must name all of them.
         for links in cluster.links.iter_mut().map(|setting| &mut setting.links) {
             for end in [&mut links.from, &mut links.to] {
                 if *end == Target::Controller {

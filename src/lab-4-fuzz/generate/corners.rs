@@ -9,7 +9,7 @@ use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::Pace;
+use super::{Pace, at_time, request_of};
 
 #[derive(Clone, Debug)]
 pub(super) struct Corners {
@@ -18,9 +18,9 @@ pub(super) struct Corners {
     overrides: Option<(i16, bool, u32)>,
     /// `producer.id.block.size`
     id_block: Option<i32>,
-    /// From when on, and for how long, in milliseconds of a brisk cluster.
-    unheard_change: Option<(u64, u64)>,
-    /// In how many seconds a throttled replica can copy all records of the run.
+    /// The start and duration of a hidden ISR change, in milliseconds of a brisk cluster.
+    hidden_isr_change: Option<(u64, u64)>,
+    /// The seconds that a throttled replica needs to copy all records of the run.
     throttle: Option<u64>,
 }
 
@@ -31,13 +31,17 @@ pub(super) fn corners() -> BoxedStrategy<Corners> {
         prop::option::weighted(0.05, (0..10_000_u64, 500..8_000_u64)),
         prop::option::weighted(0.04, 5..40_u64),
     );
-    let corners =
-        |(overrides, id_block, unheard_change, throttle)| Corners { overrides, id_block, unheard_change, throttle };
+    let corners = |(overrides, id_block, hidden_isr_change, throttle)| Corners {
+        overrides,
+        id_block,
+        hidden_isr_change,
+        throttle,
+    };
     drawn.prop_map(corners).boxed()
 }
 
 impl Corners {
-    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+    pub fn apply(self, variant: &mut Variant, pace: Pace) {
         if let Some((min_isr, is_unclean, flush_messages)) = self.overrides {
             let topic = &mut variant.topics[0];
             let overrides = [
@@ -50,7 +54,7 @@ impl Corners {
         if let Some(size) = self.id_block {
             variant.cluster.config.producer_id_block_size = size;
         }
-        if let Some((at, lasts)) = self.unheard_change {
+        if let Some((at, lasts)) = self.hidden_isr_change {
             hide_isr_change(variant, pace.time(at), pace.time(lasts));
         }
         if let Some(seconds) = self.throttle {
@@ -62,14 +66,14 @@ impl Corners {
 /// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes late.
 fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
     let responses = |key: ApiKey, count| Messages {
-        request: (format!("{key:?}"), key as i16),
+        request: request_of(key),
         direction: Direction::Response,
         from: Some(Target::Controllers),
         to: Some(Target::Brokers),
         count,
     };
     let drop = NetworkAction::DropMessage { messages: responses(ApiKey::AlterPartition, Some(1)) };
-    variant.faults.push(Fault::generated((When::At(at), Duration::ZERO), Action::Network(drop), None, None));
+    variant.faults.push(Fault::generated(at_time(at), Action::Network(drop), None, None));
     let when_dropped = When::Condition(Condition::Fault { index: variant.faults.len(), ended: false });
     let delay = Action::Network(NetworkAction::DelayMessage { messages: responses(ApiKey::Fetch, None), by: lasts });
     variant.faults.push(Fault::generated((when_dropped, Duration::ZERO), delay, None, Some(lasts)));

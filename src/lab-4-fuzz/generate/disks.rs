@@ -1,4 +1,4 @@
-//! What may be wrong with disks, and with which of their files.
+//! Draws disk faults and the files that they affect.
 
 use faultline_scenario::disk::{BatchChoice, BatchField, BitRot, DiskAction, RotPlace, SegmentChoice};
 use faultline_world::sim::{DiskFault, DiskScope};
@@ -8,16 +8,16 @@ use proptest::sample::select;
 
 use super::Shape;
 
-/// One of each kind of disk fault; a fault's kind picks.
+/// One disk fault of each class. The kind of the scheduled fault selects one.
 #[derive(Clone, Debug)]
 pub(super) struct DiskAims {
     pub slow: DiskFault,
-    /// Fails, and says so.
+    /// A fault that returns errors.
     pub failing: DiskFault,
-    /// Says that it has done what it has not.
+    /// A fault that reports success but loses data.
     pub lying: DiskFault,
     pub rot: (DiskAction, DiskScope),
-    /// For what is not rot.
+    /// The scope of all faults except rot.
     pub scope: DiskScope,
 }
 
@@ -79,8 +79,8 @@ fn files(pattern: &str) -> DiskScope {
     DiskScope { log_dir: None, files: Some(Pattern::new(pattern).expect("patterns are written here")) }
 }
 
-/// Rot that a CRC covers, or that makes a batch or an index unreadable. The fields in front of a batch's CRC are
-/// believed by everyone: no guard could tell what follows from it.
+/// Draws rot that a CRC covers, or that makes a batch or an index unreadable. The fields before a batch's CRC are left
+/// alone, because Kafka trusts them and no check could predict the consequences.
 fn rot(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     let log = files(&format!("{partition}/*.log"));
     let segment = select(vec![None, Some(SegmentChoice::Active), Some(SegmentChoice::Sealed)]);
@@ -93,8 +93,8 @@ fn rot(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     prop_oneof![of_log, rot_of_index(partition)].boxed()
 }
 
-/// In the last entry of time indexes: mostly in those bits of its timestamp that are not the same for decades or within
-/// milliseconds, else anywhere, its offset included.
+/// Draws rot in the last entry of a time index. It mostly hits the timestamp's middle bytes, which change it by more
+/// than milliseconds and less than decades.
 pub(super) fn rot_of_index(partition: &str) -> BoxedStrategy<(DiskAction, DiskScope)> {
     let time_index = files(&format!("{partition}/*.timeindex"));
     let byte = prop_oneof![3 => -10..-6_i64, 1 => -12..0_i64];

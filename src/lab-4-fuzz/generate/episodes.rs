@@ -1,11 +1,11 @@
-//! Episodes: faults that only together come to what a rule is about, each at the moment that the one before has made.
+//! Episodes are sequences of faults in which each one is timed and aimed by the one before.
 //!
-//! Faults drawn one by one seldom fall into the order that failures of replication and storage are made of, since each
-//! of them must hit a machine and a moment that depend on the others. What the published ones have in common is not
-//! their schedule but a few such orders: a broker is struck again while it comes back and word of it is still on its way
-//! (KIP-903, KAFKA-15221), leadership leaves a broker that lives and returns to it (KIP-101, KIP-320), who took over is
-//! struck while the former leader is away (KIP-279, KAFKA-16541), a broker is stopped in good order and its disk is not
-//! the same when it starts (KAFKA-10207, KAFKA-10471). Which fault, which request, when and for how long is drawn.
+//! Independent faults rarely fall into the order that a replication or storage failure needs. The published failures
+//! share a few patterns, and an episode draws the faults, requests and times for one of them:
+//! - A broker fails again while it rejoins and a request about it is in flight (KIP-903, KAFKA-15221).
+//! - Leadership leaves a live broker and returns to it (KIP-101, KIP-320).
+//! - The new leader fails while the old one is away (KIP-279, KAFKA-16541).
+//! - A broker shuts down cleanly, and its disk changes before it restarts (KAFKA-10207, KAFKA-10471).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -19,24 +19,24 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::aim::survivors;
-use super::{Profile, Shape, disks};
+use super::{Profile, Shape, at_time, disks, request_of};
 
-/// What an episode is about.
+/// The pattern of an episode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Episode {
-    /// A broker is struck while it comes back.
+    /// A broker fails again while it rejoins.
     Return,
     /// Leadership leaves a broker and returns to it.
     ThereAndBack,
-    /// Who took over is struck.
+    /// The new leader fails too.
     Succession,
-    /// A broker that is stopped in good order is switched off.
+    /// A broker loses power after a clean shutdown.
     SwitchedOff,
-    /// A time index of a broker that is stopped in good order rots: nothing is recovered when it starts.
+    /// A time index rots after a clean shutdown, so no recovery runs at the next start.
     Rot,
 }
 
-/// In a quarter of the scenarios one that this profile may have.
+/// Draws one of the profile's episodes for a quarter of the scenarios.
 pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option<Episode>> {
     use Episode::{Return, Rot, Succession, SwitchedOff, ThereAndBack};
     let of_profile = match profile {
@@ -46,13 +46,13 @@ pub(super) fn episodes(profile: Profile, compacts: bool) -> BoxedStrategy<Option
             vec![Return, Return, ThereAndBack, Succession, SwitchedOff]
         }
     };
-    // The cleaner would give it a valid CRC.
+    // The cleaner would give corrupted data a valid CRC.
     let may_be = |episode: &Episode| !compacts || *episode != Rot;
     let of_profile: Vec<Episode> = of_profile.into_iter().filter(may_be).collect();
     prop_oneof![3 => Just(None), 1 => select(of_profile).prop_map(Some)].boxed()
 }
 
-/// The faults of an episode. They refer to each other: 1 is the first of them.
+/// The faults of an episode. They refer to each other by their position in it, counting from 1.
 pub(super) fn faults(episode: Episode, shape: &Shape) -> BoxedStrategy<Vec<Fault>> {
     let shape = shape.clone();
     select(shape.partitions())
@@ -83,15 +83,11 @@ pub(super) fn faults(episode: Episode, shape: &Shape) -> BoxedStrategy<Vec<Fault
 
 type Start = (When, Duration);
 
-fn at(time: Duration) -> Start {
-    (When::At(time), Duration::ZERO)
-}
-
 fn on(fault: usize, ended: bool, after: Duration) -> Start {
     (When::Condition(Condition::Fault { index: fault, ended }), after)
 }
 
-/// Where an episode takes place.
+/// The cluster and the partition of an episode.
 #[derive(Clone)]
 struct Stage {
     shape: Shape,
@@ -104,7 +100,7 @@ impl Stage {
         brisk_ms.prop_map(move |ms| pace.time(ms)).boxed()
     }
 
-    /// When it begins: early enough for what follows.
+    /// Draws a start in the first half of the run, which leaves time for the rest.
     fn begin(&self) -> BoxedStrategy<Duration> {
         let latest = self.shape.pace.seconds() * 1_000 / 2;
         (100..latest).prop_map(Duration::from_millis).boxed()
@@ -122,7 +118,7 @@ impl Stage {
         }
     }
 
-    /// A broker that has the controller, but no other broker.
+    /// Cuts a broker off from the other brokers, but not from the controller.
     fn cut_from_brokers(&self, broker: u32) -> Option<Action> {
         let others: Vec<Target> = (1..=self.shape.brokers).filter(|id| *id != broker).map(Target::Broker).collect();
         let is_alone = others.is_empty();
@@ -130,7 +126,7 @@ impl Stage {
         (!is_alone).then_some(Action::Network(NetworkAction::Partition { groups, one_way: false }))
     }
 
-    /// A follower that gets everything late, though not so late that it leaves the ISR for it.
+    /// Usually delays a follower, but not so much that it leaves the ISR.
     fn behind(&self) -> BoxedStrategy<Option<Fault>> {
         let followers = self.shape.replicas(&self.partition) as usize - 1;
         if followers == 0 {
@@ -142,14 +138,14 @@ impl Stage {
             let to = Target::Follower(partition.clone(), Some(nth));
             let links = Links { from: leader.clone(), to, both_ways: false };
             let action = Action::Network(NetworkAction::Delay { links, by, jitter: Duration::ZERO });
-            Some(Fault::generated(at(Duration::from_millis(ms)), action, None, Some(lasts)))
+            Some(Fault::generated(at_time(Duration::from_millis(ms)), action, None, Some(lasts)))
         });
         prop_oneof![1 => Just(None), 3 => late].boxed()
     }
 
-    /// A broker is struck once a request of it, or about it, is on its way, and is there again, perhaps with less than it
-    /// had, when that arrives. It may have been away before, so that the request is what lets it in again; and it may take
-    /// a while to catch up.
+    /// A broker loses power while a request from or about it is delayed, and is back, perhaps with fewer records, when
+    /// the request arrives. It may have been away before, so that the request readmits it. It may also be slow to catch
+    /// up.
     fn comes_back(&self) -> BoxedStrategy<Vec<Fault>> {
         let stage = self.clone();
         let away = (
@@ -173,23 +169,24 @@ impl Stage {
         (self.broker(), self.begin(), away, late, outage, kept_off)
             .prop_map(move |(broker, begin, away, late, outage, kept_off)| {
                 let ((absence, lasts, is_away), (survivors, percent, down)) = (away, outage);
-                let ((key, is_of_it), count, by) = late;
+                let ((key, is_from_broker), count, by) = late;
                 let me = Target::Broker(broker);
                 let mut episode = Vec::new();
-                let mut start = at(begin);
+                let mut start = at_time(begin);
                 if is_away {
                     episode.push(Fault::generated(start, absence, Some(me.clone()), Some(lasts)));
                     start = on(1, true, Duration::ZERO);
                 }
-                let (request, direction) = ((format!("{key:?}"), key as i16), Direction::Request);
-                let messages = Messages { request, direction, from: is_of_it.then(|| me.clone()), to: None, count };
+                let (request, direction) = (request_of(key), Direction::Request);
+                let messages =
+                    Messages { request, direction, from: is_from_broker.then(|| me.clone()), to: None, count };
                 episode.push(Fault::generated(
                     start,
                     Action::Network(NetworkAction::DelayMessage { messages, by }),
                     None,
                     Some(by * 2),
                 ));
-                // That starts with the first message.
+                // The delay counts as started when it catches its first message.
                 let held = on(episode.len(), false, by * percent / 100);
                 episode.push(Fault::generated(
                     held,
@@ -198,15 +195,15 @@ impl Stage {
                     Some(down),
                 ));
                 if let Some((lasts, cut)) = kept_off.zip(stage.cut_from_brokers(broker)) {
-                    let struck = on(episode.len(), false, Duration::ZERO);
-                    episode.push(Fault::generated(struck, cut, None, Some(lasts)));
+                    let trigger = on(episode.len(), false, Duration::ZERO);
+                    episode.push(Fault::generated(trigger, cut, None, Some(lasts)));
                 }
                 episode
             })
             .boxed()
     }
 
-    /// Leadership leaves a broker that stays up, for one that has less, and comes back while a follower is slow.
+    /// Leadership moves from a live broker to one with fewer records, and returns while a follower is slow.
     fn there_and_back(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, partition) = (self.leader(), self.partition.clone());
         let from_controller = Action::Network(NetworkAction::Partition {
@@ -224,11 +221,11 @@ impl Stage {
         (self.behind(), self.begin(), without_it, self.time(1_000..9_000), back, slow)
             .prop_map(move |(behind, begin, (cut, target), lasts, back, slow)| {
                 let mut episode = Vec::from_iter(behind);
-                episode.push(Fault::generated(at(begin), cut, target, Some(lasts)));
+                episode.push(Fault::generated(at_time(begin), cut, target, Some(lasts)));
                 let elect = Action::Admin(AdminAction::ElectPreferred { of: partition.clone() });
                 episode.push(Fault::generated(on(episode.len(), true, back), elect, None, None));
                 if let Some((broker, by, lasts)) = slow {
-                    let request = (format!("{:?}", ApiKey::Fetch), ApiKey::Fetch as i16);
+                    let request = request_of(ApiKey::Fetch);
                     let from = Some(Target::Broker(broker));
                     let messages = Messages { request, direction: Direction::Request, from, to: None, count: None };
                     let elected = on(episode.len(), false, Duration::ZERO);
@@ -244,50 +241,51 @@ impl Stage {
             .boxed()
     }
 
-    /// The leader fails with records that a lagging follower lacks. The next leader, or a replica that is in sync then,
-    /// is struck before it is back.
+    /// The leader fails with records that a lagging follower lacks. The next leader or the ISR loses power before the
+    /// old leader is back.
     fn succession(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, isr) = (self.leader(), Target::Isr(self.partition.clone()));
-        let by_itself = select(vec![Action::Process(ProcessAction::Crash), Action::Network(NetworkAction::Isolate)]);
-        let absence = prop_oneof![3 => by_itself, 1 => survivors().prop_map(|survivors| ProcessAction::PowerLoss(survivors).into())];
+        let without_data_loss =
+            select(vec![Action::Process(ProcessAction::Crash), Action::Network(NetworkAction::Isolate)]);
+        let absence = prop_oneof![3 => without_data_loss, 1 => survivors().prop_map(|survivors| ProcessAction::PowerLoss(survivors).into())];
         let away = (absence, self.time(4_000..18_000));
-        let who = select(vec![leader.clone(), isr]);
-        let outage = (who, prop::bool::weighted(0.6), survivors(), self.time(500..6_000), self.time(20..3_000));
+        let target = select(vec![leader.clone(), isr]);
+        let outage = (target, prop::bool::weighted(0.6), survivors(), self.time(500..6_000), self.time(20..3_000));
         (self.behind(), self.begin(), away, outage)
-            .prop_map(move |(behind, begin, (absence, lasts), (who, is_orderly, survivors, led, down))| {
+            .prop_map(move |(behind, begin, (absence, lasts), (target, is_orderly, survivors, led, down))| {
                 let mut episode = Vec::from_iter(behind);
-                episode.push(Fault::generated(at(begin), absence, Some(leader.clone()), Some(lasts)));
-                let struck = on(episode.len(), false, led);
+                episode.push(Fault::generated(at_time(begin), absence, Some(leader.clone()), Some(lasts)));
+                let trigger = on(episode.len(), false, led);
                 let power_loss = Action::Process(ProcessAction::PowerLoss(survivors));
                 if is_orderly {
                     episode.push(Fault::generated(
-                        struck,
+                        trigger,
                         Action::Process(ProcessAction::ControlledShutdown),
-                        Some(who),
+                        Some(target),
                         None,
                     ));
                     let stopped = episode.len();
                     let switched_off = on(stopped, false, down);
                     episode.push(Fault::generated(switched_off, power_loss, Some(Target::SameAs(stopped)), Some(down)));
                 } else {
-                    episode.push(Fault::generated(struck, power_loss, Some(who), Some(down)));
+                    episode.push(Fault::generated(trigger, power_loss, Some(target), Some(down)));
                 }
                 episode
             })
             .boxed()
     }
 
-    /// A broker is stopped in good order, and its disk is not what it was when it starts again. Later it may lead.
+    /// A broker shuts down cleanly, and its disk changes before it restarts. It may become leader later.
     fn at_rest(&self, meanwhile: BoxedStrategy<(Action, Option<Duration>)>) -> BoxedStrategy<Vec<Fault>> {
         let of = self.partition.clone();
         let back = prop_oneof![1 => Just(None), 3 => self.time(1..5_000).prop_map(Some)];
-        let who = prop_oneof![2 => Just(self.leader()), 1 => self.broker().prop_map(Target::Broker)];
-        (who, self.begin(), self.time(200..4_000), meanwhile, back)
-            .prop_map(move |(who, begin, stopped, (meanwhile, lasts), back)| {
+        let target = prop_oneof![2 => Just(self.leader()), 1 => self.broker().prop_map(Target::Broker)];
+        (target, self.begin(), self.time(200..4_000), meanwhile, back)
+            .prop_map(move |(target, begin, stopped, (meanwhile, lasts), back)| {
                 let mut episode = vec![Fault::generated(
-                    at(begin),
+                    at_time(begin),
                     Action::Process(ProcessAction::ControlledShutdown),
-                    Some(who),
+                    Some(target),
                     Some(stopped),
                 )];
                 episode.push(Fault::generated(on(1, false, stopped / 2), meanwhile, Some(Target::SameAs(1)), lasts));

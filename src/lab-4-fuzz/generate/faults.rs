@@ -1,8 +1,7 @@
-//! Schedules of faults.
+//! Draws schedules of faults.
 //!
-//! A fault refers only to faults before it, so none waits for itself. When it starts is mostly a time, or shortly after
-//! the fault before it: most of the known failures of replication are two or three faults that follow closely upon each
-//! other.
+//! A fault refers only to earlier faults, so none waits for itself. It usually starts at a fixed time or shortly after
+//! the previous fault, because most known replication failures need two or three faults in quick succession.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,9 +19,9 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 
 use super::aim::{Aim, aim};
-use super::{Pace, Profile, Shape, episodes};
+use super::{Pace, Profile, Shape, at_time, episodes, request_of};
 
-/// What a schedule is made of; swarm testing enables some of them.
+/// The kinds of faults. Swarm testing enables a subset for each scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
     Crash,
@@ -84,22 +83,22 @@ impl Kind {
         Kind::PowerLoss,
         Kind::Restart,
         Kind::ControlledShutdown,
-        // Logs that part while a disk loses what it has.
+        // Isolation makes logs diverge while a disk loses data.
         Kind::Isolate,
         Kind::ElectPreferred,
         Kind::CrashLoop,
         Kind::SlowDisk,
         Kind::DeleteRecords,
     ];
-    /// What ends an incarnation, or its connections, in a moment.
-    const STRIKES: [Kind; 6] =
+    /// The faults that end a process or its connections at once.
+    const ABRUPT: [Kind; 6] =
         [Kind::Crash, Kind::PowerLoss, Kind::Restart, Kind::Pause, Kind::Isolate, Kind::CrashLoop];
-    /// What breaks a disk, or time.
-    const WRONG: [Kind; 6] =
+    /// The faults that break a disk or a clock.
+    const BREAKING: [Kind; 6] =
         [Kind::FailingDisk, Kind::LyingDisk, Kind::BitRot, Kind::DropCache, Kind::ReplaceDisk, Kind::MoveClock];
 }
 
-/// How many faults there are and how long they last.
+/// The number and length of a schedule's faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Regime {
     ManyShort,
@@ -107,8 +106,9 @@ pub(super) enum Regime {
     FewLong,
 }
 
-/// Some of the profile's kinds; of those that break disks few, and often none: what they excuse hides what else is
-/// wrong. `compacts`: rot is left out, the cleaner would give it a valid CRC, and so are deletions, which are refused.
+/// Draws a subset of the profile's kinds. It has few or no disk-breaking kinds, because the losses that they allow hide
+/// real bugs. With `compacts` it omits rot, which the cleaner would give a valid CRC, and DeleteRecords, which is
+/// rejected.
 pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>> {
     let (common, broken) = match profile {
         Profile::Replication => (Kind::REPLICATION.to_vec(), 0),
@@ -123,19 +123,21 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
     };
     // `__consumer_offsets` is compacted too.
     let compacts = compacts || profile == Profile::Groups;
-    let wrong: Vec<Kind> = Kind::WRONG.into_iter().filter(|kind| !compacts || *kind != Kind::BitRot).collect();
+    let breaking: Vec<Kind> = Kind::BREAKING.into_iter().filter(|kind| !compacts || *kind != Kind::BitRot).collect();
     let common: Vec<Kind> = common.into_iter().filter(|kind| !compacts || *kind != Kind::DeleteRecords).collect();
-    let few = subsequence(wrong, 1..=3);
-    let wrong = prop_oneof![100 - broken => Just(Vec::new()), broken => few];
+    let few = subsequence(breaking, 1..=3);
+    let breaking = prop_oneof![100 - broken => Just(Vec::new()), broken => few];
     let all = common.len();
-    (subsequence(common, 1..=all), wrong).prop_map(|(common, wrong)| common.into_iter().chain(wrong).collect()).boxed()
+    (subsequence(common, 1..=all), breaking)
+        .prop_map(|(common, breaking)| common.into_iter().chain(breaking).collect())
+        .boxed()
 }
 
 pub(super) fn regime() -> BoxedStrategy<Regime> {
     prop_oneof![2 => Just(Regime::ManyShort), 4 => Just(Regime::Mixed), 2 => Just(Regime::FewLong)].boxed()
 }
 
-/// What a schedule for a cluster of this shape with these clients is made of.
+/// Draws the parts of a schedule for this shape and these clients.
 pub(super) fn drafts(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
     let count = match shape.regime {
         Regime::ManyShort => 6..=16_usize,
@@ -144,7 +146,7 @@ pub(super) fn drafts(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
     };
     let drafts = match shape.episode {
         None => vec(draft(shape, clients), count).boxed(),
-        // Among few others: too many break its thread.
+        // An episode gets few other faults, because they would disrupt it.
         Some(episode) => {
             let drawn = (episodes::faults(episode, shape), vec(draft(shape, clients), 0..=3), any::<Index>());
             let inserted = drawn.prop_map(|(episode, mut drafts, place)| {
@@ -154,7 +156,9 @@ pub(super) fn drafts(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
             inserted.boxed()
         }
     };
-    (weather(shape, clients), drafts).prop_map(|(weather, drafts)| weather.into_iter().chain(drafts).collect()).boxed()
+    (background_delays(shape, clients), drafts)
+        .prop_map(|(background_delays, drafts)| background_delays.into_iter().chain(drafts).collect())
+        .boxed()
 }
 
 pub(super) fn draft(shape: &Shape, clients: &[String]) -> BoxedStrategy<Draft> {
@@ -163,7 +167,7 @@ pub(super) fn draft(shape: &Shape, clients: &[String]) -> BoxedStrategy<Draft> {
         .boxed()
 }
 
-/// Nearly the same: some of it gone, longer, shorter, sooner or later, and up to three new ones in between.
+/// Varies a schedule: drops some faults, changes the times of others, and inserts up to three new ones.
 pub(super) fn varied(drafts: Vec<Draft>, shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
     let changes: Vec<_> = drafts.iter().map(|draft| (prop::bool::weighted(0.9), vec(change(), draft.len()))).collect();
     let new = vec((any::<Index>(), draft(shape, clients)), 0..=3);
@@ -179,7 +183,7 @@ pub(super) fn varied(drafts: Vec<Draft>, shape: &Shape, clients: &[String]) -> B
         .boxed()
 }
 
-/// What becomes of the times of a fault, in per cent.
+/// Scale factors for the times of a fault, in per cent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Change {
     at: u32,
@@ -194,10 +198,10 @@ fn change() -> BoxedStrategy<Change> {
     (at, percent(), percent(), percent()).prop_map(|(at, wait, by, lasts)| Change { at, wait, by, lasts }).boxed()
 }
 
-/// What some scenarios go through from the start: requests of one kind or two are late, all the time, so that whatever
-/// else happens happens while one is on its way. Of fetches it is those of one broker, which is behind the others then;
-/// of registrations only the first, so that the next overtakes it.
-fn weather(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
+/// In some scenarios, delays one or two kinds of requests for the whole run, so that other faults happen while one is
+/// in flight. It delays only one broker's fetches, which makes that broker lag, and only the first registration, so
+/// that the next overtakes it.
+fn background_delays(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
     if !shape.kinds.contains(&Kind::DelayMessage) {
         return Just(Vec::new()).boxed();
     }
@@ -212,7 +216,7 @@ fn weather(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
             ApiKey::Fetch => (Some(Target::Broker(broker)), None),
             _ => (aim.messages.from, None),
         };
-        let request = (format!("{key:?}"), key as i16);
+        let request = request_of(key);
         aim.messages = Messages { request, direction: Direction::Request, from, to: None, count };
         aim.by = pace.time(by);
         Draft::Fault(Box::new((Start::At(Duration::from_millis(at)), Kind::DelayMessage, aim, None)))
@@ -222,11 +226,11 @@ fn weather(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Draft>> {
         .boxed()
 }
 
-/// When a fault starts, before it is known which faults are before it.
+/// The start of a fault, before its place in the schedule is known.
 #[derive(Clone, Debug)]
 pub(super) enum Start {
     At(Duration),
-    /// So long after an earlier fault, counted backwards from this one, started or ended.
+    /// A delay after the start or end of the fault that is `back` places earlier.
     After {
         back: usize,
         ended: bool,
@@ -284,22 +288,22 @@ fn duration(shape: &Shape) -> BoxedStrategy<Option<Duration>> {
         Regime::FewLong => 20_000,
     };
     let length = prop_oneof![1 => 1..200_u64, 3 => 200..longest].prop_map(move |length| Some(pace.time(length)));
-    // Until another fault or the end undoes it.
+    // Without a duration, a fault lasts until another fault or the end of the run undoes it.
     prop_oneof![12 => length, 1 => Just(None)].boxed()
 }
 
-/// A part of a schedule that does not know yet what is before it.
+/// A part of a schedule, before its place in the schedule is known.
 #[derive(Clone, Debug)]
 pub(super) enum Draft {
     Fault(Box<Single>),
-    /// Faults that refer to each other: 1 is the first of them.
+    /// Faults that refer to each other by their position in the episode, counting from 1.
     Episode(Vec<Fault>),
 }
 
 type Single = (Start, Kind, Aim, Option<Duration>);
 
 impl Draft {
-    /// Faults.
+    /// The number of faults.
     fn len(&self) -> usize {
         match self {
             Draft::Fault(_) => 1,
@@ -307,7 +311,7 @@ impl Draft {
         }
     }
 
-    /// With a change for each of its faults.
+    /// Applies one change to each of its faults.
     fn changed(self, changes: &[Change]) -> Draft {
         match self {
             Draft::Fault(single) => {
@@ -338,9 +342,9 @@ impl Draft {
     }
 }
 
-/// The schedule that it comes to.
+/// Resolves drafts into a schedule.
 pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
-    let strikes: Vec<Kind> = Kind::STRIKES.into_iter().filter(|kind| shape.kinds.contains(kind)).collect();
+    let abrupt: Vec<Kind> = Kind::ABRUPT.into_iter().filter(|kind| shape.kinds.contains(kind)).collect();
     let mut faults: Vec<Fault> = Vec::new();
     let mut window: Option<Window> = None;
     for draft in drafts {
@@ -354,7 +358,7 @@ pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
             }
         };
         let strike = window.take().zip(aim.within).and_then(|(open, percent)| {
-            let kind = open.strike(kind, &strikes, percent as usize)?;
+            let kind = open.strike(kind, &abrupt, percent as usize)?;
             Some((open, percent, kind))
         });
         let fault = match strike {
@@ -377,7 +381,7 @@ pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
     faults
 }
 
-/// A fault of an episode that comes after so many others.
+/// Renumbers the references in an episode's fault, for an episode that follows `before` other faults.
 fn placed(mut fault: Fault, before: usize) -> Fault {
     if let When::Condition(Condition::Fault { index, ended: _ }) = &mut fault.when {
         *index += before;
@@ -388,10 +392,10 @@ fn placed(mut fault: Fault, before: usize) -> Fault {
     fault
 }
 
-/// A time in which another fault does what it would not do at another: while a message is on its way that a fault holds
-/// back (such a fault has started with its first message), or while a machine is stopped in good order.
+/// A period in which a second fault has a special effect: while a delayed message is in flight, or while a machine is
+/// down after a clean shutdown. A message delay starts with its first message.
 struct Window {
-    /// 1-based.
+    /// The number of the fault that opens the window, counting from 1.
     fault: usize,
     /// The sender or receiver of the message, if the fault names one, or the machine that is stopped.
     machine: Option<Target>,
@@ -416,16 +420,16 @@ impl Window {
         None
     }
 
-    /// What to strike with: `kind` if it is fit for it. A machine that is stopped can only lose power.
-    fn strike(&self, kind: Kind, strikes: &[Kind], draw: usize) -> Option<Kind> {
+    /// The kind of fault to inject in the window, preferably `kind`. A stopped machine can only lose power.
+    fn strike(&self, kind: Kind, abrupt: &[Kind], draw: usize) -> Option<Kind> {
         if self.is_stopped {
-            return Some(Kind::PowerLoss).filter(|kind| strikes.contains(kind));
+            return Some(Kind::PowerLoss).filter(|kind| abrupt.contains(kind));
         }
-        if strikes.contains(&kind) { Some(kind) } else { strikes.get(draw % strikes.len().max(1)).copied() }
+        if abrupt.contains(&kind) { Some(kind) } else { abrupt.get(draw % abrupt.len().max(1)).copied() }
     }
 }
 
-/// Whether the last fault has machines, and they are servers: any kind of fault can be aimed at them again.
+/// Whether the last fault targets brokers, so that a fault of any kind can reuse its target.
 fn hits_servers(faults: &[Fault]) -> bool {
     let mut target = faults.last().and_then(|fault| fault.target.as_ref());
     while let Some(Target::SameAs(index)) = target {
@@ -434,11 +438,11 @@ fn hits_servers(faults: &[Fault]) -> bool {
     target.is_some_and(|target| !matches!(target, Target::Client(_) | Target::Controller))
 }
 
-/// `number`: how many faults are before this one.
+/// Resolves the start of a fault that has `number` faults before it.
 fn begin(start: &Start, number: usize, aim: &Aim) -> (When, Duration) {
     match start {
-        Start::At(at) => (When::At(*at), Duration::ZERO),
-        Start::After { by, .. } if number == 0 => (When::At(Pace::Brisk.time(1_000) + *by), Duration::ZERO),
+        Start::At(at) => at_time(*at),
+        Start::After { by, .. } if number == 0 => at_time(Pace::Brisk.time(1_000) + *by),
         Start::After { back, ended, by } => {
             let index = number - (back - 1).min(number - 1);
             (When::Condition(Condition::Fault { index, ended: *ended }), *by)
@@ -452,7 +456,7 @@ fn condition(state: AwaitedState, aim: &Aim) -> Condition {
     let size = u64::from(aim.replicas.unsigned_abs());
     match state {
         AwaitedState::Committed(value) => {
-            // A quarter: what one producer among several with several topics surely sends.
+            // Even one of several producers, with several topics, surely sends a quarter of this.
             let value = value / 4 + 1;
             let of = topic_of(&partition).to_owned();
             Condition::Count { what: Counter::Committed, of, compare: Comparison::Ge, value }
@@ -527,7 +531,7 @@ fn fault(
         Kind::Heal => (Action::Network(NetworkAction::Heal), None, None),
         Kind::ElectPreferred => (Action::Admin(AdminAction::ElectPreferred { of: aim.partition }), None, None),
         Kind::DeleteRecords => {
-            // Of the few hundred records that there are; beyond the high watermark it is refused.
+            // A run has a few hundred records, and an offset beyond the high watermark is rejected.
             let before = u64::try_from(aim.by.as_millis()).unwrap_or(u64::MAX) % 300;
             (Action::Admin(AdminAction::DeleteRecords { of: aim.partition, before: Some(before) }), None, None)
         }
@@ -538,7 +542,7 @@ fn fault(
             (Action::Admin(AdminAction::AlterConfig { topic, config }), None, None)
         }
         Kind::Reassign => {
-            // One in five is taken back.
+            // One in five cancels a reassignment instead.
             let of = aim.partition;
             let action = if aim.by.as_millis().is_multiple_of(5) {
                 AdminAction::CancelReassignment { of }

@@ -1,8 +1,8 @@
-//! Consumer groups: members that come and go, and what coordinators are configured with.
+//! Draws consumer groups: members that come and go, and the coordinators' configuration.
 //!
-//! Sessions, heartbeats and rebalances are as quick as the cluster's pace, so that a run holds many of them. A group
-//! speaks the classic protocol, the consumer protocol (KIP-848), or both, as it does while it moves from one to the other.
-//! All classic members of a group have assignors in common, as Kafka demands; everything else is each member's own.
+//! Sessions, heartbeats and rebalances follow the cluster's pace, so that a run has many of them. A group uses the
+//! classic protocol, the consumer protocol (KIP-848), or both, as during a migration. Its classic members share their
+//! assignors, as Kafka requires. All other settings are drawn per member.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::cluster::{Choice, slowest_link, sometimes};
+use super::cluster::{Choice, set, slowest_link, sometimes};
 use super::{Pace, Profile, Shape, workloads};
 
-/// What members and coordinators say to each other.
+/// The requests from members to coordinators. Repeated entries are drawn more often.
 pub(super) const REQUESTS: [ApiKey; 12] = [
     ApiKey::FindCoordinator,
     ApiKey::JoinGroup,
@@ -33,7 +33,7 @@ pub(super) const REQUESTS: [ApiKey; 12] = [
 ];
 
 const COOPERATIVE_STICKY: &str = "org.apache.kafka.clients.consumer.CooperativeStickyAssignor";
-/// What a whole group may be configured with: one assignor, or two that it moves between.
+/// The values of `partition.assignment.strategy` for a whole group: one assignor, or two during a migration.
 const STRATEGIES: [&str; 7] = [
     "org.apache.kafka.clients.consumer.RangeAssignor",
     "org.apache.kafka.clients.consumer.RoundRobinAssignor",
@@ -45,12 +45,12 @@ const STRATEGIES: [&str; 7] = [
     "org.apache.kafka.clients.consumer.RangeAssignor,org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
 ];
 
-/// What the members of a group speak.
+/// The protocols that a group's members use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Speaks {
+enum Protocols {
     Classic,
     Consumer,
-    /// Each member one of the two (`group.consumer.migration.policy` is `bidirectional` by default).
+    /// Each member uses either one (`group.consumer.migration.policy` is `bidirectional` by default).
     Either,
 }
 
@@ -67,16 +67,15 @@ pub(super) fn names(profile: Profile) -> BoxedStrategy<Vec<String>> {
     }
 }
 
-/// What brokers are configured with as coordinators.
+/// Draws the brokers' group coordinator settings.
 pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     if shape.groups.is_empty() {
         return Just(Vec::new()).boxed();
     }
-    let set = |key, value: &str| Some((key, value.to_owned()));
     let replicas = prop_oneof![1 => Just(1), 1 => Just(2), 3 => Just(3_u32)];
     let brokers = shape.brokers;
-    // Sessions and heartbeats of the consumer protocol are the coordinator's to say.
-    let modern = (
+    // In the consumer protocol, the coordinator sets the session timeout and the heartbeat interval.
+    let consumer_protocol = (
         select(sessions(shape.pace)),
         sometimes(10, "group.consumer.max.size", &["2", "3"]),
         sometimes(30, "group.consumer.assignors", &["range", "uniform", "range,uniform"]),
@@ -85,7 +84,7 @@ pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         select(&["1", "1", "2", "5"][..]),
         replicas,
         select(&["0", "100", "500", "1000"][..]),
-        // A group's record must fit into a segment, or the group never comes to rest.
+        // A group's record must fit into a segment, or the group never becomes stable.
         sometimes(40, "offsets.topic.segment.bytes", &["4000", "8000", "16000"]),
         sometimes(40, "log.cleaner.backoff.ms", &["200", "1000"]),
         sometimes(40, "log.cleaner.min.cleanable.ratio", &["0", "0.1"]),
@@ -94,15 +93,15 @@ pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         sometimes(40, "offsets.commit.timeout.ms", &["300", "1000"]),
         sometimes(10, "group.max.size", &["2", "3"]),
     );
-    (parts, modern)
-        .prop_map(move |(classic, ((session, heartbeat), modern_size, assignors))| {
+    (parts, consumer_protocol)
+        .prop_map(move |(classic, ((session, heartbeat), consumer_max_size, assignors))| {
             let (partitions, replicas, delay, segment, backoff, ratio, retention, check, timeout, size) = classic;
             vec![
                 set("group.consumer.min.session.timeout.ms", "100"),
                 set("group.consumer.session.timeout.ms", session),
                 set("group.consumer.min.heartbeat.interval.ms", "10"),
                 set("group.consumer.heartbeat.interval.ms", heartbeat),
-                modern_size,
+                consumer_max_size,
                 assignors,
                 set("group.min.session.timeout.ms", "100"),
                 set("offsets.topic.num.partitions", partitions),
@@ -120,7 +119,7 @@ pub(super) fn coordinators(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         .boxed()
 }
 
-/// `__consumer_offsets` must have as many replicas as commits are acknowledged by.
+/// Gives `__consumer_offsets` at least `min.insync.replicas` replicas, so that commits can succeed.
 pub(super) fn allow_commits(config: &mut BrokerConfig, shape: &Shape) {
     if !shape.groups.is_empty() {
         let least = i16::try_from(config.min_insync_replicas).unwrap_or(i16::MAX);
@@ -129,16 +128,16 @@ pub(super) fn allow_commits(config: &mut BrokerConfig, shape: &Shape) {
     }
 }
 
-/// Where a round trip takes long, sessions and rebalances last several of them, and a request may take as many as its
-/// receiver makes it wait: for followers, for other members. A group that nobody has joined yet is deleted with the next
-/// check of offsets, and a member that was only given its id (KIP-394) starts over.
-pub(super) fn allow_for_the_way(cluster: &mut Cluster, workloads: &mut [Workload]) {
+/// Raises the timeouts of groups on slow links. Sessions and rebalances last several round trips, and a request also
+/// waits for followers or other members. The offset check is slowed too, because it deletes a group that has no member
+/// yet, and a member that only has its id (KIP-394) then starts over.
+pub(super) fn allow_for_latency(cluster: &mut Cluster, workloads: &mut [Workload]) {
     let slowest = slowest_link(cluster);
     let replication = slowest * 8 + cluster.config.replica_fetch_wait_max;
     let groups = &mut cluster.config.groups;
     groups.offsets_commit_timeout = groups.offsets_commit_timeout.max(replication);
     groups.offsets_retention_check_interval = groups.offsets_retention_check_interval.max(replication);
-    // A coordinator that has just loaded a group gives its classic members that long too, whatever they asked for.
+    // A coordinator that has just loaded a group applies this session timeout to classic members too.
     let classic_heartbeat = workloads.iter().filter_map(|workload| match workload {
         Workload::Consume { config, .. } if config.group_protocol == GroupProtocol::Classic => {
             Some(config.heartbeat_interval)
@@ -172,13 +171,15 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
         .map(|(at, topic)| workloads::producer(at + 1, topics.len(), topic.clone(), shape))
         .collect();
     let (pace, groups) = (shape.pace, shape.groups.clone());
-    let speaks = prop_oneof![5 => Just(Speaks::Classic), 3 => Just(Speaks::Consumer), 2 => Just(Speaks::Either)];
-    let habits = vec((speaks, select(&STRATEGIES[..])), groups.len());
-    let members = (1..=5_usize, habits).prop_flat_map(move |(more, habits)| {
+    let protocols =
+        prop_oneof![5 => Just(Protocols::Classic), 3 => Just(Protocols::Consumer), 2 => Just(Protocols::Either)];
+    let settings = vec((protocols, select(&STRATEGIES[..])), groups.len());
+    let members = (1..=5_usize, settings).prop_flat_map(move |(more, settings)| {
         let count = groups.len() + more - 1;
         let member = |number: usize| {
             let at = number % groups.len();
-            member(number + 1, (groups[at].clone(), habits[at]), topics.clone(), pace)
+            let (protocols, strategy) = settings[at];
+            member(number + 1, groups[at].clone(), protocols, strategy, topics.clone(), pace)
         };
         (0..count).map(member).collect::<Vec<_>>()
     });
@@ -192,7 +193,9 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
 
 fn member(
     number: usize,
-    (group, (speaks, strategy)): (String, (Speaks, &'static str)),
+    group: String,
+    protocols: Protocols,
+    strategy: &'static str,
     topics: Vec<String>,
     pace: Pace,
 ) -> BoxedStrategy<Workload> {
@@ -209,15 +212,16 @@ fn member(
     });
     let seek = (0..last_ms, select(vec![SeekTo::Beginning, SeekTo::Beginning, SeekTo::End]))
         .prop_map(|(at, to)| Seek { at: Duration::from_millis(at), to, leeway: Duration::ZERO });
-    let deeds = (prop::option::weighted(0.1, pause), prop::option::weighted(0.05, seek));
+    let actions = (prop::option::weighted(0.1, pause), prop::option::weighted(0.05, seek));
     let is_static = prop::bool::weighted(0.3);
-    let is_modern = match speaks {
-        Speaks::Classic => Just(false).boxed(),
-        Speaks::Consumer => Just(true).boxed(),
-        Speaks::Either => any::<bool>().boxed(),
+    let is_consumer_protocol = match protocols {
+        Protocols::Classic => Just(false).boxed(),
+        Protocols::Consumer => Just(true).boxed(),
+        Protocols::Either => any::<bool>().boxed(),
     };
-    let config = is_modern.prop_flat_map(move |is_modern| config(pace, (!is_modern).then_some(strategy)));
-    let parts = (select(topics), start, commit, processing, ending(pace), config, is_static, deeds);
+    let config = is_consumer_protocol
+        .prop_flat_map(move |is_consumer_protocol| config(pace, (!is_consumer_protocol).then_some(strategy)));
+    let parts = (select(topics), start, commit, processing, ending(pace), config, is_static, actions);
     parts
         .prop_map(move |(topic, start, commit, processing, ending, mut config, is_static, (pause, seek))| {
             let name = format!("consumer-{number}");
@@ -247,7 +251,7 @@ fn member(
         .boxed()
 }
 
-/// Whether and how a member stops, so long after it started.
+/// Draws whether and how a member stops. The time counts from the member's start.
 fn ending(pace: Pace) -> BoxedStrategy<Option<Ending>> {
     let kind = select(vec![EndingKind::Stop, EndingKind::Fail, EndingKind::Crash, EndingKind::Crash]);
     let at = (100..pace.seconds() * 900).prop_map(Duration::from_millis);
@@ -258,7 +262,7 @@ fn ending(pace: Pace) -> BoxedStrategy<Option<Ending>> {
     prop_oneof![2 => Just(None), 3 => ending].boxed()
 }
 
-/// A session, and the interval between heartbeats in it, in milliseconds.
+/// Pairs of session timeout and heartbeat interval, in milliseconds.
 fn sessions(pace: Pace) -> &'static [(&'static str, &'static str)] {
     match pace {
         Pace::Swift => &[("500", "100"), ("1000", "300"), ("2000", "300")],
@@ -266,7 +270,7 @@ fn sessions(pace: Pace) -> &'static [(&'static str, &'static str)] {
     }
 }
 
-/// `strategy`: of a classic member, `partition.assignment.strategy`; `None` for one of the consumer protocol.
+/// `strategy` is a classic member's `partition.assignment.strategy`, or `None` for the consumer protocol.
 fn config(pace: Pace, strategy: Option<&'static str>) -> BoxedStrategy<ConsumerConfig> {
     let intervals: &[&str] = match pace {
         Pace::Swift => &["500", "2000", "10000"],
@@ -291,7 +295,6 @@ fn config(pace: Pace, strategy: Option<&'static str>) -> BoxedStrategy<ConsumerC
         .prop_map(move |(parts, assignor)| {
             let ((session, heartbeat), interval, reset, request, poll, commit, wait, backoff, bytes, age) = parts;
             let mut config = ConsumerConfig::default();
-            let set = |key, value: &str| Some((key, value.to_owned()));
             let of_protocol = match strategy {
                 Some(strategy) => vec![
                     set("partition.assignment.strategy", strategy),

@@ -1,10 +1,10 @@
-//! Scenarios drawn from a seed, with proptest's strategies.
+//! Draws scenarios from a seed, with proptest's strategies. Changing the order of draws changes every seed's scenario.
 //!
-//! Swarm testing (Groce et al., ISSTA 2012): each scenario enables its own random subset of fault kinds and
-//! configurations, so that rare combinations are not drowned by frequent ones. The schedule has a regime, from many
-//! short faults to few long ones, and some faults wait for a state instead of a time. The cluster has a pace: timeouts
-//! from Kafka's defaults down to a fiftieth of them, so that a run holds one election or thirty. In half of the
-//! scenarios most of the faults are about one broker, so several faults on the same replica are not left to luck.
+//! This is swarm testing (Groce et al., ISSTA 2012): each scenario enables a random subset of fault kinds and settings,
+//! so that frequent combinations do not drown rare ones. The schedule has a regime, from many short faults to few long
+//! ones, and some faults wait for a state instead of a time. The cluster has a pace, with timeouts from Kafka's
+//! defaults down to a fiftieth of them, so a run has one election or thirty. Half of the scenarios aim most faults at
+//! one broker, so that repeated faults on one replica are not left to luck.
 
 mod absence;
 mod addresses;
@@ -32,8 +32,9 @@ use controllers::Controllers;
 use episodes::Episode;
 use faultline_config::ReplicaSelector;
 use faultline_protocol::topic_of;
-use faultline_scenario::{Cluster, Fault, Scenario, Topic, Variant, Workload};
+use faultline_scenario::{Cluster, Fault, Scenario, Topic, Variant, When, Workload};
 use faults::{Kind, Regime};
+use kafka_protocol::messages::ApiKey;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -45,7 +46,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Profile, reparsed, single};
 
-/// How quickly things go: timeouts, and with them how long faults last and how far they are apart.
+/// The time scale of a scenario: its timeouts, and the length and spacing of its faults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Pace {
     /// Sessions of half a second.
@@ -55,8 +56,7 @@ enum Pace {
 }
 
 impl Pace {
-    /// When faults stop and everything is healed: long enough for sessions to time out and an ISR to shrink and to
-    /// grow again, several times.
+    /// The time until all faults are healed. It lets sessions expire, and an ISR shrink and grow, several times.
     fn seconds(self) -> u64 {
         match self {
             Pace::Swift => 12,
@@ -64,7 +64,7 @@ impl Pace {
         }
     }
 
-    /// A time of the schedule, given as it is in a brisk cluster.
+    /// Scales a time in the schedule, which is given for a brisk cluster.
     fn time(self, brisk_ms: u64) -> Duration {
         Duration::from_millis(match self {
             Pace::Swift => (brisk_ms / 3).max(1),
@@ -73,10 +73,10 @@ impl Pace {
     }
 }
 
-/// No schedule has more.
+/// The most faults in a schedule.
 const FAULTS_MAX: usize = 32;
 
-/// What the parts of a scenario must agree on.
+/// The choices that all parts of a scenario share.
 #[derive(Clone, Debug)]
 struct Shape {
     profile: Profile,
@@ -91,7 +91,7 @@ struct Shape {
     racks: Vec<String>,
     /// Consumer groups.
     groups: Vec<String>,
-    /// The broker that most faults are about.
+    /// The broker that most faults target.
     focus: Option<u32>,
     /// The enabled kinds of fault.
     kinds: Vec<Kind>,
@@ -105,7 +105,7 @@ impl Shape {
         self.topics.iter().flat_map(of).collect()
     }
 
-    /// Replicas of a partition of this topic.
+    /// The replication factor of a partition's topic.
     fn replicas(&self, partition: &str) -> i16 {
         self.topic(partition).map_or(1, |topic| topic.replication_factor)
     }
@@ -115,9 +115,9 @@ impl Shape {
     }
 }
 
-/// The scenario that `seed` means in `profile`; its own seed is `seed` too.
+/// Generates the scenario of `seed` in `profile`. The scenario runs with the same seed.
 ///
-/// Seeds from 2^48 on are variations ([`variation`]).
+/// Seeds of 2^48 and above are variations of another seed's scenario ([`variation`]).
 pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     let drawn = draw(&drafts(profile), profile, seed % VARIATION);
     let drawn = if seed < VARIATION { drawn } else { draw(&drawn.varied(), profile, seed) };
@@ -132,16 +132,16 @@ fn additions() -> BoxedStrategy<Additions> {
     (operations::operations(), clients::clients(), corners::corners()).boxed()
 }
 
-/// The seed of variation `number` of the scenario of `seed`: the same brokers, topics and clients under nearly the same
-/// faults, in a third of them with another configuration.
-/// Where a scenario comes to a decision that is rare, they come to it again, and a bit otherwise.
+/// The seed of variation `number` of the scenario of `seed`. A variation has the same brokers, topics and clients, and
+/// nearly the same faults. A third of them have another configuration. So they tend to reach the same rare decisions in
+/// slightly different ways.
 pub fn variation(seed: u64, number: u16) -> u64 {
     seed % VARIATION + u64::from(number) * VARIATION
 }
 
 const VARIATION: u64 = 1 << 48;
 
-/// Tells one generator from another. When it changes, seeds mean other scenarios than before.
+/// Identifies this version of the generator. If it changes, seeds generate different scenarios.
 pub fn fingerprint(profile: Profile) -> &'static str {
     static DRAWN: [OnceLock<String>; Profile::ALL.len()] = [const { OnceLock::new() }; _];
     DRAWN[profile as usize].get_or_init(|| {
@@ -160,13 +160,13 @@ fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64
     from.new_tree(&mut runner).expect("no strategy filters").current()
 }
 
-/// Every scenario of a profile.
+/// A strategy for all scenarios of a profile.
 pub fn scenarios(profile: Profile) -> BoxedStrategy<Scenario> {
     (drafts(profile), additions()).prop_map(|(draft, additions)| draft.scenario(additions)).boxed()
 }
 
-/// A scenario of one's own under faults that are drawn. Its cluster, topics, clients and expectations stay; the faults that it
-/// has do not. With several variants, one of them is drawn too.
+/// A strategy for the user's scenario under generated faults, which replace its own. The cluster, topics, clients and
+/// expectations stay. If there are several variants, one of them is drawn.
 ///
 /// # Panics
 /// If the scenario has no topic.
@@ -197,12 +197,12 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
     drawn.prop_filter_map("some faults need what this cluster does not have", under_faults).boxed()
 }
 
-/// The scenario of one's own that `seed` means, under its faults ([`schedules`]).
+/// The user's scenario under the faults that `seed` generates ([`schedules`]).
 pub fn schedule(own: &Scenario, profile: Profile, seed: u64) -> Scenario {
     Scenario { seed, ..draw(&schedules(own, profile), profile, seed) }
 }
 
-/// What faults must know of a cluster that is given. `duration`: of the scenario.
+/// Derives a shape from a given cluster. `duration` is that of the scenario.
 fn shape_of(variant: &Variant, duration: Option<Duration>, profile: Profile) -> BoxedStrategy<Shape> {
     let Variant { cluster, topics, workloads, .. } = variant.clone();
     assert!(!topics.is_empty(), "the scenario has no topic that faults could be aimed at");
@@ -268,7 +268,7 @@ fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
         };
         let addresses = match profile {
             Profile::Groups | Profile::Transactions | Profile::All => addresses::addresses(shape.pace, shape.brokers),
-            // They look for what happens between brokers.
+            // These profiles concentrate on what happens between brokers.
             Profile::Replication | Profile::Storage => Just(None).boxed(),
         };
         let late = (controllers, recreation, addresses);
@@ -282,7 +282,7 @@ fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
 }
 
 impl Draft {
-    /// Under nearly the same faults, now and then with other settings.
+    /// Varies the faults, and sometimes redraws the cluster's settings.
     fn varied(self) -> BoxedStrategy<Draft> {
         let faults = faults::varied(self.faults.clone(), &self.shape, &clients(&self.workloads));
         let cluster = prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
@@ -299,26 +299,26 @@ impl Draft {
         if let Some(absence) = &self.absence {
             absence.configure(&mut self.cluster);
         }
-        groups::allow_for_the_way(&mut self.cluster, &mut self.workloads);
-        read_from_the_closest(&mut self.cluster, &mut self.workloads);
+        groups::allow_for_latency(&mut self.cluster, &mut self.workloads);
+        read_from_closest_replica(&mut self.cluster, &mut self.workloads);
         let duration = Duration::from_secs(self.shape.pace.seconds());
         let absence = self.absence.as_ref();
-        let jump = absence.and_then(|absence| absence.happen(&mut self.cluster, &mut self.workloads, duration));
+        let jump = absence.and_then(|absence| absence.apply(&mut self.cluster, &mut self.workloads, duration));
         let of_transactions = self.transactions.as_ref().map_or_else(Vec::new, |transactions| {
             transactions.apply(&mut self.cluster, &mut self.shape.topics, &mut self.workloads)
         });
         let Draft { shape, mut cluster, mut workloads, faults, controllers, recreation, addresses, .. } = self;
         let of_controllers = controllers.map(|controllers| controllers.join(&mut cluster, shape.pace));
         let faults = faults::schedule(faults, &shape).into_iter().chain(jump).chain(of_transactions);
-        let of_topics = recreation.map(|recreation| recreation.happen(&mut cluster, &shape.topics, &workloads));
+        let of_topics = recreation.map(|recreation| recreation.apply(&mut cluster, &shape.topics, &workloads));
         let of_addresses = addresses.map(|addresses| addresses.change(&cluster, &mut workloads));
         let faults = faults.chain(of_controllers.into_iter().flatten()).chain(of_topics.into_iter().flatten());
         let faults = faults.chain(of_addresses).collect();
         let mut variant =
             Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
-        operations.happen(&mut variant, shape.pace);
-        clients.happen(&mut variant, shape.pace);
-        corners.happen(&mut variant, shape.pace);
+        operations.apply(&mut variant, shape.pace);
+        clients.apply(&mut variant, shape.pace);
+        corners.apply(&mut variant, shape.pace);
         let drawn = Scenario {
             name: "generated".to_owned(),
             file: String::new(),
@@ -335,8 +335,8 @@ impl Draft {
     }
 }
 
-/// Where brokers know their racks, consumers stand in them in turn and read from the replica there (KIP-392).
-fn read_from_the_closest(cluster: &mut Cluster, workloads: &mut [Workload]) {
+/// If brokers have racks, spreads the consumers over them, so that each reads from its rack's replica (KIP-392).
+fn read_from_closest_replica(cluster: &mut Cluster, workloads: &mut [Workload]) {
     if !cluster.rack_aware || cluster.racks.is_empty() {
         return;
     }
@@ -348,11 +348,21 @@ fn read_from_the_closest(cluster: &mut Cluster, workloads: &mut [Workload]) {
     }
 }
 
+/// The start of a fault at a fixed time.
+fn at_time(time: Duration) -> (When, Duration) {
+    (When::At(time), Duration::ZERO)
+}
+
+/// The name and key by which a message fault selects a request.
+fn request_of(key: ApiKey) -> (String, i16) {
+    (format!("{key:?}"), key as i16)
+}
+
 fn clients(workloads: &[Workload]) -> Vec<String> {
     workloads.iter().map(Workload::name).cloned().collect()
 }
 
-/// The cleaner of `__consumer_offsets` would give what has rotted a valid CRC.
+/// Removes bit rot if there are groups, because the cleaner of `__consumer_offsets` would give it a valid CRC.
 #[allow(clippy::ptr_arg, reason = "the type of what is drawn follows from it")]
 fn without_rot(kinds: Vec<Kind>, groups: &Vec<String>) -> Vec<Kind> {
     kinds.into_iter().filter(|kind| groups.is_empty() || *kind != Kind::BitRot).collect()

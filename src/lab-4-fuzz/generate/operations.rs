@@ -1,17 +1,15 @@
-//! What operators do to the cluster itself: they change voters, combine roles, upgrade features, unregister brokers, and
-//! move replicas between disks. It is drawn from a stream of its own, so a seed keeps the rest of its scenario.
-
-use std::time::Duration;
+//! Draws operators' actions: changing voters, combining roles, upgrading features, unregistering brokers, and moving
+//! replicas between disks. They use their own random stream, so a seed keeps the rest of its scenario.
 
 use faultline_config::MetadataVersion;
 use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION, level_name};
 use faultline_scenario::disk::DiskAction;
-use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant, When};
+use faultline_scenario::{Action, AdminAction, Fault, ProcessAction, Target, Variant};
 use faultline_world::sim::DiskScope;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::Pace;
+use super::{Pace, at_time};
 
 #[derive(Clone, Debug)]
 pub(super) struct Operations {
@@ -20,19 +18,19 @@ pub(super) struct Operations {
     number: u32,
     upgrades_from: Option<MetadataVersion>,
     moves_replicas: bool,
-    /// When the first step is, and how far the steps are apart, in milliseconds of a brisk cluster.
+    /// The time of the first step and the interval between steps, in milliseconds of a brisk cluster.
     times: (u64, u64),
     unregisters: bool,
 }
 
-/// Only in scenarios with several controllers.
+/// A change of the quorum. It applies only to scenarios with several controllers.
 #[derive(Clone, Copy, Debug)]
 enum QuorumChange {
     None,
     Combined,
     NewController,
     NewDisk,
-    /// To `kraft.version` 1. Then a voter leaves and returns.
+    /// The quorum upgrades to `kraft.version` 1. Then a voter leaves and returns.
     Upgrade,
 }
 
@@ -62,11 +60,11 @@ pub(super) fn operations() -> BoxedStrategy<Operations> {
 }
 
 impl Operations {
-    pub fn happen(self, variant: &mut Variant, pace: Pace) {
+    pub fn apply(self, variant: &mut Variant, pace: Pace) {
         let has_old_transactions =
             variant.has_transactions() && variant.cluster.config.transactions.transaction_version < 2;
         let Variant { cluster, faults, topics, .. } = variant;
-        let at = |step: u64| (When::At(pace.time(self.times.0 + step * self.times.1)), Duration::ZERO);
+        let at = |step: u64| at_time(pace.time(self.times.0 + step * self.times.1));
         let ask = |step, action| Fault::generated(at(step), Action::Admin(action), None, None);
         let upgrade =
             |feature: &str, level| AdminAction::Upgrade([(feature.to_owned(), level_name(feature, level))].into());

@@ -1,22 +1,22 @@
-//! A topic that is deleted in some scenarios while clients use it, and exists again soon after. It is drawn after everything
-//! else, so that a seed keeps the rest of its scenario.
+//! In some scenarios, deletes a topic while clients use it, and creates it again soon after. This is drawn last, so a
+//! seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
-use faultline_scenario::{Action, AdminAction, Cluster, Fault, Topic, When, Workload};
+use faultline_scenario::{Action, AdminAction, Cluster, Fault, Topic, Workload};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use super::Pace;
+use super::{Pace, at_time};
 
-/// Of 100 scenarios.
+/// The percentage of scenarios that delete a topic.
 const WEIGHT: u32 = 12;
 
 #[derive(Clone, Debug)]
 pub(super) struct Recreation {
     topic: Index,
     at: Duration,
-    /// Without it clients create the topic again, as soon as they ask for it.
+    /// With `None`, the clients' next request auto-creates the topic.
     back_after: Option<Duration>,
     replication_factor: Option<i16>,
 }
@@ -34,15 +34,15 @@ pub(super) fn recreation(pace: Pace, brokers: u32) -> BoxedStrategy<Option<Recre
 }
 
 impl Recreation {
-    /// What an administrator does. Nothing where all topics are used in transactions.
-    pub fn happen(self, cluster: &mut Cluster, topics: &[Topic], workloads: &[Workload]) -> Vec<Fault> {
+    /// Returns the administrator's actions, or none if all topics are used in transactions.
+    pub fn apply(self, cluster: &mut Cluster, topics: &[Topic], workloads: &[Workload]) -> Vec<Fault> {
         let is_transactional = |topic: &Topic| workloads.iter().any(|of| of.uses_in_transactions(&topic.name));
         let topics: Vec<&Topic> = topics.iter().filter(|topic| !is_transactional(topic)).collect();
         if topics.is_empty() {
             return Vec::new();
         }
         let topic = self.topic.get(&topics).name.clone();
-        let admin = |at, action| Fault::generated((When::At(at), Duration::ZERO), Action::Admin(action), None, None);
+        let admin = |at, action| Fault::generated(at_time(at), Action::Admin(action), None, None);
         let mut faults = vec![admin(self.at, AdminAction::DeleteTopic { topic: topic.clone() })];
         if let Some(after) = self.back_after {
             cluster.config.auto_create_topics_enable = false;

@@ -1,11 +1,11 @@
-//! Clients that write in transactions, and those that read them. Drawn behind everything else, so that a seed of a profile
-//! without them means what it meant before.
+//! Draws transactional producers and their consumers. They are drawn last, so that profiles without transactions keep
+//! their scenarios.
 
 use std::time::Duration;
 
 use faultline_config::{Acks, Isolation, ProducerConfig};
 use faultline_scenario::{
-    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic, When, Workload,
+    Action, Cluster, CommitStyle, Fault, Messages, NetworkAction, ProcessAction, Target, Topic, Workload,
 };
 use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
@@ -13,23 +13,23 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::{Pace, Profile};
+use super::{Pace, Profile, at_time, request_of};
 
-/// Where members write what they make of their topic.
+/// The topic to which transforming members write.
 const OUTPUT: &str = "invoices";
 
 /// The `transactional.id` of the first producer.
 const FIRST_ID: &str = "job";
 
-/// What the clients of a scenario have in common.
+/// The transaction settings that all clients of a scenario share.
 #[derive(Clone, Debug)]
 pub(super) struct Transactions {
     records: u64,
     aborts: Option<u64>,
     timeout: Duration,
-    /// Each producer ends in the middle of a transaction, so long after its start.
+    /// Each producer exits in the middle of a transaction, this long after its start.
     exits_after: Option<Duration>,
-    /// All producers have one `transactional.id`: each stops those before it.
+    /// All producers have the same `transactional.id`, so each fences the earlier ones.
     is_shared: bool,
     /// `transaction.version`
     version: i16,
@@ -37,11 +37,11 @@ pub(super) struct Transactions {
     is_transforming: bool,
     reads_committed: bool,
     /// Producers abandon a batch after two seconds, so it can arrive when its transaction is over.
-    is_impatient: bool,
+    has_short_delivery_timeout: bool,
     log_partitions: i32,
     /// `transaction.partition.verification.enable`; under `transaction.version` 2 epochs protect in any case.
     verifies: bool,
-    /// `producer.id.expiration.ms`, where it is not so long that nobody notices.
+    /// `producer.id.expiration.ms`, if it is short enough to matter.
     producer_expiration: Option<Duration>,
     faults: Vec<Fault>,
 }
@@ -64,7 +64,7 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
         (records, aborts, timeout, exits_after, flags, version, 1..=3, forgets, faults(pace, FIRST_ID.to_owned()));
     let drawn =
         drawn.prop_map(|(records, aborts, timeout, exits_after, flags, version, log_partitions, forgets, faults)| {
-            let (is_shared, is_transforming, reads_committed, is_impatient) = flags;
+            let (is_shared, is_transforming, reads_committed, has_short_delivery_timeout) = flags;
             let exits_after = exits_after.map(Duration::from_millis);
             Transactions {
                 records,
@@ -75,7 +75,7 @@ pub(super) fn transactions(profile: Profile, pace: Pace) -> BoxedStrategy<Option
                 version,
                 is_transforming,
                 reads_committed,
-                is_impatient,
+                has_short_delivery_timeout,
                 log_partitions,
                 faults,
                 verifies: forgets.0,
@@ -108,7 +108,7 @@ pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     let messages = messages.prop_map(|(key, direction, count, is_verification)| {
         // Leaders send this request too, to verify a transaction (KIP-890).
         let ends = (key == ApiKey::AddPartitionsToTxn && is_verification).then_some(Target::Brokers);
-        Messages { request: (format!("{key:?}"), key as i16), direction, from: ends.clone(), to: ends, count }
+        Messages { request: request_of(key), direction, from: ends.clone(), to: ends, count }
     });
     // Longer than many of the clients' timeouts, which do not depend on the pace.
     let by = (200..12_000_u64).prop_map(Duration::from_millis);
@@ -119,7 +119,7 @@ pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     ];
     let fault = move |(action, at, lasts)| {
         let target = matches!(action, Action::Process(_)).then(|| Target::Coordinator(id.clone()));
-        Fault::generated((When::At(pace.time(at)), Duration::ZERO), action, target, Some(pace.time(lasts)))
+        Fault::generated(at_time(pace.time(at)), action, target, Some(pace.time(lasts)))
     };
     vec((action, 0..24_000_u64, 300..15_000_u64).prop_map(fault), 0..=3).boxed()
 }
@@ -168,7 +168,7 @@ impl Transactions {
         config.transactional_id =
             if self.is_shared || number == 0 { FIRST_ID.to_owned() } else { format!("job-{number}") };
         config.transaction_timeout = self.timeout;
-        if self.is_impatient && config.request_timeout <= Duration::from_secs(2) {
+        if self.has_short_delivery_timeout && config.request_timeout <= Duration::from_secs(2) {
             config.delivery_timeout = Duration::from_secs(2) + config.linger;
         }
         (config.acks, config.enable_idempotence, config.retries) = (Acks::All, true, defaults.retries);

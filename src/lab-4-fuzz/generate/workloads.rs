@@ -59,7 +59,7 @@ pub(super) fn producer(number: usize, of: usize, topic: String, shape: &Shape) -
     let start = prop_oneof![5 => Just(0), 1 => 0..5_000_u64].prop_map(Duration::from_millis);
     let idempotence = match shape.profile {
         Profile::Transactions | Profile::All => prop_oneof![2 => Just(true), 1 => Just(false)].boxed(),
-        // What these look for shows without it too, and more often.
+        // The bugs that these profiles look for show more often without idempotence.
         Profile::Storage | Profile::Replication | Profile::Groups => Just(false).boxed(),
     };
     let parts = (acks, rate, sizes, (keys, tombstones), start, producer_config(), idempotence);

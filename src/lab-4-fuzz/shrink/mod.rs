@@ -1,10 +1,11 @@
-//! Makes a failing scenario small, and keeps only what the failure needs.
+//! Shrinks a failing scenario to what the failure needs.
 //!
-//! Passes over the model, each a list of simpler candidates: fewer faults (delta debugging), less of everything else,
-//! rounder numbers, states instead of times. A candidate is taken if it fails with the same signature, under the seed
-//! at hand or one of the next ones, so that the result does not hang on one draw. Passes repeat until none helps or
-//! the budget is spent. Then each fault is removed in turn: if a run still fails, however it does, what it fails without
-//! has to go, and the rest is shrunk again; if all pass, that is the result's certificate.
+//! Each pass offers simpler candidates: fewer faults (delta debugging), less of everything else, rounder numbers, and
+//! states instead of times. A candidate is accepted if it fails with the same signature under the current seed or one
+//! of the next, so the result does not depend on one lucky draw. Passes repeat until none helps or the budget is spent.
+//!
+//! Then each fault is removed in turn. If a run still fails in any way, shrinking continues without that fault. If all
+//! these runs pass, the result is certified.
 
 mod schedule;
 mod shape;
@@ -27,11 +28,11 @@ use super::reparsed;
 
 /// Seeds under which a candidate may show the failure.
 const SEEDS_TRIED: u64 = 3;
-/// Seeds over which the result's robustness is counted, and how long that may take: a run that gets stuck is long.
+/// The number of seeds over which robustness is counted, and the time limit for that, because stuck runs are slow.
 const SEEDS_COUNTED: u64 = 20;
 const COUNTING_MAX: Duration = Duration::from_secs(10);
 
-/// What shrinking may cost.
+/// The limits of shrinking.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub runs: u64,
@@ -40,7 +41,7 @@ pub struct Budget {
 }
 
 impl Default for Budget {
-    /// A minute: the aim for the median; runs are bounded for the sake of slow builds.
+    /// One minute is the target for the median failure. The limit on runs is for slow builds.
     fn default() -> Budget {
         Budget { runs: 5_000, time: Duration::from_secs(60) }
     }
@@ -49,17 +50,17 @@ impl Default for Budget {
 /// Judges a run of a scenario's only variant.
 pub type Oracle<'a> = &'a dyn Fn(&Scenario, &RunOutcome) -> Option<Failure>;
 
-/// The fuzzer's own oracle: whatever nothing excuses.
+/// The fuzzer's oracle, which fails a run for any finding that has no allowed cause.
 pub fn unexcused(scenario: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
     examine(&scenario.variants[0], outcome)
 }
 
-/// A verdict that is not as expected, told apart by the metrics that are not.
+/// The oracle that fails a run whose verdict is unexpected. The signature is the first wrong metric.
 pub fn unexpected(scenario: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
     unexpected_in(scenario, 0, outcome)
 }
 
-/// The same of one variant.
+/// Like [`unexpected`], for any variant.
 pub fn unexpected_in(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Failure> {
     failure_of(&RunReport::of(scenario, variant, outcome))
 }
@@ -76,23 +77,23 @@ pub fn failure_of(report: &RunReport) -> Option<Failure> {
     Some(Failure { signature: Signature { rule: first, site: "not as expected".to_owned() }, broken })
 }
 
-/// Expectations that fail, then bugs that none names. A fault that never took effect is no failure to shrink.
+/// Lists the failed expectations, then the bugs that none of them names. A fault that never fired does not count.
 fn wrong_metrics(report: &RunReport) -> Vec<String> {
     let failed = report.expectations.iter().filter(|expectation| !expectation.passed).map(|e| e.metric.clone());
     failed.chain(report.unnamed_bugs().map(|finding| finding.rule.to_owned())).collect()
 }
 
-/// A failing scenario, made small.
+/// The result of shrinking.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// With one variant; its seed is the one that fails.
+    /// The shrunk scenario. It has one variant, and its seed is one that fails.
     pub scenario: Scenario,
     pub failure: Failure,
     pub faults_before: usize,
     pub faults_after: usize,
     /// For each fault that is left: whether the run passes without it.
     pub needed: Vec<bool>,
-    /// Of [`Shrunk::counted`] seeds, those that fail with the same signature.
+    /// The number of the [`Shrunk::counted`] seeds that fail with the same signature.
     pub failing: u64,
     pub counted: u64,
     pub runs: u64,
@@ -119,7 +120,7 @@ pub fn shrink(scenario: &Scenario, failure: Failure, oracle: Oracle<'_>, budget:
     shrink_with(&|scenario, seed| run_one(scenario, 0, seed), scenario, failure, oracle, budget)
 }
 
-/// As [`shrink`], for runs that need more than the scenario.
+/// Like [`shrink`], with a custom runner.
 pub fn shrink_with(
     run: Runner<'_>,
     scenario: &Scenario,
@@ -130,12 +131,12 @@ pub fn shrink_with(
     let faults_before = scenario.variants[0].faults.len();
     let mut search = Search::new(run, scenario.clone(), failure, oracle, budget);
     search.run_again();
-    // What fails without a fault, if otherwise, does not need it: another failure of the same scenario, with less.
+    // If the scenario fails in another way without a fault, shrinking continues with that smaller failure.
     let needed = loop {
         search.simplify();
         match search.certificate() {
             Ok(needed) => break needed,
-            Err(smaller) => search.turn_to(*smaller),
+            Err(smaller) => search.switch_to(*smaller),
         }
     };
     search.finish(faults_before, needed)
@@ -149,17 +150,17 @@ pub fn fewest_faults(run: Runner<'_>, scenario: Scenario, failure: Failure, orac
     (search.best, search.failure)
 }
 
-/// The best scenario so far and what it costs to find a better one.
+/// The best scenario so far, and the budget spent on finding it.
 struct Search<'a> {
     best: Scenario,
     failure: Failure,
-    /// What the best scenario's faults did.
+    /// The faults that fired in the best scenario's run.
     fired: Vec<FiredFault>,
     run: Runner<'a>,
     oracle: Oracle<'a>,
     tried: BTreeSet<String>,
     runs: u64,
-    /// How many candidates were better.
+    /// The number of accepted candidates.
     taken: u64,
     budget: Budget,
     clock: Clock,
@@ -173,8 +174,8 @@ fn clock() -> Clock {
     std::time::Instant::now()
 }
 
-/// A broker's session must outlast two heartbeats, or healthy brokers are fenced forever: a cluster that is sick by its
-/// configuration is another failure than the one at hand, under the same name.
+/// Whether a broker's session is shorter than two heartbeats, which fences healthy brokers forever. Such a cluster can
+/// fail with the same signature for a different reason.
 fn sessions_end_by_themselves(scenario: &Scenario) -> bool {
     let ends = |config: &BrokerConfig| config.broker_session_timeout < config.broker_heartbeat_interval * 2;
     scenario.variants.iter().any(|variant| ends(&variant.cluster.config))
@@ -196,7 +197,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Passes until none helps or the budget is spent.
+    /// Repeats the passes until none helps or the budget is spent.
     fn simplify(&mut self) {
         loop {
             let taken = self.taken;
@@ -238,7 +239,7 @@ impl<'a> Search<'a> {
         candidate
     }
 
-    /// Runs the best scenario once more, for what its faults did and for its trace.
+    /// Reruns the best scenario, to get its fired faults and its trace.
     fn run_again(&mut self) -> RunOutcome {
         self.runs += 1;
         let outcome = (self.run)(&self.best, self.best.seed);
@@ -246,7 +247,7 @@ impl<'a> Search<'a> {
         outcome
     }
 
-    /// Takes the candidate if it is valid and fails with the same signature under the seed at hand or one of the next.
+    /// Accepts a valid candidate that fails with the same signature under the current seed or one of the next.
     fn offer(&mut self, candidate: &Scenario) -> bool {
         let Some(candidate) = self.fresh(candidate) else { return false };
         for seed in (0..SEEDS_TRIED).map(|n| candidate.seed.wrapping_add(n)) {
@@ -274,7 +275,7 @@ impl<'a> Search<'a> {
         true
     }
 
-    /// The candidate as a valid scenario that has not been tried.
+    /// Validates a candidate. Returns `None` if it is invalid or was already tried.
     fn fresh(&mut self, candidate: &Scenario) -> Option<Scenario> {
         if self.is_spent() {
             return None;
@@ -285,9 +286,9 @@ impl<'a> Search<'a> {
         }
         let same =
             |candidate: &Scenario| candidate.variants == self.best.variants && candidate.duration == self.best.duration;
-        let is_sick =
+        let is_misconfigured =
             |candidate: &Scenario| sessions_end_by_themselves(candidate) && !sessions_end_by_themselves(&self.best);
-        reparsed(candidate).filter(|candidate| !same(candidate) && !is_sick(candidate))
+        reparsed(candidate).filter(|candidate| !same(candidate) && !is_misconfigured(candidate))
     }
 
     fn take(&mut self, candidate: Scenario, seed: u64, failure: Failure, outcome: RunOutcome) {
@@ -304,12 +305,12 @@ impl<'a> Search<'a> {
         (failure.signature == *self.signature()).then_some((failure, outcome))
     }
 
-    /// Of so many seeds from the scenario's own on, those that fail with the same signature.
+    /// Counts the seeds that fail with the same signature, among `seeds` starting at the scenario's own.
     fn count(&mut self, scenario: &Scenario, seeds: u64) -> u64 {
         (0..seeds).filter(|n| self.fails(scenario, scenario.seed.wrapping_add(*n)).is_some()).count() as u64
     }
 
-    /// The same of as many seeds as there is time for: (failing, counted).
+    /// Like `count`, for as many seeds as time allows. Returns (failing, counted).
     fn robustness(&mut self, scenario: &Scenario) -> (u64, u64) {
         let begun = self.clock.elapsed();
         let (mut failing, mut counted) = (0, 0);
@@ -320,8 +321,8 @@ impl<'a> Search<'a> {
         (failing, counted)
     }
 
-    /// For each fault, whether the run passes without it; or one that fails without one of them. Not part of the budget: a
-    /// result without it is worth little, and there are ever fewer faults.
+    /// Checks for each fault whether the run passes without it, or returns a smaller scenario that still fails. This
+    /// ignores the budget, because an uncertified result is worth little and the number of faults only falls.
     fn certificate(&mut self) -> Result<Vec<bool>, Box<Smaller>> {
         self.run_again();
         let mut needed = Vec::new();
@@ -341,14 +342,14 @@ impl<'a> Search<'a> {
         Ok(needed)
     }
 
-    fn turn_to(&mut self, smaller: Smaller) {
+    fn switch_to(&mut self, smaller: Smaller) {
         let Smaller { scenario, failure, outcome } = smaller;
-        // What did not show the failure so far may show this one.
+        // Candidates that did not show the old failure may show this one.
         self.tried.clear();
         self.take(scenario.clone(), scenario.seed, failure, outcome);
     }
 
-    /// How many seeds fail, which is no part of the budget either.
+    /// Measures robustness, which also ignores the budget, and builds the result.
     fn finish(mut self, faults_before: usize, needed: Vec<bool>) -> Shrunk {
         let best = self.best.clone();
         let (failing, counted) = self.robustness(&best);
@@ -366,7 +367,7 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Without one of the faults, and how it fails.
+/// A scenario that still fails without one of the faults.
 struct Smaller {
     scenario: Scenario,
     failure: Failure,

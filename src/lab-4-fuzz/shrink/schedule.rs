@@ -33,9 +33,8 @@ fn offer_without(search: &mut Search<'_>, indices: &[usize]) -> bool {
     search.offer(&candidate)
 }
 
-/// The faults without those at `indices`. A fault that waits for one of them starts at the time at which it started in
-/// the run at hand instead, or is left out too if it never did; one that is aimed at another's machines is aimed at what
-/// the other was aimed at.
+/// Removes the faults at `indices`. A fault that waited for a removed one starts at the time at which it `fired`, or is
+/// removed too if it never fired. A fault that referred to a removed fault's machines gets that fault's target.
 pub(super) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
     let mut gone = vec![false; faults.len()];
     for index in indices {
@@ -63,7 +62,7 @@ pub(super) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault])
         each_target(&mut fault, &mut |target| {
             aim_directly(target, faults, &gone);
             if let Target::SameAs(index) = target {
-                // Without a number the other has no machines to aim at: the candidate is refused as invalid.
+                // If the removed fault had no target, this index is invalid and the candidate is rejected.
                 *index = number(*index - 1).unwrap_or(faults.len());
             }
         });
@@ -80,7 +79,7 @@ fn awaited(fault: &Fault) -> Option<usize> {
     }
 }
 
-/// Follows references to faults that are gone.
+/// Replaces references to removed faults with their targets.
 fn aim_directly(target: &mut Target, faults: &[Fault], gone: &[bool]) {
     while let Target::SameAs(index) = target
         && gone[*index - 1]
@@ -97,7 +96,7 @@ fn each_target(fault: &mut Fault, change: &mut dyn FnMut(&mut Target)) {
     fault.action.each_target(change);
 }
 
-/// Each fault by itself: milder, until the end of the run, one for two.
+/// Simplifies each fault: merges it with a similar one, makes it milder, or drops its duration or delay.
 pub(super) fn simplify(search: &mut Search<'_>) {
     let mut index = 0;
     while index < search.faults().len() && !search.is_spent() {
@@ -138,7 +137,7 @@ fn simpler(fault: &Fault) -> Vec<Fault> {
     simpler
 }
 
-/// Every time of the schedule on the roundest number that still fails, and shorter rather than longer.
+/// Rounds every time in the schedule as far as the run still fails, preferring shorter times.
 pub(super) fn round_times(search: &mut Search<'_>) {
     for index in 0..search.faults().len() {
         for part in [Part::Start, Part::After, Part::Length, Part::Severity] {
@@ -179,7 +178,7 @@ impl Part {
     }
 }
 
-/// Rounder than `time`, the roundest first: below it, then above it.
+/// Rounded versions of `time`, the roundest first. Each unit gives the value below and then the value above.
 pub(super) fn rounder(time: Duration) -> Vec<Duration> {
     let now = time.as_nanos() as u64;
     let mut rounder = Vec::new();

@@ -63,7 +63,7 @@ fn fewer_partitions(search: &mut Search<'_>) {
     }
 }
 
-/// Fewer brokers, the topics' replicas with them; then fewer replicas.
+/// Tries fewer brokers, with the replication factors capped to match, and then fewer replicas.
 fn fewer_brokers(search: &mut Search<'_>) {
     for brokers in 1..search.variant().cluster.brokers {
         let candidate = search.with(|variant| {
@@ -101,7 +101,7 @@ fn fewer_records(search: &mut Search<'_>) {
     }
 }
 
-/// Records without keys, of the default size, at a round rate, from the beginning on.
+/// Tries workloads that start at once, have no keys, use the default size and send at a round rate.
 fn plain_workloads(search: &mut Search<'_>) {
     for index in 0..search.variant().workloads.len() {
         let changes: [fn(&mut Workload); 5] = [
@@ -137,7 +137,7 @@ fn plain_workloads(search: &mut Search<'_>) {
     }
 }
 
-/// Everything that a scenario sets at once, then key by key.
+/// Resets settings to their defaults: first all at once, then key by key.
 fn default_configuration(search: &mut Search<'_>) {
     let plain: [fn(&mut Cluster); 5] = [
         |cluster| cluster.log_dirs = vec!["data".to_owned()],
@@ -150,7 +150,7 @@ fn default_configuration(search: &mut Search<'_>) {
         let candidate = search.with(|variant| change(&mut variant.cluster));
         search.offer(&candidate);
     }
-    // Without racks nobody stands in one.
+    // Removing the racks also removes the clients' racks.
     let candidate = search.with(|variant| {
         (variant.cluster.racks, variant.cluster.rack_aware) = (Vec::new(), true);
         for workload in &mut variant.workloads {
@@ -228,7 +228,7 @@ fn reset(
     }
 }
 
-/// No fixed duration, or a shorter one.
+/// Tries no fixed duration, then shorter ones.
 fn shorter(search: &mut Search<'_>) {
     let Some(duration) = search.best.duration else { return };
     let lengths = [None, Some(5), Some(10), Some(15), Some(20)].map(|seconds| seconds.map(Duration::from_secs));

@@ -1,5 +1,5 @@
-//! Replaces a time by the state that it really meant: shortly after another fault, an ISR of some size, another leader,
-//! so many records. A schedule of states reads as a story and survives changes that move every event in time.
+//! Replaces a fault's start time with the state that it depended on: another fault, an ISR size, a leader or a record
+//! count. Such a schedule is easier to read, and survives changes that shift every event in time.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use faultline_world::Time;
 use super::Search;
 use super::schedule::rounder;
 
-/// A state further back than this is not what a time meant.
+/// A state older than this is unlikely to be the trigger.
 const RECENT: Duration = Duration::from_secs(6);
 
 pub(super) fn replace_times(search: &mut Search<'_>) {
@@ -26,7 +26,7 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
         let Some(started) = outcome.faults.iter().find(|fired| fired.index == index).map(|fired| fired.at) else {
             continue;
         };
-        for (condition, after) in meant(search.faults(), index, started, &outcome) {
+        for (condition, after) in recent_states(search.faults(), index, started, &outcome) {
             if offer(search, index, condition, after) {
                 break;
             }
@@ -34,7 +34,7 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
     }
 }
 
-/// With the exact delay a fault starts when it did; a rounder one is nicer, none the nicest.
+/// Offers the condition with no delay, then with rounded delays, then with the exact one.
 fn offer(search: &mut Search<'_>, index: usize, condition: Condition, after: Duration) -> bool {
     let delays = [Duration::ZERO].into_iter().chain(rounder(after)).chain([after]).take(6);
     for after in delays {
@@ -49,8 +49,8 @@ fn offer(search: &mut Search<'_>, index: usize, condition: Condition, after: Dur
     false
 }
 
-/// The states that held shortly before `started`, the latest first: each with the time since.
-fn meant(faults: &[Fault], index: usize, started: Time, outcome: &RunOutcome) -> Vec<(Condition, Duration)> {
+/// The states that were reached shortly before `started`, the latest first, each with the time since.
+fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOutcome) -> Vec<(Condition, Duration)> {
     let mut states: Vec<(Condition, Duration)> = Vec::new();
     let mut add = |condition: Condition, at: Time| {
         if at <= started && started.since(at) <= RECENT {
