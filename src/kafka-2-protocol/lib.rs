@@ -3,26 +3,25 @@
 //! [`observe`] has the facts that a process reports about itself, and [`defect`] the known defects that a scenario can
 //! switch on. This crate knows nothing of brokers or logs.
 
+pub mod codec;
 pub mod coordinators;
 pub mod defect;
 mod error_name;
 pub mod fetch;
-mod fields;
 mod ids;
 mod machines;
 pub mod markers;
 mod millis;
 pub mod newer;
 pub mod observe;
-pub mod primitives;
 pub mod produce;
 mod reset;
 pub mod rpc;
 mod voter;
 pub mod wire;
 
+pub use codec::Few;
 pub use error_name::ErrorName;
-pub use fields::Few;
 pub use ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicAndIndex, TopicPartition, topic_of};
 pub use kafka_protocol::error::ResponseError as ErrorCode;
 pub use machines::{controller_nodes, machine_of};

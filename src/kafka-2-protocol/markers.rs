@@ -1,47 +1,44 @@
-//! WriteTxnMarkers, written by hand: the library does not know version 2, which says under which `transaction.version` the
-//! producer works (KIP-1228). Its response is that of version 1.
+//! The WriteTxnMarkers request. The `kafka-protocol` crate lacks version 2, which adds the producer's
+//! `transaction.version` (KIP-1228). The response is the same as in version 1.
 
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, TopicName};
 
-use super::LeaderEpoch;
-use super::fields::{Fields, Writer};
-use super::primitives::DecodeError;
-use super::wire::Ask;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::wire::Ask;
+use crate::{LeaderEpoch, message};
 
 const VERSIONS: RangeInclusive<i16> = 1..=2;
 const FLEXIBLE: i16 = 1;
 
-/// What a transaction coordinator sends to the leader of partitions.
-#[derive(Clone, PartialEq, Debug, Default)]
-pub struct WriteMarkers {
-    pub markers: Vec<Marker>,
-}
+message! {
+    /// The request that a transaction coordinator sends to a partition leader.
+    #[derive(Clone, PartialEq, Debug, Default)]
+    pub struct WriteMarkers {
+        markers: Vec<Marker>,
+    }
 
-/// The end of one producer's transaction.
-#[derive(Clone, PartialEq, Debug)]
-pub struct Marker {
-    pub producer_id: i64,
-    pub producer_epoch: i16,
-    pub is_commit: bool,
-    pub topics: Vec<(TopicName, Vec<i32>)>,
-    pub coordinator_epoch: LeaderEpoch,
-    /// From version 2 on.
-    pub transaction_version: i8,
+    /// The end of one producer's transaction.
+    #[derive(Clone, PartialEq, Debug)]
+    pub struct Marker {
+        producer_id: i64,
+        producer_epoch: i16,
+        is_commit: bool,
+        topics: Vec<(TopicName, Vec<i32>)>,
+        coordinator_epoch: LeaderEpoch,
+        transaction_version: i8 [versions 2..],
+    }
 }
 
 impl WriteMarkers {
-    /// Reads what follows a request's header, from `at` on.
+    /// Reads the request body, which begins at byte `at`.
     pub fn decode(frame: &Bytes, at: usize, version: i16) -> Result<WriteMarkers, DecodeError> {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
         }
-        let mut fields = Fields::behind(frame, at, version, FLEXIBLE);
-        let markers = fields.array(Marker::decode);
-        fields.skip_tagged_fields();
-        fields.end(WriteMarkers { markers })
+        Reader::new(frame, at, version, FLEXIBLE).decode()
     }
 }
 
@@ -53,42 +50,7 @@ impl Ask for WriteMarkers {
     }
 
     fn write(&self, out: &mut Vec<u8>, version: i16) {
-        let mut out = Writer::new(out, version, FLEXIBLE);
-        out.length(self.markers.len());
-        for marker in &self.markers {
-            out.int64(marker.producer_id);
-            out.int16(marker.producer_epoch);
-            out.buffer.push(u8::from(marker.is_commit));
-            out.length(marker.topics.len());
-            for (topic, partitions) in &marker.topics {
-                out.string(topic.as_str());
-                out.length(partitions.len());
-                partitions.iter().for_each(|partition| out.int32(*partition));
-                out.no_tagged_fields();
-            }
-            out.int32(marker.coordinator_epoch.0);
-            if version >= 2 {
-                out.buffer.push(marker.transaction_version as u8);
-            }
-            out.no_tagged_fields();
-        }
-        out.no_tagged_fields();
-    }
-}
-
-impl Marker {
-    fn decode(fields: &mut Fields<'_>) -> Marker {
-        let (producer_id, producer_epoch) = (fields.int64(), fields.int16());
-        let is_commit = fields.fixed::<1>() != [0];
-        let topics = fields.array(|fields| {
-            let topic = (TopicName(fields.string()), fields.array(Fields::int32));
-            fields.skip_tagged_fields();
-            topic
-        });
-        let coordinator_epoch = LeaderEpoch(fields.int32());
-        let transaction_version = if fields.version() >= 2 { i8::from_be_bytes(fields.fixed()) } else { 0 };
-        fields.skip_tagged_fields();
-        Marker { producer_id, producer_epoch, is_commit, topics, coordinator_epoch, transaction_version }
+        Writer::new(out, version, FLEXIBLE).put(self);
     }
 }
 

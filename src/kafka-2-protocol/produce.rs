@@ -1,5 +1,5 @@
-//! Produce, written by hand: with Fetch it is nearly all that a cluster says. Tests hold both messages to the bytes of the
-//! library in every version.
+//! The Produce request and response. With Fetch they make up nearly all traffic of a cluster, so they have cheaper
+//! types than those of `kafka-protocol`. Tests compare their bytes with that crate's in every version.
 
 use std::ops::RangeInclusive;
 
@@ -10,49 +10,55 @@ use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::fields::{Few, Fields, Writer, code_of, error_of};
-use super::primitives::{DecodeError, put_fixed};
-use super::wire::Ask;
-use super::{BrokerId, ErrorCode, LeaderEpoch, Offset};
+use crate::codec::{DecodeError, Few, Field, Reader, Writer, code_of, error_of, put_fixed};
+use crate::wire::Ask;
+use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, message};
 
-/// What we read and write.
 const VERSIONS: RangeInclusive<i16> = 3..=13;
 const FLEXIBLE: i16 = 9;
 
-/// What a producer sends.
-#[derive(Clone, PartialEq, Debug)]
-pub struct ProduceRequest {
-    /// Of a producer that writes in transactions.
-    pub transactional_id: Option<StrBytes>,
-    /// -1: all that are in sync.
-    pub acks: i16,
-    pub timeout_ms: i32,
-    pub topics: Few<TopicData>,
+message! {
+    #[derive(Clone, PartialEq, Debug)]
+    pub struct ProduceRequest {
+        /// Only a transactional producer has one.
+        transactional_id: Option<StrBytes>,
+        /// -1 waits for all in-sync replicas.
+        acks: i16,
+        timeout_ms: i32,
+        topics: Few<TopicData>,
+    }
+
+    #[derive(Clone, PartialEq, Debug)]
+    pub struct TopicData {
+        topic: TopicName [versions 0..=12],
+        /// The id replaces the name from version 13 on (KIP-516).
+        id: Uuid [versions 13..],
+        partitions: Few<PartitionData>,
+    }
+
+    #[derive(Clone, PartialEq, Debug)]
+    pub struct PartitionData {
+        index: i32,
+        records: Option<Bytes>,
+    }
+
+    #[derive(Clone, PartialEq, Debug)]
+    pub struct TopicResponse {
+        topic: TopicName [versions 0..=12],
+        /// The id replaces the name from version 13 on (KIP-516).
+        id: Uuid [versions 13..],
+        partitions: Few<PartitionResponse>,
+    }
 }
 
-#[derive(Clone, PartialEq, Debug)]
-pub struct TopicData {
-    pub topic: TopicName,
-    /// Instead of the name from version 13 on.
-    pub id: Uuid,
-    pub partitions: Few<PartitionData>,
-}
-
-#[derive(Clone, PartialEq, Debug)]
-pub struct PartitionData {
-    pub index: i32,
-    pub records: Option<Bytes>,
-}
-
-/// What the producer is returned.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct ProduceResponse {
     pub topics: Few<TopicResponse>,
-    /// For how long the producer is held back by a quota.
+    /// The time for which a quota throttles the producer.
     pub throttle_ms: i32,
-    /// Where the brokers are that `current_leader` names (KIP-951); from version 10 on.
+    /// The addresses of the brokers that `current_leader` names (KIP-951), from version 10 on.
     pub node_endpoints: Vec<NodeEndpoint>,
-    /// From version 8 on (KIP-467). Not read from responses.
+    /// Written from version 8 on (KIP-467), and never read.
     pub rejections: Vec<Rejection>,
 }
 
@@ -64,14 +70,6 @@ pub struct Rejection {
     pub message: String,
     /// By their index in the batch.
     pub records: Vec<(i32, String)>,
-}
-
-#[derive(Clone, PartialEq, Debug)]
-pub struct TopicResponse {
-    pub topic: TopicName,
-    /// Instead of the name from version 13 on.
-    pub id: Uuid,
-    pub partitions: Few<PartitionResponse>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -94,12 +92,7 @@ impl ProduceRequest {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
         }
-        let mut fields = Fields::behind(frame, at, version, FLEXIBLE);
-        let transactional_id = fields.nullable_string();
-        let (acks, timeout_ms) = (fields.int16(), fields.int32());
-        let topics = fields.array(TopicData::decode);
-        fields.skip_tagged_fields();
-        fields.end(ProduceRequest { transactional_id, acks, timeout_ms, topics })
+        Reader::new(frame, at, version, FLEXIBLE).decode()
     }
 }
 
@@ -111,44 +104,7 @@ impl Ask for ProduceRequest {
     }
 
     fn write(&self, out: &mut Vec<u8>, version: i16) {
-        let mut out = Writer::new(out, version, FLEXIBLE);
-        match &self.transactional_id {
-            Some(id) => out.string(id),
-            None => out.null_string(),
-        }
-        out.int16(self.acks);
-        out.int32(self.timeout_ms);
-        out.length(self.topics.len());
-        for TopicData { topic, id, partitions } in &self.topics {
-            out.topic(topic, *id);
-            out.length(partitions.len());
-            for PartitionData { index, records } in partitions {
-                out.int32(*index);
-                match records {
-                    Some(records) => {
-                        out.length(records.len());
-                        out.buffer.extend_from_slice(records);
-                    }
-                    None => out.null(),
-                }
-                out.no_tagged_fields();
-            }
-            out.no_tagged_fields();
-        }
-        out.no_tagged_fields();
-    }
-}
-
-impl TopicData {
-    fn decode(fields: &mut Fields<'_>) -> TopicData {
-        let (topic, id) = fields.topic();
-        let partitions = fields.array(|fields| {
-            let data = PartitionData { index: fields.int32(), records: fields.bytes() };
-            fields.skip_tagged_fields();
-            data
-        });
-        fields.skip_tagged_fields();
-        TopicData { topic, id, partitions }
+        Writer::new(out, version, FLEXIBLE).put(self);
     }
 }
 
@@ -158,29 +114,33 @@ impl ProduceResponse {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
         }
-        let mut fields = Fields::new(frame, version, FLEXIBLE);
-        fields.int32(); // correlation id
-        fields.skip_tagged_fields();
-        let topics = fields.array(TopicResponse::decode);
-        let throttle_ms = fields.int32();
+        let mut reader = Reader::new(frame, 0, version, FLEXIBLE);
+        reader.get::<i32>(); // correlation id
+        reader.skip_tagged_fields();
+        let topics = reader.get();
+        let throttle_ms = reader.get();
         let mut node_endpoints = Vec::new();
-        fields.tagged_fields(|tag, field| {
+        reader.tagged_fields(|tag, field| {
             if tag == 0 && version >= 10 {
-                node_endpoints = field.array(Fields::decoded::<NodeEndpoint>);
+                node_endpoints = field.array(Reader::library);
             }
         });
-        fields.end(ProduceResponse { topics, throttle_ms, node_endpoints, rejections: Vec::new() })
+        reader.end(ProduceResponse { topics, throttle_ms, node_endpoints, rejections: Vec::new() })
     }
 
     /// The frame of a response, header included.
     pub fn encode(&self, version: i16, correlation_id: i32) -> Bytes {
         encode_pooled(|buffer| {
             let mut out = Writer::new(buffer, version, FLEXIBLE);
-            out.int32(correlation_id);
+            out.put(&correlation_id);
             out.no_tagged_fields();
             out.length(self.topics.len());
             for (topic_at, TopicResponse { topic, id, partitions }) in self.topics.iter().enumerate() {
-                out.topic(topic, *id);
+                if version <= 12 {
+                    out.put(topic)
+                } else {
+                    out.put(id)
+                }
                 out.length(partitions.len());
                 for (partition_at, partition) in partitions.iter().enumerate() {
                     let at = (topic_at, partition_at);
@@ -188,46 +148,41 @@ impl ProduceResponse {
                 }
                 out.no_tagged_fields();
             }
-            out.int32(self.throttle_ms);
+            out.put(&self.throttle_ms);
             out.node_endpoints(if version >= 10 { &self.node_endpoints } else { &[] });
         })
     }
 }
 
-impl TopicResponse {
-    fn decode(fields: &mut Fields<'_>) -> TopicResponse {
-        let (topic, id) = fields.topic();
-        let partitions = fields.array(PartitionResponse::decode);
-        fields.skip_tagged_fields();
-        TopicResponse { topic, id, partitions }
+/// This struct is encoded by hand, so that its first four fields need only one bounds check.
+impl Field for PartitionResponse {
+    fn write(partition: &PartitionResponse, out: &mut Writer<'_>) {
+        partition.encode(out, None);
     }
-}
 
-impl PartitionResponse {
-    /// Errors of single records, and their text, are passed over.
-    fn decode(fields: &mut Fields<'_>) -> PartitionResponse {
-        let version = fields.version();
-        let mut read = &fields.fixed::<22>()[..];
+    /// Skips the errors of single records, and their messages.
+    #[inline]
+    fn read(reader: &mut Reader<'_>) -> PartitionResponse {
+        let version = reader.version();
+        let mut read = &reader.fixed::<22>()[..];
         let (index, error) = (read.get_i32(), error_of(read.get_i16()));
         let (base_offset, log_append_time_ms) = (Offset(read.get_i64()), read.get_i64());
-        let log_start = Offset(if version >= 5 { fields.int64() } else { -1 });
+        let log_start = Offset(if version >= 5 { reader.get() } else { -1 });
         if version >= 8 {
-            fields.skip_array(|record| {
-                record.int32();
-                record.nullable_string();
-                record.skip_tagged_fields();
-            });
-            fields.nullable_string();
+            reader.for_each(|record| drop(record.get::<(i32, Option<StrBytes>)>()));
+            reader.string();
         }
         let mut current_leader = None;
-        fields.tagged_fields(|tag, field| {
+        reader.tagged_fields(|tag, field| {
             if tag == 0 && version >= 10 {
-                current_leader = Some((BrokerId(field.int32()), LeaderEpoch(field.int32())));
+                current_leader = Some((field.get(), field.get()));
             }
         });
         PartitionResponse { index, error, base_offset, log_append_time_ms, log_start, current_leader }
     }
+}
 
+impl PartitionResponse {
     fn encode(&self, out: &mut Writer<'_>, rejection: Option<&Rejection>) {
         put_fixed::<22>(out.buffer, |out| {
             out.put_i32(self.index);
@@ -235,29 +190,24 @@ impl PartitionResponse {
             out.put_i64(self.base_offset.0);
             out.put_i64(self.log_append_time_ms);
         });
-        if out.version >= 5 {
-            out.int64(self.log_start.0);
+        if out.version() >= 5 {
+            out.put(&self.log_start);
         }
-        match rejection.filter(|_| out.version >= 8) {
+        match rejection.filter(|_| out.version() >= 8) {
             Some(Rejection { message, records, .. }) => {
-                out.length(records.len());
-                for (index, message) in records {
-                    out.int32(*index);
-                    out.string(message);
-                    out.no_tagged_fields();
-                }
-                out.string(message);
+                out.put(records);
+                out.put(message);
             }
-            None if out.version >= 8 => {
+            None if out.version() >= 8 => {
                 out.length(0); // record_errors
-                out.null_string(); // error_message
+                out.string(None); // error_message
             }
             None => {}
         }
-        match self.current_leader.filter(|_| out.version >= 10) {
+        match self.current_leader.filter(|_| out.version() >= 10) {
             Some(leader) => {
                 out.buffer.push(1);
-                out.leader(0, leader);
+                out.tagged_field(0, |out| out.put(&leader));
             }
             None => out.no_tagged_fields(),
         }

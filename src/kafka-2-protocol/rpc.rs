@@ -14,8 +14,8 @@ use kafka_protocol::messages::{ApiVersionsRequest, WriteTxnMarkersRequest, Write
 use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
 
+use super::codec::DecodeError;
 use super::fetch::FetchResponse;
-use super::primitives::DecodeError;
 use super::produce::ProduceResponse;
 use super::wire::{self, Ask};
 

@@ -6,8 +6,8 @@ use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use super::ErrorCode;
+use super::codec::put_fixed;
 use super::newer::{in_older_layout, same_fields};
-use super::primitives::put_fixed;
 
 /// A frame that is not what the protocol says it must be.
 #[derive(Debug, thiserror::Error)]

@@ -8,8 +8,8 @@
 //! without computing it again, and a flipped bit there goes unnoticed.
 
 use bytes::{BufMut, Bytes};
+use faultline_protocol::codec::put_fixed;
 use faultline_protocol::observe::{BatchInfo, Sequences};
-use faultline_protocol::primitives::put_fixed;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
 use faultline_world::encode_pooled;
 

@@ -5,6 +5,7 @@ use faultline_log::EndMarker;
 use faultline_log::batch::{self, BatchError};
 use faultline_log::record::Records;
 use faultline_protocol::Offset;
+use faultline_protocol::codec::{DecodeError, Field, Reader, Writer};
 use indexmap::IndexMap;
 use kafka_protocol::records::{
     Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record as BatchRecord, RecordBatchEncoder,
@@ -28,6 +29,34 @@ impl Stored {
             Stored::Record { offset, .. } | Stored::End { offset, .. } => *offset,
         }
     }
+}
+
+/// Stands for the first flexible version of a key. No key is flexible (KIP-915).
+pub const NEVER_FLEXIBLE: i16 = i16::MAX;
+
+/// Encodes a key after its type, or a value after its version. Both are an int16.
+pub fn encode_versioned(version: i16, flexible_from: i16, fields: &impl Field) -> Bytes {
+    let mut buffer = Vec::with_capacity(64);
+    let mut writer = Writer::new(&mut buffer, version, flexible_from);
+    writer.put(&version);
+    writer.put(fields);
+    buffer.into()
+}
+
+/// Returns the type of a key, or the version of a value.
+pub fn version_of(bytes: &Bytes) -> Result<i16, DecodeError> {
+    Reader::new(bytes, 0, 0, NEVER_FLEXIBLE).decode()
+}
+
+/// Decodes a key or a value.
+pub fn decode_versioned<T: Field>(bytes: &Bytes, flexible_from: i16) -> Result<T, DecodeError> {
+    // Strings are slices of their input. Without the copy, a loaded group would keep a whole read buffer alive.
+    Reader::new(&Bytes::copy_from_slice(bytes), 2, version_of(bytes)?, flexible_from).decode()
+}
+
+/// Decodes a value that may be a tombstone.
+pub fn decode_value<T: Field>(value: Option<Bytes>, flexible_from: i16) -> Result<Option<T>, DecodeError> {
+    value.map(|value| decode_versioned(&value, flexible_from)).transpose()
 }
 
 /// Encodes (key, value) pairs as one batch, to be appended.

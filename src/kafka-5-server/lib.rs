@@ -69,9 +69,12 @@ impl Node<'_> {
         }
         let body = ApiVersionsBody::decode(&request.frame, request.body_at, version)
             .map_err(|error| WireError { what: "request body", reason: error.to_string() })?;
-        let response = if body.software.is_some_and(|(name, version)| !is_software(&name) || !is_software(&version)) {
+        let response = if version >= 3 && !(is_software(&body.software_name) && is_software(&body.software_version)) {
             rejected(ErrorCode::InvalidRequest)
-        } else if body.meant.is_some_and(|(cluster, node)| (cluster.as_str(), node) != (self.cluster_id, self.id.0)) {
+        } else if body
+            .cluster_id
+            .is_some_and(|cluster| (cluster.as_str(), body.node_id) != (self.cluster_id, self.id.0))
+        {
             // The address belongs to another cluster or node by now (KIP-1242).
             rejected(ErrorCode::RebootstrapRequired)
         } else {

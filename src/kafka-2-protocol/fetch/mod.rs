@@ -1,6 +1,8 @@
-//! Fetch, written by hand. Records must not be copied into a response, and `kafka-protocol` encodes into one buffer; and
-//! nothing is sent as often as a follower's fetch. Tests hold both messages to the bytes of the library in every version.
-//! Consumers and the metadata fetcher use the library's types.
+//! The Fetch request and response, which are the most frequent messages of a cluster.
+//!
+//! They are encoded by hand for speed: records are not copied into a response, all partitions are in one list, and
+//! fixed-size fields share a bounds check. Tests compare their bytes with those of `kafka-protocol` in every version.
+//! Consumers and the metadata fetcher use the types of that crate.
 
 mod request;
 mod response;
@@ -10,7 +12,7 @@ pub use request::{FetchRequest, FollowerRequest, PartitionRequest};
 pub use response::{FetchResponse, PartitionResponse};
 use uuid::Uuid;
 
-use super::fields::Fields;
+use crate::codec::Reader;
 
 /// What we read and write.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=18;
@@ -30,14 +32,20 @@ pub struct FetchedTopic {
 
 impl FetchedTopic {
     /// Reads a topic, and each of its partitions with `read`.
-    fn decode(fields: &mut Fields<'_>, mut read: impl FnMut(&mut Fields<'_>)) -> FetchedTopic {
-        let (name, id) = fields.topic();
+    fn decode(reader: &mut Reader<'_>, mut read: impl FnMut(&mut Reader<'_>)) -> FetchedTopic {
+        let (name, id) = read_topic(reader);
         let mut partitions = 0;
-        fields.array::<(), Vec<()>>(|fields| {
-            read(fields);
+        reader.array::<(), Vec<()>>(|reader| {
+            read(reader);
             partitions += 1;
         });
-        fields.skip_tagged_fields();
+        reader.skip_tagged_fields();
         FetchedTopic { name, id, partitions }
     }
+}
+
+/// Reads a topic's name up to version 12, and its id from then on (KIP-516).
+#[inline]
+fn read_topic(reader: &mut Reader<'_>) -> (TopicName, Uuid) {
+    if reader.version() <= 12 { (reader.get(), Uuid::nil()) } else { (TopicName::default(), reader.get()) }
 }

@@ -5,9 +5,8 @@ use kafka_protocol::messages::{ApiKey, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::{FLEXIBLE, FetchedTopic, VERSIONS};
-use crate::fields::{Few, Fields};
-use crate::primitives::{DecodeError, put_fixed, put_unsigned_varint};
+use super::{FLEXIBLE, FetchedTopic, VERSIONS, read_topic};
+use crate::codec::{DecodeError, Few, Reader, Writer, put_fixed};
 use crate::wire::Ask;
 use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
@@ -54,32 +53,32 @@ impl FetchRequest {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
         }
-        let mut fields = Fields::behind(frame, at, version, FLEXIBLE);
-        let mut replica = if version <= 14 { BrokerId(fields.int32()) } else { BrokerId::NONE };
-        let mut read = &fields.fixed::<13>()[..];
+        let mut reader = Reader::new(frame, at, version, FLEXIBLE);
+        let mut replica = if version <= 14 { reader.get() } else { BrokerId::NONE };
+        let mut read = &reader.fixed::<13>()[..];
         let (max_wait_ms, bytes_min, bytes_max) = (read.get_i32(), read.get_i32(), read.get_i32());
         let isolation_level = read.get_i8();
-        let session_id = if version >= 7 { fields.int32() } else { 0 };
-        let session_epoch = if version >= 7 { fields.int32() } else { -1 };
+        let session_id = if version >= 7 { reader.get() } else { 0 };
+        let session_epoch = if version >= 7 { reader.get() } else { -1 };
         let mut partitions = Few::new();
-        let topics = fields
-            .array(|fields| FetchedTopic::decode(fields, |fields| partitions.push(PartitionRequest::decode(fields))));
+        let topics = reader
+            .array(|reader| FetchedTopic::decode(reader, |reader| partitions.push(PartitionRequest::decode(reader))));
         let mut forgotten = Vec::new();
         if version >= 7 {
-            fields.skip_array(|fields| {
-                let (name, id) = fields.topic();
-                fields.skip_array(|index| forgotten.push((name.clone(), id, index.int32())));
-                fields.skip_tagged_fields();
+            reader.for_each(|reader| {
+                let (name, id) = read_topic(reader);
+                reader.for_each(|index| forgotten.push((name.clone(), id, index.get())));
+                reader.skip_tagged_fields();
             });
         }
-        let rack_id = if version >= 11 { fields.string() } else { StrBytes::default() };
+        let rack_id = if version >= 11 { reader.get() } else { StrBytes::default() };
         let mut replica_epoch = BrokerEpoch::NONE;
-        fields.tagged_fields(|tag, field| {
+        reader.tagged_fields(|tag, field| {
             if tag == 1 && version >= 15 {
-                (replica, replica_epoch) = (BrokerId(field.int32()), BrokerEpoch(field.int64()));
+                (replica, replica_epoch) = (field.get(), field.get());
             }
         });
-        fields.end(FetchRequest {
+        reader.end(FetchRequest {
             replica,
             replica_epoch,
             max_wait_ms,
@@ -126,10 +125,10 @@ impl Ask for FollowerRequest {
             out.put_i32(-1); // session_epoch
         });
         let topics = || self.partitions.chunk_by(|(one, _), (other, _)| one == other);
-        put_unsigned_varint(out, topics().count() as u32 + 1);
+        Writer::new(out, 16, FLEXIBLE).unsigned_varint(topics().count() as u32 + 1);
         for topic in topics() {
             out.extend_from_slice(topic[0].0.as_bytes());
-            put_unsigned_varint(out, topic.len() as u32 + 1);
+            Writer::new(out, 16, FLEXIBLE).unsigned_varint(topic.len() as u32 + 1);
             topic.iter().for_each(|(_, partition)| partition.encode_v16(out));
             out.push(0);
         }
@@ -146,11 +145,11 @@ impl Ask for FollowerRequest {
 }
 
 impl PartitionRequest {
-    fn decode(fields: &mut Fields<'_>) -> PartitionRequest {
-        if fields.version() < FLEXIBLE {
-            return PartitionRequest::decode_old(fields);
+    fn decode(reader: &mut Reader<'_>) -> PartitionRequest {
+        if reader.version() < FLEXIBLE {
+            return PartitionRequest::decode_old(reader);
         }
-        let mut read = &fields.fixed::<32>()[..];
+        let mut read = &reader.fixed::<32>()[..];
         let request = PartitionRequest {
             index: read.get_i32(),
             current_leader_epoch: LeaderEpoch(read.get_i32()),
@@ -159,18 +158,18 @@ impl PartitionRequest {
             log_start: Offset(read.get_i64()),
             bytes_max: read.get_i32(),
         };
-        fields.skip_tagged_fields();
+        reader.skip_tagged_fields();
         request
     }
 
     #[inline(never)]
-    fn decode_old(fields: &mut Fields<'_>) -> PartitionRequest {
-        let version = fields.version();
-        let index = fields.int32();
-        let current_leader_epoch = LeaderEpoch(if version >= 9 { fields.int32() } else { -1 });
-        let offset = Offset(fields.int64());
-        let log_start = Offset(if version >= 5 { fields.int64() } else { -1 });
-        let (last_fetched_epoch, bytes_max) = (LeaderEpoch::NONE, fields.int32());
+    fn decode_old(reader: &mut Reader<'_>) -> PartitionRequest {
+        let version = reader.version();
+        let index = reader.get();
+        let current_leader_epoch = LeaderEpoch(if version >= 9 { reader.get() } else { -1 });
+        let offset = reader.get();
+        let log_start = Offset(if version >= 5 { reader.get() } else { -1 });
+        let (last_fetched_epoch, bytes_max) = (LeaderEpoch::NONE, reader.get());
         PartitionRequest { index, current_leader_epoch, offset, last_fetched_epoch, log_start, bytes_max }
     }
 

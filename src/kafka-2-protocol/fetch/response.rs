@@ -4,11 +4,9 @@
 use bytes::{Buf, BufMut, Bytes};
 use faultline_world::{BytesList, encode_pooled};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, NodeEndpoint};
-use kafka_protocol::protocol::Encodable;
 
 use super::{FLEXIBLE, FetchedTopic, VERSIONS};
-use crate::fields::{Few, Fields, Writer, code_of, error_of};
-use crate::primitives::{DecodeError, put_fixed};
+use crate::codec::{DecodeError, Few, Field, Library, Reader, Writer, code_of, error_of, put_fixed};
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
 /// What a fetcher is answered.
@@ -69,17 +67,21 @@ impl FetchResponse {
         let mut apart = Apart::new();
         let envelope = encode_pooled(|buffer| {
             let mut out = Writer::new(buffer, version, FLEXIBLE);
-            out.int32(correlation_id);
+            out.put(&correlation_id);
             out.no_tagged_fields();
-            out.int32(self.throttle_ms);
+            out.put(&self.throttle_ms);
             if version >= 7 {
-                out.error(self.error);
-                out.int32(self.session_id);
+                out.put(&self.error);
+                out.put(&self.session_id);
             }
             out.length(self.topics.len());
             let mut partitions = self.partitions.into_iter();
             for topic in &self.topics {
-                out.topic(&topic.name, topic.id);
+                if version <= 12 {
+                    out.put(&topic.name)
+                } else {
+                    out.put(&topic.id)
+                }
                 out.length(topic.partitions);
                 for partition in partitions.by_ref().take(topic.partitions) {
                     partition.encode(&mut out, &mut apart);
@@ -96,41 +98,41 @@ impl FetchResponse {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
         }
-        let mut fields = Fields::new(frame, version, FLEXIBLE);
-        fields.int32(); // correlation id
-        fields.skip_tagged_fields();
-        let mut response = FetchResponse { throttle_ms: fields.int32(), ..FetchResponse::default() };
+        let mut reader = Reader::new(frame, 0, version, FLEXIBLE);
+        reader.get::<i32>(); // correlation id
+        reader.skip_tagged_fields();
+        let mut response = FetchResponse { throttle_ms: reader.get(), ..FetchResponse::default() };
         if version >= 7 {
-            response.error = fields.error();
-            response.session_id = fields.int32();
+            response.error = reader.get();
+            response.session_id = reader.get();
         }
         response.partitions.reserve_exact(1);
-        response.topics = fields.array(|fields| {
-            FetchedTopic::decode(fields, |fields| response.partitions.push(PartitionResponse::decode(fields)))
+        response.topics = reader.array(|reader| {
+            FetchedTopic::decode(reader, |reader| response.partitions.push(PartitionResponse::decode(reader)))
         });
-        fields.tagged_fields(|tag, field| {
+        reader.tagged_fields(|tag, field| {
             if tag == 0 && version >= 16 {
-                response.node_endpoints = field.array(Fields::decoded::<NodeEndpoint>);
+                response.node_endpoints = field.array(Reader::library);
             }
         });
-        fields.end(response)
+        reader.end(response)
     }
 }
 
 impl PartitionResponse {
-    fn decode(fields: &mut Fields<'_>) -> PartitionResponse {
-        let version = fields.version();
-        let mut read = &fields.fixed::<22>()[..];
+    fn decode(reader: &mut Reader<'_>) -> PartitionResponse {
+        let version = reader.version();
+        let mut read = &reader.fixed::<22>()[..];
         let (index, error) = (read.get_i32(), error_of(read.get_i16()));
         let (high_watermark, last_stable_offset) = (Offset(read.get_i64()), Offset(read.get_i64()));
-        let log_start = if version >= 5 { Offset(fields.int64()) } else { Offset(-1) };
-        let aborted_transactions = fields.nullable_array(Fields::decoded::<AbortedTransaction>);
-        let preferred_read_replica = if version >= 11 { BrokerId(fields.int32()) } else { BrokerId::NONE };
-        let records = fields.bytes().unwrap_or_default().into();
+        let log_start = if version >= 5 { reader.get() } else { Offset(-1) };
+        let aborted_transactions = reader.nullable_array(Reader::library);
+        let preferred_read_replica = if version >= 11 { reader.get() } else { BrokerId::NONE };
+        let records = reader.bytes().unwrap_or_default().into();
         let (mut diverging_epoch, mut current_leader) = (None, None);
-        fields.tagged_fields(|tag, field| match tag {
-            0 => diverging_epoch = Some((LeaderEpoch(field.int32()), Offset(field.int64()))),
-            1 => current_leader = Some((BrokerId(field.int32()), LeaderEpoch(field.int32()))),
+        reader.tagged_fields(|tag, field| match tag {
+            0 => diverging_epoch = Some((field.get(), field.get())),
+            1 => current_leader = Some((field.get(), field.get())),
             _ => {}
         });
         PartitionResponse {
@@ -154,20 +156,12 @@ impl PartitionResponse {
             out.put_i64(self.high_watermark.0);
             out.put_i64(self.last_stable_offset.0);
         });
-        if out.version >= 5 {
-            out.int64(self.log_start.0);
+        if out.version() >= 5 {
+            out.put(&self.log_start);
         }
-        match &self.aborted_transactions {
-            Some(aborted) => {
-                out.length(aborted.len());
-                for transaction in aborted {
-                    transaction.encode(out.buffer, out.version).expect("it has no optional fields");
-                }
-            }
-            None => out.null(),
-        }
-        if out.version >= 11 {
-            out.int32(self.preferred_read_replica.unwrap_or(BrokerId::NONE).0);
+        Option::<Vec<Library>>::write(&self.aborted_transactions, out);
+        if out.version() >= 11 {
+            out.put(&self.preferred_read_replica.unwrap_or(BrokerId::NONE));
         }
         out.length(self.records.len());
         if self.records.len() <= COPIED_BYTES_MAX {
@@ -175,16 +169,13 @@ impl PartitionResponse {
         } else {
             apart.push((out.buffer.len(), self.records));
         }
-        if out.version >= FLEXIBLE {
+        if out.version() >= FLEXIBLE {
             out.buffer.push(u8::from(self.diverging_epoch.is_some()) + u8::from(self.current_leader.is_some()));
-            if let Some((epoch, end)) = self.diverging_epoch {
-                out.buffer.extend_from_slice(&[0, 13]);
-                out.int32(epoch.0);
-                out.int64(end.0);
-                out.buffer.push(0);
+            if let Some(diverging_epoch) = &self.diverging_epoch {
+                out.tagged_field(0, |out| out.put(diverging_epoch));
             }
-            if let Some(leader) = self.current_leader {
-                out.leader(1, leader);
+            if let Some(leader) = &self.current_leader {
+                out.tagged_field(1, |out| out.put(leader));
             }
         }
     }

@@ -3,159 +3,100 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use faultline_log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
-use faultline_protocol::primitives::{DecodeError, Reader, TaggedFields, put_compact_string, put_unsigned_varint};
+use faultline_protocol::codec::DecodeError;
+use faultline_protocol::message;
 use kafka_protocol::protocol::StrBytes;
 
-use super::state::{TopicAndPartition, Transaction, TxnLogState};
+use super::state::{Transaction, TxnLogState};
+use crate::records::{NEVER_FLEXIBLE, decode_versioned, encode_versioned, version_of};
 
 const KEY: i16 = 0;
-/// What is written under `transaction.version` 0, and from 1 on.
+/// The versions of the value: the first under `transaction.version` 0, the second from 1 on.
 const PLAIN: i16 = 0;
 const FLEXIBLE: i16 = 1;
 
-/// What became of a transactional id; `None` is a tombstone.
+/// The new state of a transactional id. A value of `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TransactionRecord {
     pub transactional_id: StrBytes,
     pub value: Option<Transaction>,
-    /// `transaction.version` of the cluster.
+    /// The cluster's `transaction.version`.
     pub version: i16,
 }
 
-fn put_string(out: &mut BytesMut, text: &str) {
-    out.put_i16(i16::try_from(text.len()).expect("it came as such a string"));
-    out.put_slice(text.as_bytes());
+message! {
+    struct TransactionLogValue {
+        producer_id: i64,
+        previous_producer_id: i64 [tag 0] = NO_PRODUCER_ID,
+        next_producer_id: i64 [tag 1] = NO_PRODUCER_ID,
+        epoch: i16,
+        timeout_ms: i32,
+        state: i8,
+        /// Null in the state Empty.
+        partitions: Option<Vec<(StrBytes, Vec<i32>)>>,
+        last_update_ms: i64,
+        start_ms: i64,
+        client_version: i16 [tag 2],
+    }
 }
 
 impl TransactionRecord {
     pub fn key(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_i16(KEY);
-        put_string(&mut out, &self.transactional_id);
-        out.freeze()
+        encode_versioned(KEY, NEVER_FLEXIBLE, &self.transactional_id)
     }
 
     pub fn value(&self) -> Option<Bytes> {
         let transaction = self.value.as_ref()?;
-        let is_flexible = self.version >= 1;
-        let mut out = BytesMut::new();
-        out.put_i16(if is_flexible { FLEXIBLE } else { PLAIN });
-        out.put_i64(transaction.producer_id);
-        out.put_i16(transaction.epoch);
-        out.put_i32(transaction.timeout_ms);
-        out.put_i8(transaction.state.id());
-        put_partitions(&mut out, transaction, is_flexible);
-        out.put_i64(transaction.last_update_ms);
-        out.put_i64(transaction.start_ms);
-        if is_flexible {
-            let mut fields = TaggedFields::new();
-            let producer_ids = [(0, transaction.previous_producer_id), (1, transaction.next_producer_id)];
-            for (tag, producer_id) in producer_ids.into_iter().filter(|(_, id)| *id != NO_PRODUCER_ID) {
-                fields.add(tag, |out| out.put_i64(producer_id));
-            }
-            if transaction.client_version != 0 {
-                fields.add(2, |out| out.put_i16(transaction.client_version));
-            }
-            fields.put(&mut out);
+        let mut by_topic: BTreeMap<StrBytes, Vec<i32>> = BTreeMap::new();
+        for (topic, partition) in &transaction.partitions {
+            by_topic.entry(topic.clone()).or_default().push(*partition);
         }
-        Some(out.freeze())
+        let value = TransactionLogValue {
+            producer_id: transaction.producer_id,
+            previous_producer_id: transaction.previous_producer_id,
+            next_producer_id: transaction.next_producer_id,
+            epoch: transaction.epoch,
+            timeout_ms: transaction.timeout_ms,
+            state: transaction.state.id(),
+            partitions: (transaction.state != TxnLogState::Empty).then(|| by_topic.into_iter().collect()),
+            last_update_ms: transaction.last_update_ms,
+            start_ms: transaction.start_ms,
+            client_version: transaction.client_version,
+        };
+        Some(encode_versioned(if self.version >= 1 { FLEXIBLE } else { PLAIN }, FLEXIBLE, &value))
     }
 
-    /// `None`: of a type that we do not know.
+    /// Returns `None` for a record of an unknown type.
     pub fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<TransactionRecord>, DecodeError> {
-        let mut key = Reader::new(key);
-        if key.i16()? != KEY {
+        if version_of(&key)? != KEY {
             return Ok(None);
         }
-        let transactional_id = key.nullable_string()?.ok_or(DecodeError::Invalid("null string"))?;
-        let transactional_id = StrBytes::from_string(transactional_id);
-        let value = value.map(decode_value).transpose()?;
+        let transactional_id = decode_versioned(&key, NEVER_FLEXIBLE)?;
+        let value = value.as_ref().map(decode_transaction).transpose()?;
         Ok(Some(TransactionRecord { transactional_id, value, version: 0 }))
     }
 }
 
-fn put_partitions(out: &mut BytesMut, transaction: &Transaction, is_flexible: bool) {
-    let mut by_topic: BTreeMap<&StrBytes, Vec<i32>> = BTreeMap::new();
-    for (topic, partition) in &transaction.partitions {
-        by_topic.entry(topic).or_default().push(*partition);
+fn decode_transaction(bytes: &Bytes) -> Result<Transaction, DecodeError> {
+    if !matches!(version_of(bytes)?, PLAIN | FLEXIBLE) {
+        return Err(DecodeError::Invalid("version"));
     }
-    let put_length = |out: &mut BytesMut, length: usize| {
-        let length = u32::try_from(length).expect("it came in requests");
-        if is_flexible { put_unsigned_varint(out, length + 1) } else { out.put_u32(length) }
-    };
-    match transaction.state {
-        TxnLogState::Empty if is_flexible => return put_unsigned_varint(out, 0),
-        TxnLogState::Empty => return out.put_i32(-1),
-        _ => put_length(out, by_topic.len()),
-    }
-    for (topic, partitions) in by_topic {
-        if is_flexible {
-            put_compact_string(out, Some(topic))
-        } else {
-            put_string(out, topic)
-        }
-        put_length(out, partitions.len());
-        partitions.iter().for_each(|partition| out.put_i32(*partition));
-        if is_flexible {
-            put_unsigned_varint(out, 0);
-        }
-    }
-}
-
-fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let is_flexible = match reader.i16()? {
-        PLAIN => false,
-        FLEXIBLE => true,
-        _ => return Err(DecodeError::Invalid("version")),
-    };
-    let (producer_id, epoch, timeout_ms) = (reader.i64()?, reader.i16()?, reader.i32()?);
-    let state = TxnLogState::of_id(reader.i8()?).ok_or(DecodeError::Invalid("transaction state"))?;
-    let of_topic = |reader: &mut Reader| -> Result<Vec<TopicAndPartition>, DecodeError> {
-        let (topic, partitions) = match is_flexible {
-            true => (reader.string()?, reader.array(Reader::i32)?),
-            false => {
-                let topic = reader.nullable_string()?.ok_or(DecodeError::Invalid("null string"))?;
-                (topic, reader.plain_array(Reader::i32)?)
-            }
-        };
-        if is_flexible {
-            reader.skip_tagged_fields()?;
-        }
-        let topic = StrBytes::from_string(topic);
-        Ok(partitions.into_iter().map(|partition| (topic.clone(), partition)).collect())
-    };
-    let partitions = match is_flexible {
-        true => reader.compact_array(of_topic)?,
-        false => reader.nullable_plain_array(of_topic)?,
-    };
-    let (last_update_ms, start_ms) = (reader.i64()?, reader.i64()?);
-    let (mut previous_producer_id, mut next_producer_id, mut client_version) = (NO_PRODUCER_ID, NO_PRODUCER_ID, 0);
-    if is_flexible {
-        reader.tagged_fields(|tag, field| {
-            match tag {
-                0 => previous_producer_id = field.i64()?,
-                1 => next_producer_id = field.i64()?,
-                2 => client_version = field.i16()?,
-                _ => {}
-            }
-            Ok(())
-        })?;
-    }
+    let value: TransactionLogValue = decode_versioned(bytes, FLEXIBLE)?;
+    let topics = value.partitions.iter().flatten();
     Ok(Transaction {
-        producer_id,
-        previous_producer_id,
-        next_producer_id,
-        epoch,
+        producer_id: value.producer_id,
+        previous_producer_id: value.previous_producer_id,
+        next_producer_id: value.next_producer_id,
+        epoch: value.epoch,
         last_epoch: NO_PRODUCER_EPOCH,
-        timeout_ms,
-        state,
-        partitions: partitions.into_iter().flatten().flatten().collect(),
-        start_ms,
-        last_update_ms,
-        client_version,
+        timeout_ms: value.timeout_ms,
+        state: TxnLogState::of_id(value.state).ok_or(DecodeError::Invalid("transaction state"))?,
+        partitions: topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index))).collect(),
+        start_ms: value.start_ms,
+        last_update_ms: value.last_update_ms,
+        client_version: value.client_version,
     })
 }
 

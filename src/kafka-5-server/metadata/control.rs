@@ -1,11 +1,10 @@
 //! Records of KRaft itself (`ControlRecordType`), in batches of their own. They say nothing about the cluster's metadata.
 
-use bytes::{BufMut, Bytes, BytesMut};
-use faultline_protocol::primitives::{
-    DecodeError, Reader, TaggedFields, put_compact_array, put_compact_string, put_uuid,
-};
-use faultline_protocol::{BrokerId, Voter};
+use bytes::Bytes;
+use faultline_protocol::codec::{Reader, Writer};
+use faultline_protocol::{BrokerId, Voter, message};
 use faultline_world::HostPort;
+use uuid::Uuid;
 
 use super::records::MetadataRecord;
 
@@ -31,80 +30,72 @@ const KRAFT_VOTERS: i16 = 6;
 /// Version of every key and every value (`ControlRecordUtils`).
 const VERSION: i16 = 0;
 
+message! {
+    /// A voter as a VotersRecord stores it.
+    struct StoredVoter {
+        id: BrokerId,
+        directory: Uuid,
+        endpoints: Vec<Endpoint>,
+        _: (i16, i16) = Voter::KRAFT_VERSIONS,
+    }
+
+    struct Endpoint {
+        listener: String,
+        host: String,
+        port: u16,
+    }
+}
+
 impl ControlRecord {
-    /// Key and value of the record.
+    /// Returns the key and the value of the record.
     pub(super) fn encode(&self) -> (Bytes, Bytes) {
-        let (mut key, mut value) = (BytesMut::new(), BytesMut::new());
-        value.put_i16(VERSION);
+        let mut value = VERSION.to_be_bytes().to_vec();
+        let mut writer = Writer::new(&mut value, VERSION, 0);
         let kind = match self {
             ControlRecord::SnapshotHeader { last_timestamp_ms } => {
-                value.put_i64(*last_timestamp_ms);
+                writer.put(last_timestamp_ms);
                 SNAPSHOT_HEADER
             }
             ControlRecord::SnapshotFooter => SNAPSHOT_FOOTER,
             ControlRecord::KRaftVersion(version) => {
-                value.put_i16(*version);
+                writer.put(version);
                 KRAFT_VERSION
             }
             ControlRecord::Voters(voters) => {
-                put_compact_array(&mut value, voters, put_voter);
+                writer.put(&voters.iter().map(store_voter).collect::<Vec<_>>());
                 KRAFT_VOTERS
             }
         };
-        TaggedFields::new().put(&mut value);
-        key.put_i16(VERSION);
-        key.put_i16(kind);
-        (key.freeze(), value.freeze())
+        writer.no_tagged_fields();
+        ([VERSION.to_be_bytes(), kind.to_be_bytes()].concat().into(), value.into())
     }
 
     pub(super) fn decode(key: Bytes, value: Bytes) -> Result<MetadataRecord, String> {
-        let malformed = |e: DecodeError| e.to_string();
-        let mut key = Reader::new(key);
-        key.i16().map_err(malformed)?;
-        let kind = key.i16().map_err(malformed)?;
-        let mut reader = Reader::new(value);
-        reader.i16().map_err(malformed)?;
+        // The key and the value both begin with two bytes of version.
+        let kind: i16 = Reader::new(&key, 2, VERSION, 0).decode().map_err(|error| error.to_string())?;
+        let mut reader = Reader::new(&value, 2, VERSION, 0);
         let record = match kind {
             LEADER_CHANGE => return Ok(MetadataRecord::NoOp),
-            SNAPSHOT_HEADER => ControlRecord::SnapshotHeader { last_timestamp_ms: reader.i64().map_err(malformed)? },
+            SNAPSHOT_HEADER => ControlRecord::SnapshotHeader { last_timestamp_ms: reader.get() },
             SNAPSHOT_FOOTER => ControlRecord::SnapshotFooter,
-            KRAFT_VERSION => ControlRecord::KRaftVersion(reader.i16().map_err(malformed)?),
-            KRAFT_VOTERS => ControlRecord::Voters(reader.array(read_voter).map_err(malformed)?),
+            KRAFT_VERSION => ControlRecord::KRaftVersion(reader.get()),
+            KRAFT_VOTERS => {
+                let voters: Option<_> = reader.get::<Vec<StoredVoter>>().into_iter().map(load_voter).collect();
+                ControlRecord::Voters(voters.unwrap_or_else(|| reader.invalid("voter: it has no endpoint")))
+            }
             _ => return Err(format!("control record type {kind} is not modelled")),
         };
-        reader.skip_tagged_fields().map_err(malformed)?;
-        reader.finish().map_err(malformed)?;
-        Ok(MetadataRecord::Control(record))
+        reader.skip_tagged_fields();
+        reader.finish(MetadataRecord::Control(record)).map_err(|error| error.to_string())
     }
 }
 
-fn put_voter(out: &mut BytesMut, Voter { id, directory, endpoint }: &Voter) {
-    out.put_i32(id.0);
-    put_uuid(out, *directory);
-    put_compact_array(out, &[endpoint], |out, endpoint| {
-        put_compact_string(out, Some(Voter::LISTENER));
-        put_compact_string(out, Some(&endpoint.host));
-        out.put_u16(endpoint.port);
-        TaggedFields::new().put(out);
-    });
-    out.put_i16(Voter::KRAFT_VERSIONS.0);
-    out.put_i16(Voter::KRAFT_VERSIONS.1);
-    TaggedFields::new().put(out);
-    TaggedFields::new().put(out);
+fn store_voter(voter: &Voter) -> StoredVoter {
+    let Voter { id, directory, endpoint: HostPort { host, port } } = voter.clone();
+    StoredVoter { id, directory, endpoints: vec![Endpoint { listener: Voter::LISTENER.to_owned(), host, port }] }
 }
 
-fn read_voter(reader: &mut Reader) -> Result<Voter, DecodeError> {
-    let (id, directory) = (BrokerId(reader.i32()?), reader.uuid()?);
-    let endpoints = reader.array(|reader| {
-        reader.string()?;
-        let endpoint = HostPort::new(reader.string()?, reader.u16()?);
-        reader.skip_tagged_fields()?;
-        Ok(endpoint)
-    })?;
-    reader.i16()?;
-    reader.i16()?;
-    reader.skip_tagged_fields()?;
-    reader.skip_tagged_fields()?;
-    let endpoint = endpoints.into_iter().next().ok_or(DecodeError::Invalid("voter: it has no endpoint"))?;
-    Ok(Voter { id, directory, endpoint })
+fn load_voter(StoredVoter { id, directory, endpoints }: StoredVoter) -> Option<Voter> {
+    let Endpoint { host, port, .. } = endpoints.into_iter().next()?;
+    Some(Voter { id, directory, endpoint: HostPort { host, port } })
 }

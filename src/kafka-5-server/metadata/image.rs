@@ -6,12 +6,12 @@ use faultline_config::BrokerConfig;
 use faultline_config::features::{
     ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, TRANSACTION_VERSION,
 };
-use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter};
+use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter, message};
 use faultline_world::HostPort;
 use uuid::Uuid;
 
 use super::control::ControlRecord;
-use super::records::{MetadataRecord, PartitionChange};
+use super::records::{MetadataRecord, NullAsEmpty, PartitionChange};
 use super::snapshot::Snapshot;
 
 /// `BrokerRegistration`
@@ -27,28 +27,31 @@ pub struct BrokerRegistration {
     pub log_dirs: Vec<Uuid>,
 }
 
-/// `PartitionRegistration`
-#[derive(Clone, Debug, PartialEq)]
-pub struct PartitionState {
-    /// In assignment order: the first is the preferred replica.
-    pub replicas: Vec<BrokerId>,
-    pub isr: Vec<BrokerId>,
-    /// Replicas that a reassignment adds, and those that go once these are in sync (KIP-455). All are among `replicas`.
-    pub adding: Vec<BrokerId>,
-    pub removing: Vec<BrokerId>,
-    /// [`BrokerId::NONE`] if there is none.
-    pub leader: BrokerId,
-    pub leader_epoch: LeaderEpoch,
-    pub partition_epoch: PartitionEpoch,
-    /// After an unclean election (KIP-704), until the leader says that it has recovered.
-    pub leader_recovering: bool,
-    /// Each replica's log directory, in the order of `replicas` (KIP-858). See [`directory`].
-    pub directories: Vec<Uuid>,
-    /// Eligible leader replicas (KIP-966): who left the ISR while it was smaller than `min.insync.replicas`. They hold
-    /// whatever is committed, for nothing has been since. In ascending order.
-    pub elr: Vec<BrokerId>,
-    /// Who led last, while nobody leads (`useLastKnownLeaderInBalancedRecovery`).
-    pub last_known_elr: Vec<BrokerId>,
+message! {
+    /// The replicas and the leader of a partition (`PartitionRegistration`), as a PartitionRecord stores them.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct PartitionState {
+        /// The replicas in assignment order. The first is the preferred one.
+        replicas: Vec<BrokerId>,
+        isr: Vec<BrokerId>,
+        /// The replicas that a reassignment removes once the added ones are in sync (KIP-455).
+        removing: Vec<BrokerId>,
+        /// The replicas that a reassignment adds. `replicas` contains these and the removed ones.
+        adding: Vec<BrokerId>,
+        /// [`BrokerId::NONE`] if there is no leader.
+        leader: BrokerId,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: PartitionEpoch,
+        /// True from an unclean election until the leader reports that it has recovered (KIP-704).
+        leader_recovering: bool [tag 0],
+        /// Each replica's log directory, in the order of `replicas` (KIP-858). See [`directory`].
+        directories: Vec<Uuid> [versions 1..],
+        /// The eligible leader replicas in ascending order (KIP-966). They left the ISR while it was smaller than
+        /// `min.insync.replicas`. Nothing was committed since then, so they have every committed record.
+        elr: Vec<BrokerId> as NullAsEmpty [tag 1],
+        /// The last leader, while the partition has none (`useLastKnownLeaderInBalancedRecovery`).
+        last_known_elr: Vec<BrokerId> as NullAsEmpty [tag 2],
+    }
 }
 
 /// Reserved directory ids (`DirectoryId`).

@@ -1,11 +1,8 @@
-//! Metadata records: value types and their encoding (frame version, api key, version, flexible body), as
-//! in Kafka's `metadata/src/main/resources/common/metadata/*.json`.
+//! Metadata records and their batches. The schemas are Kafka's, in `metadata/src/main/resources/common/metadata`.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use faultline_protocol::primitives::{
-    DecodeError, Reader, TaggedFields, put_bool, put_compact_array, put_compact_string, put_unsigned_varint, put_uuid,
-};
-use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use bytes::{Buf, Bytes, BytesMut};
+use faultline_protocol::codec::{Field, Reader, Writer};
+use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, message};
 use faultline_world::HostPort;
 use kafka_protocol::records::{
     Compression, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Record, RecordBatchDecoder, RecordBatchEncoder,
@@ -16,70 +13,82 @@ use uuid::Uuid;
 use super::control::ControlRecord;
 use super::image::{PartitionState, QuotaEntity};
 
-/// One metadata record. Null fields of a change record are `None`: unchanged.
-#[derive(Clone, Debug, PartialEq)]
-pub enum MetadataRecord {
-    /// RegisterBrokerRecord (0). The broker epoch is an offset of the metadata log, not beyond the record's own.
-    RegisterBroker {
-        broker: BrokerId,
-        incarnation: Uuid,
-        broker_epoch: BrokerEpoch,
-        endpoint: HostPort,
-        rack: Option<String>,
-        fenced: bool,
-        in_controlled_shutdown: bool,
-        log_dirs: Vec<Uuid>,
-    },
-    /// UnregisterBrokerRecord (1)
-    UnregisterBroker { broker: BrokerId, broker_epoch: BrokerEpoch },
-    /// BrokerRegistrationChangeRecord (17)
-    BrokerRegistrationChange {
-        broker: BrokerId,
-        broker_epoch: BrokerEpoch,
-        fenced: Option<bool>,
-        in_controlled_shutdown: Option<bool>,
-        /// The log directories that are left (KIP-858).
-        log_dirs: Option<Vec<Uuid>>,
-    },
-    /// TopicRecord (2)
-    Topic { name: String, id: Uuid },
-    /// RemoveTopicRecord (9)
-    RemoveTopic { id: Uuid },
-    /// PartitionRecord (3)
-    Partition { topic_id: Uuid, partition: i32, state: PartitionState },
-    /// PartitionChangeRecord (5)
-    PartitionChange { topic_id: Uuid, partition: i32, change: PartitionChange },
-    /// ClearElrRecord (28): of one topic, or of all (no name). Whoever was eligible under another `min.insync.replicas` is not
-    /// any more.
-    ClearElr { topic: String },
-    /// ConfigRecord (4): `resource_type` 2 topic, 4 broker (empty name: cluster default); no value: removed.
-    Config { resource_type: i8, resource_name: String, name: String, value: Option<String> },
-    /// ProducerIdsRecord (15): the next block of producer ids begins at `next_producer_id`.
-    ProducerIds { broker: BrokerId, broker_epoch: BrokerEpoch, next_producer_id: i64 },
-    /// NoOpRecord (20)
-    NoOp,
-    /// FeatureLevelRecord (12)
-    FeatureLevel { name: String, level: i16 },
-    /// ClientQuotaRecord (14); no value: removed.
-    ClientQuota { entity: QuotaEntity, key: String, value: Option<f64> },
-    /// One of KRaft itself. A batch has only such records, or none.
-    Control(ControlRecord),
+message! {
+    /// One metadata record. Kafka calls each variant `<Variant>Record`, and the number is its API key.
+    /// In a change record, `None` leaves a field unchanged.
+    #[derive(Clone, Debug, PartialEq)]
+    pub enum MetadataRecord {
+        RegisterBroker = 0 {
+            broker: BrokerId,
+            _: NotMigrating [versions 2..] = NotMigrating,
+            incarnation: Uuid,
+            /// An offset of the metadata log, at most that of this record.
+            broker_epoch: BrokerEpoch,
+            endpoint: HostPort as Endpoint,
+            _: Vec<Feature> = Vec::new(),
+            rack: Option<String>,
+            fenced: bool,
+            in_controlled_shutdown: bool [versions 1..],
+            log_dirs: Vec<Uuid> [tag 0],
+        },
+        UnregisterBroker = 1 { broker: BrokerId, broker_epoch: BrokerEpoch, },
+        BrokerRegistrationChange = 17 {
+            broker: BrokerId,
+            broker_epoch: BrokerEpoch,
+            fenced: Option<bool> as FlagChange<0, -1> [tag 0],
+            /// Only a new registration ends a controlled shutdown, so `Some(false)` is not written.
+            in_controlled_shutdown: Option<bool> as FlagChange<0, 0> [tag 1, if *in_controlled_shutdown == Some(true)],
+            /// The log directories that are still online (KIP-858).
+            log_dirs: Option<Vec<Uuid>> [tag 2],
+        },
+        Topic = 2 { name: String, id: Uuid, },
+        RemoveTopic = 9 { id: Uuid, },
+        Partition = 3 { partition: i32, topic_id: Uuid, state: PartitionState [flatten], },
+        PartitionChange = 5 { partition: i32, topic_id: Uuid, change: PartitionChange [flatten], },
+        /// Clears the eligible leader replicas after `min.insync.replicas` changed. An empty name means all topics.
+        ClearElr = 28 { topic: String, },
+        /// Sets a config, or removes it if there is no value. An empty broker name means the cluster's default.
+        Config = 4 { resource_type: i8, resource_name: String, name: String, value: Option<String>, },
+        /// Gives a broker a block of producer ids. The next block begins at `next_producer_id`.
+        ProducerIds = 15 { broker: BrokerId, broker_epoch: BrokerEpoch, next_producer_id: i64, },
+        NoOp = 20,
+        FeatureLevel = 12 { name: String, level: i16, },
+        /// Sets a quota, or removes it if there is no value.
+        ClientQuota = 14 { entity: QuotaEntity, key: String, value: Option<f64> as QuotaValue, };
+        /// A record of KRaft itself. A batch has only control records, or none.
+        Control(ControlRecord),
+    }
 }
 
-/// What changes of a partition. A leader present (even the same one) raises the leader epoch; every change raises the
-/// partition epoch (`PartitionRegistration.merge`). Leader [`BrokerId::NONE`]: there is none any more.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct PartitionChange {
-    pub isr: Option<Vec<BrokerId>>,
-    pub leader: Option<BrokerId>,
-    pub replicas: Option<Vec<BrokerId>>,
-    pub adding: Option<Vec<BrokerId>>,
-    pub removing: Option<Vec<BrokerId>>,
-    pub leader_recovering: Option<bool>,
-    /// In the order of the replicas.
-    pub directories: Option<Vec<Uuid>>,
-    pub elr: Option<Vec<BrokerId>>,
-    pub last_known_elr: Option<Vec<BrokerId>>,
+message! {
+    /// A change to a partition. Every change increases the partition epoch (`PartitionRegistration.merge`).
+    #[derive(Clone, Debug, Default, PartialEq)]
+    pub struct PartitionChange {
+        isr: Option<Vec<BrokerId>> [tag 0],
+        /// Any leader increases the leader epoch, even the same one. [`BrokerId::NONE`] removes the leader.
+        leader: Option<BrokerId> as LeaderChange [tag 1],
+        replicas: Option<Vec<BrokerId>> [tag 2],
+        removing: Option<Vec<BrokerId>> [tag 3],
+        adding: Option<Vec<BrokerId>> [tag 4],
+        leader_recovering: Option<bool> as FlagChange<-1, 0> [tag 5],
+        elr: Option<Vec<BrokerId>> [tag 6],
+        last_known_elr: Option<Vec<BrokerId>> [tag 7],
+        /// The log directories, in the order of the replicas.
+        directories: Option<Vec<Uuid>> [tag 8],
+    }
+
+    struct Endpoint {
+        listener: String,
+        host: String,
+        port: u16,
+        security_protocol: i16,
+    }
+
+    struct Feature {
+        name: String,
+        version_min: i16,
+        version_max: i16,
+    }
 }
 
 impl PartitionChange {
@@ -91,12 +100,6 @@ impl PartitionChange {
 
 /// Frame version of every metadata record (`AbstractApiMessageSerde`).
 const FRAME_VERSION: u32 = 1;
-
-/// `LeaderConstants.NO_LEADER_CHANGE`
-const NO_LEADER_CHANGE: i32 = -2;
-
-/// Name of the only listener in registrations, and its security protocol.
-const LISTENER: (&str, i16) = ("PLAINTEXT", 0);
 
 /// One record batch v2 that holds `records` (at least one), leader epoch stamped, offsets from `base_offset`.
 pub fn encode_records(records: &[MetadataRecord], base_offset: Offset, epoch: LeaderEpoch, timestamp_ms: i64) -> Bytes {
@@ -182,39 +185,21 @@ pub fn split_batch(bytes: &mut Bytes) -> Result<Option<Bytes>, String> {
     Ok((bytes.len() - LOG_OVERHEAD >= length).then(|| bytes.split_to(LOG_OVERHEAD + length)))
 }
 
-/// (API key, version) under which a record is written: the oldest version that holds what the record has, as
-/// with Kafka's `MetadataVersion` 4.0-IV1.
-fn key_and_version(record: &MetadataRecord) -> (u32, u32) {
+/// Returns the version in which a record is written. That is the oldest one that holds its fields, as under Kafka's
+/// `MetadataVersion` 4.0-IV1. Partitions got directories in version 1 (KIP-858) and ELRs in version 2 (KIP-966).
+fn version_of(record: &MetadataRecord) -> i16 {
     match record {
-        MetadataRecord::RegisterBroker { .. } => (0, 3),
-        MetadataRecord::UnregisterBroker { .. } => (1, 0),
-        MetadataRecord::Topic { .. } => (2, 0),
-        MetadataRecord::Partition { state, .. } => {
-            (3, version_for(!state.elr.is_empty() || !state.last_known_elr.is_empty()))
-        }
-        MetadataRecord::Config { .. } => (4, 0),
-        MetadataRecord::PartitionChange { change, .. } => {
-            (5, version_for(change.elr.is_some() || change.last_known_elr.is_some()))
-        }
-        MetadataRecord::RemoveTopic { .. } => (9, 0),
-        MetadataRecord::FeatureLevel { .. } => (12, 0),
-        MetadataRecord::ClientQuota { .. } => (14, 0),
-        MetadataRecord::ProducerIds { .. } => (15, 0),
-        MetadataRecord::BrokerRegistrationChange { log_dirs: Some(_), .. } => (17, 2),
-        MetadataRecord::BrokerRegistrationChange { in_controlled_shutdown: None, .. } => (17, 0),
-        MetadataRecord::BrokerRegistrationChange { in_controlled_shutdown: Some(_), .. } => (17, 1),
-        MetadataRecord::NoOp => (20, 0),
-        MetadataRecord::ClearElr { .. } => (28, 0),
-        MetadataRecord::Control(_) => unreachable!("it has a key instead"),
+        MetadataRecord::RegisterBroker { .. } => 3,
+        MetadataRecord::Partition { state, .. } if !state.elr.is_empty() || !state.last_known_elr.is_empty() => 2,
+        MetadataRecord::PartitionChange { change, .. } if change.elr.is_some() || change.last_known_elr.is_some() => 2,
+        MetadataRecord::Partition { .. } | MetadataRecord::PartitionChange { .. } => 1,
+        MetadataRecord::BrokerRegistrationChange { log_dirs: Some(_), .. } => 2,
+        MetadataRecord::BrokerRegistrationChange { in_controlled_shutdown: Some(_), .. } => 1,
+        _ => 0,
     }
 }
 
-/// Version 1 brought directories (KIP-858), version 2 eligible leader replicas (KIP-966).
-fn version_for(has_eligible: bool) -> u32 {
-    if has_eligible { 2 } else { 1 }
-}
-
-/// The key, which only control records have, and the value.
+/// Returns the key, which only control records have, and the value.
 fn encode_record(record: &MetadataRecord) -> (Option<Bytes>, Bytes) {
     match record {
         MetadataRecord::Control(record) => {
@@ -225,405 +210,141 @@ fn encode_record(record: &MetadataRecord) -> (Option<Bytes>, Bytes) {
     }
 }
 
-/// A record's value: frame version, API key, version, body.
+/// Encodes a record's value: frame version, API key, version and body. All versions are flexible.
 fn encode_value(record: &MetadataRecord) -> Bytes {
-    let mut out = BytesMut::with_capacity(64);
-    let (key, version) = key_and_version(record);
-    put_unsigned_varint(&mut out, FRAME_VERSION);
-    put_unsigned_varint(&mut out, key);
-    put_unsigned_varint(&mut out, version);
-    put_body(&mut out, record).put(&mut out);
-    out.freeze()
+    let (mut buffer, version) = (Vec::with_capacity(64), version_of(record));
+    let mut writer = Writer::new(&mut buffer, version, 0);
+    writer.unsigned_varint(FRAME_VERSION);
+    writer.unsigned_varint(record.key().expect("only control records have no API key"));
+    writer.unsigned_varint(version as u32);
+    record.write_body(&mut writer);
+    buffer.into()
 }
 
-/// Writes the untagged fields of the body and returns the tagged ones, which follow.
-fn put_body(out: &mut BytesMut, record: &MetadataRecord) -> TaggedFields {
-    let mut tagged = TaggedFields::new();
-    match record {
-        MetadataRecord::RegisterBroker { .. } => return put_register_broker(out, record),
-        MetadataRecord::Partition { topic_id, partition, state } => {
-            return put_partition(out, (*topic_id, *partition), state);
-        }
-        MetadataRecord::PartitionChange { topic_id, partition, change } => {
-            out.put_i32(*partition);
-            put_uuid(out, *topic_id);
-            return tags_of(change);
-        }
-        MetadataRecord::ClearElr { topic } => put_compact_string(out, Some(topic)),
-        MetadataRecord::UnregisterBroker { broker, broker_epoch } => {
-            out.put_i32(broker.0);
-            out.put_i64(broker_epoch.0);
-        }
-        MetadataRecord::BrokerRegistrationChange { broker, broker_epoch, fenced, in_controlled_shutdown, log_dirs } => {
-            out.put_i32(broker.0);
-            out.put_i64(broker_epoch.0);
-            if let Some(fenced) = *fenced {
-                tagged.add(0, |out| out.put_i8(if fenced { 1 } else { -1 }));
-            }
-            // Kafka has no way back out of controlled shutdown, other than a new registration.
-            if *in_controlled_shutdown == Some(true) {
-                tagged.add(1, |out| out.put_i8(1));
-            }
-            if let Some(log_dirs) = log_dirs {
-                tagged.add(2, |out| put_uuids(out, log_dirs));
-            }
-        }
-        MetadataRecord::Topic { name, id } => {
-            put_compact_string(out, Some(name));
-            put_uuid(out, *id);
-        }
-        MetadataRecord::RemoveTopic { id } => put_uuid(out, *id),
-        MetadataRecord::Config { resource_type, resource_name, name, value } => {
-            out.put_i8(*resource_type);
-            put_compact_string(out, Some(resource_name));
-            put_compact_string(out, Some(name));
-            put_compact_string(out, value.as_deref());
-        }
-        MetadataRecord::ProducerIds { broker, broker_epoch, next_producer_id } => {
-            out.put_i32(broker.0);
-            out.put_i64(broker_epoch.0);
-            out.put_i64(*next_producer_id);
-        }
-        MetadataRecord::NoOp | MetadataRecord::Control(_) => {}
-        MetadataRecord::FeatureLevel { name, level } => {
-            put_compact_string(out, Some(name));
-            out.put_i16(*level);
-        }
-        MetadataRecord::ClientQuota { entity, key, value } => {
-            let entity: Vec<_> = entity.iter().collect();
-            put_compact_array(out, &entity, |out, (kind, name)| {
-                put_compact_string(out, Some(kind));
-                put_compact_string(out, name.as_deref());
-                TaggedFields::new().put(out);
-            });
-            put_compact_string(out, Some(key));
-            out.put_f64(value.unwrap_or(0.0));
-            put_bool(out, value.is_none());
-        }
-    }
-    tagged
-}
+/// The API keys of records that Kafka writes and we ignore: the migration from ZooKeeper (21), metadata transactions
+/// (23, 24, 25), and the registrations of controllers (27, 29), which register again when they start.
+const IGNORED: [u32; 6] = [21, 23, 24, 25, 27, 29];
 
-fn put_register_broker(out: &mut BytesMut, record: &MetadataRecord) -> TaggedFields {
-    let MetadataRecord::RegisterBroker {
-        broker,
-        incarnation,
-        broker_epoch,
-        endpoint,
-        rack,
-        fenced,
-        in_controlled_shutdown,
-        log_dirs,
-    } = record
-    else {
-        unreachable!("called for RegisterBroker")
-    };
-    out.put_i32(broker.0);
-    put_bool(out, false); // IsMigratingZkBroker
-    put_uuid(out, *incarnation);
-    out.put_i64(broker_epoch.0);
-    put_compact_array(out, &[endpoint], |out, endpoint| {
-        put_compact_string(out, Some(LISTENER.0));
-        put_compact_string(out, Some(&endpoint.host));
-        out.put_u16(endpoint.port);
-        out.put_i16(LISTENER.1);
-        TaggedFields::new().put(out);
-    });
-    put_unsigned_varint(out, 1); // Features: none
-    put_compact_string(out, rack.as_deref());
-    put_bool(out, *fenced);
-    put_bool(out, *in_controlled_shutdown);
-    let mut tagged = TaggedFields::new();
-    if !log_dirs.is_empty() {
-        tagged.add(0, |out| put_uuids(out, log_dirs));
-    }
-    tagged
-}
-
-fn put_partition(out: &mut BytesMut, (topic_id, partition): (Uuid, i32), state: &PartitionState) -> TaggedFields {
-    out.put_i32(partition);
-    put_uuid(out, topic_id);
-    put_brokers(out, &state.replicas);
-    put_brokers(out, &state.isr);
-    put_brokers(out, &state.removing);
-    put_brokers(out, &state.adding);
-    out.put_i32(state.leader.0);
-    out.put_i32(state.leader_epoch.0);
-    out.put_i32(state.partition_epoch.0);
-    put_uuids(out, &state.directories);
-    let mut tagged = TaggedFields::new();
-    if state.leader_recovering {
-        tagged.add(0, |out| out.put_i8(1));
-    }
-    for (tag, eligible) in [(1, &state.elr), (2, &state.last_known_elr)] {
-        if !eligible.is_empty() {
-            tagged.add(tag, |out| put_brokers(out, eligible));
-        }
-    }
-    tagged
-}
-
-fn tags_of(change: &PartitionChange) -> TaggedFields {
-    let mut tagged = TaggedFields::new();
-    if let Some(isr) = &change.isr {
-        tagged.add(0, |out| put_brokers(out, isr));
-    }
-    if let Some(leader) = change.leader {
-        tagged.add(1, |out| out.put_i32(leader.0));
-    }
-    for (tag, replicas) in [(2, &change.replicas), (3, &change.removing), (4, &change.adding)] {
-        if let Some(replicas) = replicas {
-            tagged.add(tag, |out| put_brokers(out, replicas));
-        }
-    }
-    if let Some(recovering) = change.leader_recovering {
-        tagged.add(5, |out| out.put_i8(i8::from(recovering)));
-    }
-    for (tag, eligible) in [(6, &change.elr), (7, &change.last_known_elr)] {
-        if let Some(eligible) = eligible {
-            tagged.add(tag, |out| put_brokers(out, eligible));
-        }
-    }
-    if let Some(directories) = &change.directories {
-        tagged.add(8, |out| put_uuids(out, directories));
-    }
-    tagged
-}
-
-fn put_brokers(out: &mut BytesMut, brokers: &[BrokerId]) {
-    put_compact_array(out, brokers, |out, broker| out.put_i32(broker.0));
-}
-
-fn put_uuids(out: &mut BytesMut, uuids: &[Uuid]) {
-    put_compact_array(out, uuids, |out, uuid| put_uuid(out, *uuid));
-}
-
-/// Records that Kafka writes and we need not know: its migration from ZooKeeper (21), where the first records of a cluster
-/// begin and end (23, 24, 25), and controllers (27, 29), which register again when they start.
-const NOT_NEEDED: [u32; 6] = [21, 23, 24, 25, 27, 29];
-
-/// Reads a record's value. Older versions than those we write are read as far as their fields are the same.
+/// Reads a record's value.
 fn decode_value(value: Bytes) -> Result<MetadataRecord, String> {
-    let malformed = |e: DecodeError| e.to_string();
-    let mut reader = Reader::new(value);
-    let frame_version = reader.unsigned_varint().map_err(malformed)?;
+    let mut reader = Reader::new(&value, 0, 0, 0);
+    let header = [reader.unsigned_varint(), reader.unsigned_varint(), reader.unsigned_varint()];
+    let [frame_version, key, version] = reader.end(header).map_err(|error| error.to_string())?;
     if frame_version != FRAME_VERSION {
         return Err(format!("unknown frame version {frame_version}"));
     }
-    let key = reader.unsigned_varint().map_err(malformed)?;
-    let version = reader.unsigned_varint().map_err(malformed)?;
-    if NOT_NEEDED.contains(&key) {
+    if IGNORED.contains(&key) {
         return Ok(MetadataRecord::NoOp);
     }
-    // Newer versions than ours have further tagged fields, for directories that get no new partitions (KIP-1066).
+    // The newest versions of keys 0 and 17 only add a tagged field, for cordoned directories (KIP-1066).
     let version_max = match key {
         0 => 4,
         17 => 3,
         3 | 5 => 2,
-        1 | 2 | 4 | 9 | 12 | 14 | 15 | 20 | 28 => 0,
-        _ => return Err(format!("record type {key} is not modelled")),
+        _ => 0,
     };
+    reader.set_version(version.min(version_max) as i16, 0);
+    let record =
+        MetadataRecord::read_body(key, &mut reader).ok_or_else(|| format!("record type {key} is not modelled"))?;
     if version > version_max {
         return Err(format!("unknown version {version} of record type {key}"));
     }
-    let record = read_body(&mut reader, key, version).map_err(malformed)?;
-    reader.finish().map_err(malformed)?;
-    Ok(record)
+    reader.finish(record).map_err(|error| error.to_string())
 }
 
-fn read_body(reader: &mut Reader, key: u32, version: u32) -> Result<MetadataRecord, DecodeError> {
-    let record = match key {
-        0 => return read_register_broker(reader, version),
-        1 => MetadataRecord::UnregisterBroker {
-            broker: BrokerId(reader.i32()?),
-            broker_epoch: BrokerEpoch(reader.i64()?),
-        },
-        2 => MetadataRecord::Topic { name: reader.string()?, id: reader.uuid()? },
-        3 => return read_partition(reader, version),
-        4 => MetadataRecord::Config {
-            resource_type: reader.i8()?,
-            resource_name: reader.string()?,
-            name: reader.string()?,
-            value: reader.compact_string()?,
-        },
-        5 => return read_partition_change(reader),
-        9 => MetadataRecord::RemoveTopic { id: reader.uuid()? },
-        12 => MetadataRecord::FeatureLevel { name: reader.string()?, level: reader.i16()? },
-        14 => {
-            let entity = reader.array(|reader| {
-                let part = (reader.string()?, reader.compact_string()?);
-                reader.skip_tagged_fields()?;
-                Ok(part)
-            })?;
-            let (key, value) = (reader.string()?, f64::from_bits(reader.i64()? as u64));
-            let is_removed = reader.bool()?;
-            MetadataRecord::ClientQuota {
-                entity: entity.into_iter().collect(),
-                key,
-                value: (!is_removed).then_some(value),
-            }
-        }
-        15 => MetadataRecord::ProducerIds {
-            broker: BrokerId(reader.i32()?),
-            broker_epoch: BrokerEpoch(reader.i64()?),
-            next_producer_id: reader.i64()?,
-        },
-        17 => return read_broker_registration_change(reader),
-        20 => MetadataRecord::NoOp,
-        28 => MetadataRecord::ClearElr { topic: reader.string()? },
-        _ => return Err(DecodeError::Invalid("record type")),
-    };
-    reader.skip_tagged_fields()?;
-    Ok(record)
-}
-
-fn read_register_broker(reader: &mut Reader, version: u32) -> Result<MetadataRecord, DecodeError> {
-    let broker = BrokerId(reader.i32()?);
-    if version >= 2 && reader.bool()? {
-        return Err(DecodeError::Invalid("broker: it migrates from ZooKeeper"));
+/// Our brokers register one PLAINTEXT listener. Of a broker with several listeners, only the first is read.
+impl Field<HostPort> for Endpoint {
+    fn read(reader: &mut Reader<'_>) -> HostPort {
+        let first = reader.get::<Vec<Endpoint>>().into_iter().next().map(|first| (first.host, first.port));
+        let (host, port) = first.unwrap_or_else(|| reader.invalid("broker: it has no endpoint"));
+        HostPort { host, port }
     }
-    let incarnation = reader.uuid()?;
-    let broker_epoch = BrokerEpoch(reader.i64()?);
-    let endpoints = reader.array(|reader| {
-        reader.string()?;
-        let endpoint = HostPort::new(reader.string()?, reader.u16()?);
-        reader.i16()?;
-        reader.skip_tagged_fields()?;
-        Ok(endpoint)
-    })?;
-    reader.array(|reader| {
-        reader.string()?;
-        reader.i16()?;
-        reader.i16()?;
-        reader.skip_tagged_fields()
-    })?;
-    let rack = reader.compact_string()?;
-    let fenced = reader.bool()?;
-    let in_controlled_shutdown = version >= 1 && reader.bool()?;
-    let mut log_dirs = Vec::new();
-    reader.tagged_fields(|tag, field| {
-        if tag == 0 {
-            log_dirs = field.array(Reader::uuid)?;
+
+    fn write(address: &HostPort, writer: &mut Writer<'_>) {
+        let HostPort { host, port } = address.clone();
+        writer.put(&vec![Endpoint { listener: "PLAINTEXT".to_owned(), host, port, security_protocol: 0 }]);
+    }
+}
+
+/// The field `IsMigratingZkBroker`, which must be false.
+#[derive(Default)]
+struct NotMigrating;
+
+impl Field for NotMigrating {
+    fn read(reader: &mut Reader<'_>) -> NotMigrating {
+        if reader.get() { reader.invalid("broker: it migrates from ZooKeeper") } else { NotMigrating }
+    }
+
+    fn write(_: &NotMigrating, writer: &mut Writer<'_>) {
+        writer.put(&false);
+    }
+}
+
+/// A change to a flag as an int8. Kafka's schemas all use 1 for true, but differ in the other two codes.
+struct FlagChange<const UNCHANGED: i8, const FALSE: i8>;
+
+impl<const UNCHANGED: i8, const FALSE: i8> Field<Option<bool>> for FlagChange<UNCHANGED, FALSE> {
+    fn read(reader: &mut Reader<'_>) -> Option<bool> {
+        match reader.get::<i8>() {
+            code if code == UNCHANGED => None,
+            code if code == FALSE || code == 1 => Some(code == 1),
+            _ => reader.invalid("change to a flag"),
         }
-        Ok(())
-    })?;
-    Ok(MetadataRecord::RegisterBroker {
-        broker,
-        incarnation,
-        broker_epoch,
-        endpoint: endpoints.into_iter().next().ok_or(DecodeError::Invalid("broker: it has no endpoint"))?,
-        rack,
-        fenced,
-        in_controlled_shutdown,
-        log_dirs,
-    })
+    }
+
+    fn write(change: &Option<bool>, writer: &mut Writer<'_>) {
+        writer.put(&change.map_or(UNCHANGED, |flag| if flag { 1 } else { FALSE }));
+    }
 }
 
-fn read_broker_registration_change(reader: &mut Reader) -> Result<MetadataRecord, DecodeError> {
-    let broker = BrokerId(reader.i32()?);
-    let broker_epoch = BrokerEpoch(reader.i64()?);
-    let (mut fenced, mut in_controlled_shutdown, mut log_dirs) = (None, None, None);
-    reader.tagged_fields(|tag, field| {
-        match tag {
-            0 => {
-                fenced = match field.i8()? {
-                    -1 => Some(false),
-                    0 => None,
-                    1 => Some(true),
-                    _ => return Err(DecodeError::Invalid("fencing change")),
-                }
-            }
-            1 => {
-                in_controlled_shutdown = match field.i8()? {
-                    0 => None,
-                    1 => Some(true),
-                    _ => return Err(DecodeError::Invalid("controlled shutdown change")),
-                }
-            }
-            2 => log_dirs = Some(field.array(Reader::uuid)?),
-            _ => {}
-        }
-        Ok(())
-    })?;
-    Ok(MetadataRecord::BrokerRegistrationChange { broker, broker_epoch, fenced, in_controlled_shutdown, log_dirs })
+/// A new leader, or `LeaderConstants.NO_LEADER_CHANGE`.
+struct LeaderChange;
+
+const NO_LEADER_CHANGE: BrokerId = BrokerId(-2);
+
+impl Field<Option<BrokerId>> for LeaderChange {
+    fn read(reader: &mut Reader<'_>) -> Option<BrokerId> {
+        Some(reader.get()).filter(|leader| *leader != NO_LEADER_CHANGE)
+    }
+
+    fn write(leader: &Option<BrokerId>, writer: &mut Writer<'_>) {
+        writer.put(&leader.unwrap_or(NO_LEADER_CHANGE));
+    }
 }
 
-fn read_partition(reader: &mut Reader, version: u32) -> Result<MetadataRecord, DecodeError> {
-    let partition = reader.i32()?;
-    let topic_id = reader.uuid()?;
-    let replicas = read_brokers(reader)?;
-    let isr = read_brokers(reader)?;
-    let removing = read_brokers(reader)?;
-    let adding = read_brokers(reader)?;
-    let leader = BrokerId(reader.i32()?);
-    let leader_epoch = LeaderEpoch(reader.i32()?);
-    let partition_epoch = PartitionEpoch(reader.i32()?);
-    let directories = if version >= 1 { reader.array(Reader::uuid)? } else { Vec::new() };
-    let (mut leader_recovering, mut elr, mut last_known_elr) = (false, Vec::new(), Vec::new());
-    reader.tagged_fields(|tag, field| {
-        match tag {
-            0 => leader_recovering = field.i8()? == 1,
-            1 => elr = read_brokers_or_null(field)?.unwrap_or_default(),
-            2 => last_known_elr = read_brokers_or_null(field)?.unwrap_or_default(),
-            _ => {}
-        }
-        Ok(())
-    })?;
-    let state = PartitionState {
-        replicas,
-        isr,
-        adding,
-        removing,
-        leader,
-        leader_epoch,
-        partition_epoch,
-        leader_recovering,
-        directories,
-        elr,
-        last_known_elr,
-    };
-    Ok(MetadataRecord::Partition { topic_id, partition, state })
+/// The two fields `Value` and `Remove` of a ClientQuotaRecord.
+struct QuotaValue;
+
+impl Field<Option<f64>> for QuotaValue {
+    fn read(reader: &mut Reader<'_>) -> Option<f64> {
+        let (value, is_removed): (f64, bool) = (reader.get(), reader.get());
+        (!is_removed).then_some(value)
+    }
+
+    fn write(value: &Option<f64>, writer: &mut Writer<'_>) {
+        writer.put(&value.unwrap_or(0.0));
+        writer.put(&value.is_none());
+    }
 }
 
-fn read_partition_change(reader: &mut Reader) -> Result<MetadataRecord, DecodeError> {
-    let partition = reader.i32()?;
-    let topic_id = reader.uuid()?;
-    let mut change = PartitionChange::default();
-    reader.tagged_fields(|tag, field| {
-        match tag {
-            0 => change.isr = read_brokers_or_null(field)?,
-            1 => change.leader = Some(field.i32()?).filter(|l| *l != NO_LEADER_CHANGE).map(BrokerId),
-            2 => change.replicas = read_brokers_or_null(field)?,
-            3 => change.removing = read_brokers_or_null(field)?,
-            4 => change.adding = read_brokers_or_null(field)?,
-            5 => {
-                change.leader_recovering = match field.i8()? {
-                    -1 => None,
-                    0 => Some(false),
-                    1 => Some(true),
-                    _ => return Err(DecodeError::Invalid("leader recovery state")),
-                }
-            }
-            6 => change.elr = read_brokers_or_null(field)?,
-            7 => change.last_known_elr = read_brokers_or_null(field)?,
-            8 => change.directories = Some(field.array(Reader::uuid)?),
-            _ => {}
-        }
-        Ok(())
-    })?;
-    Ok(MetadataRecord::PartitionChange { topic_id, partition, change })
-}
+/// A nullable array in which null means the same as empty.
+pub(super) struct NullAsEmpty;
 
-fn read_brokers(reader: &mut Reader) -> Result<Vec<BrokerId>, DecodeError> {
-    reader.array(|reader| Ok(BrokerId(reader.i32()?)))
-}
+impl<T: Field> Field<Vec<T>> for NullAsEmpty {
+    fn read(reader: &mut Reader<'_>) -> Vec<T> {
+        reader.get::<Option<Vec<T>>>().unwrap_or_default()
+    }
 
-fn read_brokers_or_null(reader: &mut Reader) -> Result<Option<Vec<BrokerId>>, DecodeError> {
-    reader.compact_array(|reader| Ok(BrokerId(reader.i32()?)))
+    fn write(items: &Vec<T>, writer: &mut Writer<'_>) {
+        writer.put(items);
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::BufMut;
+    use faultline_protocol::PartitionEpoch;
+
     use super::*;
 
     fn uuid(n: u8) -> Uuid {

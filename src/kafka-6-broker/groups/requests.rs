@@ -5,10 +5,10 @@ use faultline_coordinator::{
     GroupRequest, RequestContext, Response, Ticket, by_partition, transactional_commit_failed,
 };
 use faultline_log::VerificationGuard;
+use faultline_protocol::codec::DecodeError;
 use faultline_protocol::coordinators::partition_for;
 use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
 use faultline_protocol::observe::ClientActivity;
-use faultline_protocol::primitives::DecodeError;
 use faultline_protocol::wire::RequestFrame;
 use faultline_protocol::{ErrorCode, newer};
 use faultline_server::{Rejectable, ReplyTo};

@@ -3,14 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{BufMut, Bytes, BytesMut};
-use faultline_protocol::primitives::{
-    DecodeError, Reader, TaggedFields, put_compact_array, put_compact_string, put_unsigned_varint, put_uuid,
-};
+use bytes::Bytes;
+use faultline_protocol::codec::{DecodeError, Field, Reader, Writer};
+use faultline_protocol::message;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::{put_string, string};
+use crate::records::{NEVER_FLEXIBLE, decode_value, decode_versioned, encode_versioned};
 
 const GROUP: i16 = 3;
 const PARTITION_METADATA: i16 = 4;
@@ -22,8 +21,6 @@ const REGULAR_EXPRESSION: i16 = 16;
 
 /// The only version of every value.
 const VERSION: i16 = 0;
-/// The tag of `ClassicMemberMetadata`.
-const CLASSIC_MEMBER: u32 = 0;
 
 /// Partitions of topics, by topic id.
 pub type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
@@ -55,35 +52,6 @@ pub enum ConsumerRecord {
     },
 }
 
-/// What a regular expression of members stood for when it was resolved (`ConsumerGroupRegularExpressionValue`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ResolvedRegex {
-    pub topics: BTreeSet<StrBytes>,
-    /// Of the metadata that it was resolved by.
-    pub version: i64,
-    pub timestamp_ms: i64,
-}
-
-/// Of which group epoch the target assignment is, and when it was made (ms; 0: long ago).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TargetEpoch {
-    pub epoch: i32,
-    pub timestamp_ms: i64,
-}
-
-impl TargetEpoch {
-    fn decode(reader: &mut Reader) -> Result<TargetEpoch, DecodeError> {
-        let (epoch, mut timestamp_ms) = (reader.i32()?, 0);
-        reader.tagged_fields(|tag, field| {
-            if tag == 0 {
-                timestamp_ms = field.i64()?;
-            }
-            Ok(())
-        })?;
-        Ok(TargetEpoch { epoch, timestamp_ms })
-    }
-}
-
 /// A topic as the target assignment knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TopicMetadata {
@@ -91,19 +59,73 @@ pub struct TopicMetadata {
     pub partitions: i32,
 }
 
-/// What a member said of itself (`ConsumerGroupMemberMetadataValue`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConsumerMemberMetadata {
-    pub instance_id: Option<StrBytes>,
-    pub rack_id: Option<StrBytes>,
-    pub client_id: StrBytes,
-    pub client_host: StrBytes,
-    pub subscribed_topics: BTreeSet<StrBytes>,
-    pub subscribed_regex: Option<StrBytes>,
-    pub rebalance_timeout_ms: i32,
-    pub server_assignor: Option<StrBytes>,
-    /// It speaks the classic protocol.
-    pub classic: Option<ClassicMemberMetadata>,
+message! {
+    /// The topics that matched a regular expression when it was resolved (`ConsumerGroupRegularExpressionValue`).
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct ResolvedRegex {
+        topics: BTreeSet<StrBytes>,
+        /// The version of the metadata that the expression was resolved against.
+        version: i64,
+        timestamp_ms: i64,
+    }
+
+    /// The group epoch and the time at which the target assignment was computed.
+    #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+    pub struct TargetEpoch {
+        epoch: i32,
+        /// 0 means long ago.
+        timestamp_ms: i64 [tag 0],
+    }
+
+    /// The settings and the subscription of a member (`ConsumerGroupMemberMetadataValue`).
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct ConsumerMemberMetadata {
+        instance_id: Option<StrBytes>,
+        rack_id: Option<StrBytes>,
+        client_id: StrBytes,
+        client_host: StrBytes,
+        subscribed_topics: BTreeSet<StrBytes>,
+        subscribed_regex: Option<StrBytes>,
+        rebalance_timeout_ms: i32,
+        server_assignor: Option<StrBytes>,
+        /// Present if the member uses the classic protocol. The tag is always written, because without it Kafka reads
+        /// an empty struct and treats the member as a classic one.
+        classic: Option<ClassicMemberMetadata> as NullableStruct [tag 0, if true],
+    }
+
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct ClassicMemberMetadata {
+        session_timeout_ms: i32,
+        /// The protocols (assignors), each with the member's subscription. The preferred one comes first.
+        protocols: Vec<(StrBytes, Bytes)>,
+    }
+
+    struct GroupValue { epoch: i32, }
+    struct PartitionMetadataValue { topics: Vec<StoredTopic>, }
+    struct TargetAssignmentValue { partitions: Partitions, }
+
+    struct StoredTopic {
+        id: Uuid,
+        name: StrBytes,
+        partitions: i32,
+        // The racks of each partition.
+        _: Vec<(i32, Vec<StrBytes>)> = Vec::new(),
+    }
+
+    struct CurrentAssignmentValue {
+        member_epoch: i32,
+        previous_member_epoch: i32,
+        state: i8,
+        assigned: Vec<AssignedTopic>,
+        pending_revocation: Vec<AssignedTopic>,
+    }
+
+    struct AssignedTopic {
+        id: Uuid,
+        partitions: Vec<i32>,
+        /// The epoch in which each partition was assigned. Empty unless all are known.
+        epochs: Vec<i32> [tag 0],
+    }
 }
 
 impl Default for ConsumerMemberMetadata {
@@ -120,13 +142,6 @@ impl Default for ConsumerMemberMetadata {
             classic: None,
         }
     }
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ClassicMemberMetadata {
-    pub session_timeout_ms: i32,
-    /// The protocols (assignors) with its subscription, the preferred one first.
-    pub protocols: Vec<(StrBytes, Bytes)>,
 }
 
 /// `MemberState`
@@ -222,12 +237,8 @@ impl ConsumerRecord {
         }
     }
 
-    pub(super) fn is_key(kind: i16) -> bool {
-        (GROUP..=CURRENT_ASSIGNMENT).contains(&kind) || kind == REGULAR_EXPRESSION
-    }
-
-    pub(super) fn put_key(&self, group: &StrBytes, out: &mut BytesMut) {
-        let (kind, of) = match self {
+    pub(super) fn key(&self, group: &StrBytes) -> Bytes {
+        let (kind, name) = match self {
             ConsumerRecord::Group(_) => (GROUP, None),
             ConsumerRecord::PartitionMetadata(_) => (PARTITION_METADATA, None),
             ConsumerRecord::Member { member, .. } => (MEMBER, Some(member)),
@@ -236,286 +247,132 @@ impl ConsumerRecord {
             ConsumerRecord::CurrentAssignment { member, .. } => (CURRENT_ASSIGNMENT, Some(member)),
             ConsumerRecord::RegularExpression { regex, .. } => (REGULAR_EXPRESSION, Some(regex)),
         };
-        out.put_i16(kind);
-        put_string(out, group);
-        if let Some(of) = of {
-            put_string(out, of);
+        match name {
+            Some(name) => encode_versioned(kind, NEVER_FLEXIBLE, &(group.clone(), name.clone())),
+            None => encode_versioned(kind, NEVER_FLEXIBLE, group),
         }
     }
 
     pub(super) fn value(&self) -> Option<Bytes> {
-        let (mut out, mut tagged) = (BytesMut::new(), TaggedFields::new());
-        out.put_i16(VERSION);
-        match self {
-            ConsumerRecord::Group(epoch) => out.put_i32((*epoch)?),
-            ConsumerRecord::TargetAssignmentEpoch(epoch) => {
-                let TargetEpoch { epoch, timestamp_ms } = (*epoch)?;
-                out.put_i32(epoch);
-                if timestamp_ms != 0 {
-                    tagged.add(0, |out| out.put_i64(timestamp_ms));
-                }
-            }
-            ConsumerRecord::PartitionMetadata(topics) => put_topics(&mut out, topics.as_ref()?),
-            ConsumerRecord::Member { value, .. } => {
-                value.as_ref()?.put(&mut out);
-                return Some(out.freeze());
-            }
+        Some(match self {
+            ConsumerRecord::Group(epoch) => encode(&GroupValue { epoch: (*epoch)? }),
+            ConsumerRecord::TargetAssignmentEpoch(value) => encode(value.as_ref()?),
+            ConsumerRecord::PartitionMetadata(topics) => encode(&PartitionMetadataValue::store(topics.as_ref()?)),
+            ConsumerRecord::Member { value, .. } => encode(value.as_ref()?),
             ConsumerRecord::TargetAssignment { value, .. } => {
-                put_partitions(&mut out, value.as_ref()?, &AssignmentEpochs::new());
+                encode(&TargetAssignmentValue { partitions: value.clone()? })
             }
-            ConsumerRecord::CurrentAssignment { value, .. } => value.as_ref()?.put(&mut out),
-            ConsumerRecord::RegularExpression { value, .. } => value.as_ref()?.put(&mut out),
-        }
-        tagged.put(&mut out);
-        Some(out.freeze())
-    }
-
-    /// The record whose key is of type `kind`, of [`ConsumerRecord::is_key`], with the rest of the key; and its group.
-    pub(super) fn decode(
-        kind: i16,
-        key: &mut Reader,
-        value: Option<Bytes>,
-    ) -> Result<(StrBytes, ConsumerRecord), DecodeError> {
-        let group = string(key)?;
-        let mut value = value.map(Reader::new);
-        if let Some(value) = &mut value {
-            value.i16()?;
-        }
-        let record = match kind {
-            GROUP => ConsumerRecord::Group(value.as_mut().map(Reader::i32).transpose()?),
-            TARGET_ASSIGNMENT_EPOCH => {
-                ConsumerRecord::TargetAssignmentEpoch(value.as_mut().map(TargetEpoch::decode).transpose()?)
-            }
-            PARTITION_METADATA => ConsumerRecord::PartitionMetadata(value.as_mut().map(topics).transpose()?),
-            MEMBER => {
-                let value = value.as_mut().map(ConsumerMemberMetadata::decode).transpose();
-                ConsumerRecord::Member { member: string(key)?, value: value? }
-            }
-            TARGET_ASSIGNMENT => {
-                let value = value.as_mut().map(|value| partitions(value, &mut AssignmentEpochs::new())).transpose();
-                ConsumerRecord::TargetAssignment { member: string(key)?, value: value? }
-            }
-            CURRENT_ASSIGNMENT => {
-                let value = value.as_mut().map(CurrentAssignment::decode).transpose();
-                ConsumerRecord::CurrentAssignment { member: string(key)?, value: value? }
-            }
-            REGULAR_EXPRESSION => {
-                let value = value.as_mut().map(ResolvedRegex::decode).transpose();
-                ConsumerRecord::RegularExpression { regex: string(key)?, value: value? }
-            }
-            _ => return Err(DecodeError::Invalid("record type")),
-        };
-        Ok((group, record))
-    }
-}
-
-/// With the epochs in which they were assigned, of topics for which these are known.
-fn put_partitions(out: &mut BytesMut, partitions: &Partitions, assigned_in: &AssignmentEpochs) {
-    let topics: Vec<(&Uuid, Vec<i32>)> = partitions.iter().map(|(id, of)| (id, of.iter().copied().collect())).collect();
-    put_compact_array(out, &topics, |out, (id, partitions)| {
-        put_uuid(out, **id);
-        put_compact_array(out, partitions, |out, partition| out.put_i32(*partition));
-        let epochs = partitions.iter().map(|partition| assigned_in.get(&(**id, *partition)).copied());
-        let mut tagged = TaggedFields::new();
-        if let Some(epochs) = epochs.collect::<Option<Vec<i32>>>().filter(|epochs| !epochs.is_empty()) {
-            tagged.add(0, |out| put_compact_array(out, &epochs, |out, epoch| out.put_i32(*epoch)));
-        }
-        tagged.put(out);
-    });
-}
-
-fn partitions(reader: &mut Reader, assigned_in: &mut AssignmentEpochs) -> Result<Partitions, DecodeError> {
-    let topics = reader.array(|reader| {
-        let topic = reader.uuid()?;
-        let partitions = reader.array(Reader::i32)?;
-        reader.tagged_fields(|tag, field| {
-            if tag == 0 {
-                let epochs = field.array(Reader::i32)?;
-                assigned_in.extend(partitions.iter().map(|partition| (topic, *partition)).zip(epochs));
-            }
-            Ok(())
-        })?;
-        Ok((topic, partitions.into_iter().collect()))
-    })?;
-    Ok(topics.into_iter().collect())
-}
-
-fn put_topics(out: &mut BytesMut, topics: &BTreeMap<StrBytes, TopicMetadata>) {
-    let topics: Vec<(&StrBytes, &TopicMetadata)> = topics.iter().collect();
-    put_compact_array(out, &topics, |out, (name, topic)| {
-        put_uuid(out, topic.id);
-        put_compact_string(out, Some(name.as_str()));
-        out.put_i32(topic.partitions);
-        // Racks of partitions: none.
-        put_unsigned_varint(out, 1);
-        TaggedFields::new().put(out);
-    });
-}
-
-fn topics(reader: &mut Reader) -> Result<BTreeMap<StrBytes, TopicMetadata>, DecodeError> {
-    let topics = reader.array(|reader| {
-        let (id, name, partitions) = (reader.uuid()?, StrBytes::from_string(reader.string()?), reader.i32()?);
-        reader.array(|reader| {
-            reader.i32()?;
-            reader.array(Reader::string)?;
-            reader.skip_tagged_fields()
-        })?;
-        reader.skip_tagged_fields()?;
-        Ok((name, TopicMetadata { id, partitions }))
-    })?;
-    Ok(topics.into_iter().collect())
-}
-
-fn nullable(reader: &mut Reader) -> Result<Option<StrBytes>, DecodeError> {
-    Ok(reader.compact_string()?.map(StrBytes::from_string))
-}
-
-fn put_nullable(out: &mut BytesMut, text: Option<&StrBytes>) {
-    put_compact_string(out, text.map(StrBytes::as_str));
-}
-
-fn names(reader: &mut Reader) -> Result<BTreeSet<StrBytes>, DecodeError> {
-    Ok(reader.array(Reader::string)?.into_iter().map(StrBytes::from_string).collect())
-}
-
-fn put_names(out: &mut BytesMut, names: &BTreeSet<StrBytes>) {
-    let names: Vec<&StrBytes> = names.iter().collect();
-    put_compact_array(out, &names, |out, name| put_nullable(out, Some(name)));
-}
-
-impl ConsumerMemberMetadata {
-    fn put(&self, out: &mut BytesMut) {
-        let ConsumerMemberMetadata {
-            instance_id,
-            rack_id,
-            client_id,
-            client_host,
-            subscribed_topics,
-            subscribed_regex,
-            rebalance_timeout_ms,
-            server_assignor,
-            classic,
-        } = self;
-        put_nullable(out, instance_id.as_ref());
-        put_nullable(out, rack_id.as_ref());
-        put_nullable(out, Some(client_id));
-        put_nullable(out, Some(client_host));
-        put_names(out, subscribed_topics);
-        put_nullable(out, subscribed_regex.as_ref());
-        out.put_i32(*rebalance_timeout_ms);
-        put_nullable(out, server_assignor.as_ref());
-        let mut tagged = TaggedFields::new();
-        // Without the tag, Kafka reads an empty structure and treats the member as a classic one.
-        tagged.add(CLASSIC_MEMBER, |out| match classic {
-            Some(classic) => classic.put(out),
-            None => out.put_i8(0),
-        });
-        tagged.put(out);
-    }
-
-    fn decode(reader: &mut Reader) -> Result<ConsumerMemberMetadata, DecodeError> {
-        let mut member = ConsumerMemberMetadata {
-            instance_id: nullable(reader)?,
-            rack_id: nullable(reader)?,
-            client_id: StrBytes::from_string(reader.string()?),
-            client_host: StrBytes::from_string(reader.string()?),
-            subscribed_topics: names(reader)?,
-            subscribed_regex: nullable(reader)?,
-            rebalance_timeout_ms: reader.i32()?,
-            server_assignor: nullable(reader)?,
-            classic: None,
-        };
-        reader.tagged_fields(|tag, reader| {
-            if tag == CLASSIC_MEMBER {
-                member.classic = ClassicMemberMetadata::decode(reader)?;
-            }
-            Ok(())
-        })?;
-        Ok(member)
-    }
-}
-
-impl ClassicMemberMetadata {
-    /// A nullable structure: a byte says that it is there.
-    fn put(&self, out: &mut BytesMut) {
-        out.put_i8(1);
-        out.put_i32(self.session_timeout_ms);
-        put_compact_array(out, &self.protocols, |out, (name, metadata)| {
-            put_nullable(out, Some(name));
-            put_unsigned_varint(out, u32::try_from(metadata.len() + 1).expect("it came in a frame"));
-            out.put_slice(metadata);
-            TaggedFields::new().put(out);
-        });
-        TaggedFields::new().put(out);
-    }
-
-    fn decode(reader: &mut Reader) -> Result<Option<ClassicMemberMetadata>, DecodeError> {
-        if reader.i8()? <= 0 {
-            return Ok(None);
-        }
-        let session_timeout_ms = reader.i32()?;
-        let protocols = reader.array(|reader| {
-            let protocol = (StrBytes::from_string(reader.string()?), reader.compact_bytes()?);
-            reader.skip_tagged_fields()?;
-            Ok(protocol)
-        })?;
-        Ok(Some(ClassicMemberMetadata { session_timeout_ms, protocols }))
-    }
-}
-
-impl CurrentAssignment {
-    fn put(&self, out: &mut BytesMut) {
-        let CurrentAssignment { member_epoch, previous_member_epoch, state, assigned, pending_revocation, assigned_in } =
-            self;
-        out.put_i32(*member_epoch);
-        out.put_i32(*previous_member_epoch);
-        out.put_i8(state.code());
-        put_partitions(out, assigned, assigned_in);
-        put_partitions(out, pending_revocation, assigned_in);
-    }
-
-    fn decode(reader: &mut Reader) -> Result<CurrentAssignment, DecodeError> {
-        let mut assigned_in = AssignmentEpochs::new();
-        Ok(CurrentAssignment {
-            member_epoch: reader.i32()?,
-            previous_member_epoch: reader.i32()?,
-            state: MemberState::from_code(reader.i8()?),
-            assigned: partitions(reader, &mut assigned_in)?,
-            pending_revocation: partitions(reader, &mut assigned_in)?,
-            assigned_in,
+            ConsumerRecord::CurrentAssignment { value, .. } => encode(&CurrentAssignmentValue::store(value.as_ref()?)),
+            ConsumerRecord::RegularExpression { value, .. } => encode(value.as_ref()?),
         })
     }
+
+    /// Decodes a record whose key has the type `kind`. Returns `None` for an unknown type.
+    pub(super) fn decode(kind: i16, key: &Bytes, value: Option<Bytes>) -> Result<Option<ConsumerRecord>, DecodeError> {
+        // Some keys name a member or a regular expression after the group.
+        let name = || decode_versioned(key, NEVER_FLEXIBLE).map(|(_group, name): (StrBytes, StrBytes)| name);
+        Ok(Some(match kind {
+            GROUP => ConsumerRecord::Group(decode(value)?.map(|GroupValue { epoch }| epoch)),
+            TARGET_ASSIGNMENT_EPOCH => ConsumerRecord::TargetAssignmentEpoch(decode(value)?),
+            PARTITION_METADATA => ConsumerRecord::PartitionMetadata(decode(value)?.map(PartitionMetadataValue::load)),
+            MEMBER => ConsumerRecord::Member { member: name()?, value: decode(value)? },
+            TARGET_ASSIGNMENT => {
+                let value = decode(value)?.map(|TargetAssignmentValue { partitions }| partitions);
+                ConsumerRecord::TargetAssignment { member: name()?, value }
+            }
+            CURRENT_ASSIGNMENT => {
+                let value = decode(value)?.map(CurrentAssignmentValue::load);
+                ConsumerRecord::CurrentAssignment { member: name()?, value }
+            }
+            REGULAR_EXPRESSION => ConsumerRecord::RegularExpression { regex: name()?, value: decode(value)? },
+            _ => return Ok(None),
+        }))
+    }
 }
 
-impl ResolvedRegex {
-    fn put(&self, out: &mut BytesMut) {
-        let ResolvedRegex { topics, version, timestamp_ms } = self;
-        put_names(out, topics);
-        out.put_i64(*version);
-        out.put_i64(*timestamp_ms);
+fn encode(value: &impl Field) -> Bytes {
+    encode_versioned(VERSION, VERSION, value)
+}
+
+fn decode<T: Field>(value: Option<Bytes>) -> Result<Option<T>, DecodeError> {
+    decode_value(value, VERSION)
+}
+
+impl PartitionMetadataValue {
+    fn store(topics: &BTreeMap<StrBytes, TopicMetadata>) -> PartitionMetadataValue {
+        let topics = topics.iter().map(|(name, &TopicMetadata { id, partitions })| StoredTopic {
+            id,
+            name: name.clone(),
+            partitions,
+        });
+        PartitionMetadataValue { topics: topics.collect() }
     }
 
-    fn decode(reader: &mut Reader) -> Result<ResolvedRegex, DecodeError> {
-        Ok(ResolvedRegex { topics: names(reader)?, version: reader.i64()?, timestamp_ms: reader.i64()? })
+    fn load(self) -> BTreeMap<StrBytes, TopicMetadata> {
+        let topics = self.topics.into_iter();
+        topics.map(|StoredTopic { id, name, partitions }| (name, TopicMetadata { id, partitions })).collect()
+    }
+}
+
+impl CurrentAssignmentValue {
+    fn store(current: &CurrentAssignment) -> CurrentAssignmentValue {
+        let topic = |(&id, partitions): (&Uuid, &BTreeSet<i32>)| {
+            let epochs: Option<_> =
+                partitions.iter().map(|index| current.assigned_in.get(&(id, *index)).copied()).collect();
+            AssignedTopic { id, partitions: partitions.iter().copied().collect(), epochs: epochs.unwrap_or_default() }
+        };
+        CurrentAssignmentValue {
+            member_epoch: current.member_epoch,
+            previous_member_epoch: current.previous_member_epoch,
+            state: current.state.code(),
+            assigned: current.assigned.iter().map(topic).collect(),
+            pending_revocation: current.pending_revocation.iter().map(topic).collect(),
+        }
+    }
+
+    fn load(self) -> CurrentAssignment {
+        let mut assigned_in = AssignmentEpochs::new();
+        let mut topic = |AssignedTopic { id, partitions, epochs }| {
+            assigned_in.extend(partitions.iter().map(|index| (id, *index)).zip(epochs));
+            (id, partitions.into_iter().collect())
+        };
+        CurrentAssignment {
+            member_epoch: self.member_epoch,
+            previous_member_epoch: self.previous_member_epoch,
+            state: MemberState::from_code(self.state),
+            assigned: self.assigned.into_iter().map(&mut topic).collect(),
+            pending_revocation: self.pending_revocation.into_iter().map(&mut topic).collect(),
+            assigned_in,
+        }
+    }
+}
+
+/// A struct that follows a byte which says whether it is present.
+struct NullableStruct;
+
+impl<T: Field> Field<Option<T>> for NullableStruct {
+    fn read(reader: &mut Reader<'_>) -> Option<T> {
+        (reader.get::<i8>() > 0).then(|| reader.get())
+    }
+
+    fn write(value: &Option<T>, writer: &mut Writer<'_>) {
+        writer.put(&value.is_some());
+        value.iter().for_each(|value| writer.put(value));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::groups::GroupRecord;
 
     fn text(text: &'static str) -> StrBytes {
         StrBytes::from_static_str(text)
     }
 
     fn round_trip(record: &ConsumerRecord) {
-        let mut key = BytesMut::new();
-        record.put_key(&text("g"), &mut key);
-        let mut key = Reader::new(key.freeze());
-        let kind = key.i16().expect("a key has a type");
-        assert!(ConsumerRecord::is_key(kind));
-        let decoded = ConsumerRecord::decode(kind, &mut key, record.value()).expect("our own record");
-        assert_eq!(decoded, (text("g"), record.clone()));
+        let record = GroupRecord::Consumer { group: text("g"), record: record.clone() };
+        assert_eq!(GroupRecord::decode(record.key(), record.value()), Ok(Some(record)));
     }
 
     fn some_partitions() -> Partitions {
@@ -581,12 +438,11 @@ mod tests {
 
     #[test]
     fn the_layout_is_kafkas() {
-        let mut key = BytesMut::new();
         let record = ConsumerRecord::TargetAssignment {
             member: text("m"),
             value: Some(Partitions::from([(Uuid::from_u128(1), BTreeSet::from([2]))])),
         };
-        record.put_key(&text("g"), &mut key);
+        let key = record.key(&text("g"));
         assert_eq!(&key[..], b"\0\x07\0\x01g\0\x01m");
         let value = record.value().expect("no tombstone");
         assert_eq!(&value[..], b"\0\0\x02\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x02\0\0\0\x02\0\0");

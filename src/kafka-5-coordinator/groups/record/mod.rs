@@ -7,15 +7,16 @@
 
 mod consumer;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use faultline_protocol::Offset;
-use faultline_protocol::primitives::{DecodeError, Reader};
+use bytes::Bytes;
+use faultline_protocol::codec::{DecodeError, Field, Reader, Writer};
+use faultline_protocol::{Offset, message};
 use kafka_protocol::protocol::StrBytes;
 
 pub use self::consumer::{
     ClassicMemberMetadata, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState, Partitions,
     ResolvedRegex, TargetEpoch, TopicMetadata,
 };
+use crate::records::{NEVER_FLEXIBLE, decode_value, decode_versioned, encode_versioned, version_of};
 
 const OFFSET_COMMIT_KEYS: [i16; 2] = [0, 1];
 const OFFSET_COMMIT_KEY: i16 = 1;
@@ -36,220 +37,110 @@ pub enum GroupRecord {
     Consumer { group: StrBytes, record: ConsumerRecord },
 }
 
-/// What a group has committed for a partition (`OffsetAndMetadata`).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct OffsetAndMetadata {
-    pub offset: i64,
-    /// Of the last record consumed; -1: not told.
-    pub leader_epoch: i32,
-    pub metadata: StrBytes,
-    pub commit_timestamp_ms: i64,
-    /// When it expires, where the commit said so (OffsetCommit up to version 4).
-    pub expire_timestamp_ms: Option<i64>,
-}
+message! {
+    /// The offset that a group has committed for a partition (`OffsetCommitValue`).
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct OffsetAndMetadata {
+        offset: i64,
+        /// The leader epoch of the last consumed record, or -1 if it is unknown.
+        leader_epoch: i32 [versions 3..] = -1,
+        metadata: StrBytes,
+        commit_timestamp_ms: i64,
+        /// The expiry time, if the commit set one (OffsetCommit up to version 4).
+        expire_timestamp_ms: Option<i64> as Expiry [versions 1],
+    }
 
-/// A classic group in one generation.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GroupMetadataValue {
-    pub protocol_type: StrBytes,
-    pub generation: i32,
-    pub protocol: Option<StrBytes>,
-    pub leader: Option<StrBytes>,
-    /// When the group came into its state; -1: not told.
-    pub state_timestamp_ms: i64,
-    pub members: Vec<MemberMetadata>,
-}
+    /// A classic group in one generation.
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct GroupMetadataValue {
+        protocol_type: StrBytes,
+        generation: i32,
+        protocol: Option<StrBytes>,
+        leader: Option<StrBytes>,
+        /// The time at which the group entered its state, or -1 if it is unknown.
+        state_timestamp_ms: i64 [versions 2..] = -1,
+        members: Vec<MemberMetadata>,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MemberMetadata {
-    pub member_id: StrBytes,
-    pub group_instance_id: Option<StrBytes>,
-    pub client_id: StrBytes,
-    pub client_host: StrBytes,
-    pub rebalance_timeout_ms: i32,
-    pub session_timeout_ms: i32,
-    pub subscription: Bytes,
-    pub assignment: Bytes,
-}
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub struct MemberMetadata {
+        member_id: StrBytes,
+        group_instance_id: Option<StrBytes> [versions 3..],
+        client_id: StrBytes,
+        client_host: StrBytes,
+        rebalance_timeout_ms: i32 [versions 1..] = -1,
+        session_timeout_ms: i32,
+        subscription: Bytes,
+        assignment: Bytes,
+    }
 
-fn put_string(out: &mut BytesMut, text: &StrBytes) {
-    // The protocol's requests could not carry a longer one either.
-    out.put_i16(i16::try_from(text.len()).unwrap_or(i16::MAX));
-    out.put_slice(&text.as_bytes()[..text.len().min(i16::MAX as usize)]);
-}
-
-fn put_nullable_string(out: &mut BytesMut, text: Option<&StrBytes>) {
-    match text {
-        None => out.put_i16(-1),
-        Some(text) => put_string(out, text),
+    struct OffsetCommitKey {
+        group: StrBytes,
+        topic: StrBytes,
+        partition: i32,
     }
 }
 
-fn put_bytes(out: &mut BytesMut, bytes: &Bytes) {
-    out.put_i32(i32::try_from(bytes.len()).expect("it came in a frame"));
-    out.put_slice(bytes);
+/// A timestamp in which -1 means none.
+struct Expiry;
+
+impl Field<Option<i64>> for Expiry {
+    fn read(reader: &mut Reader<'_>) -> Option<i64> {
+        Some(reader.get()).filter(|timestamp_ms| *timestamp_ms != -1)
+    }
+
+    fn write(timestamp_ms: &Option<i64>, writer: &mut Writer<'_>) {
+        writer.put(&timestamp_ms.unwrap_or(-1));
+    }
 }
 
 impl GroupRecord {
     pub(super) fn key(&self) -> Bytes {
-        let mut out = BytesMut::new();
         match self {
             GroupRecord::OffsetCommit { group, topic, partition, value: _ } => {
-                out.put_i16(OFFSET_COMMIT_KEY);
-                put_string(&mut out, group);
-                put_string(&mut out, topic);
-                out.put_i32(*partition);
+                let key = OffsetCommitKey { group: group.clone(), topic: topic.clone(), partition: *partition };
+                encode_versioned(OFFSET_COMMIT_KEY, NEVER_FLEXIBLE, &key)
             }
-            GroupRecord::GroupMetadata { group, value: _ } => {
-                out.put_i16(GROUP_METADATA_KEY);
-                put_string(&mut out, group);
-            }
-            GroupRecord::Consumer { group, record } => record.put_key(group, &mut out),
+            GroupRecord::GroupMetadata { group, .. } => encode_versioned(GROUP_METADATA_KEY, NEVER_FLEXIBLE, group),
+            GroupRecord::Consumer { group, record } => record.key(group),
         }
-        out.freeze()
     }
 
     pub(super) fn value(&self) -> Option<Bytes> {
         match self {
-            GroupRecord::OffsetCommit { value, .. } => value.as_ref().map(OffsetAndMetadata::encode),
-            GroupRecord::GroupMetadata { value, .. } => value.as_ref().map(GroupMetadataValue::encode),
+            GroupRecord::OffsetCommit { value, .. } => value.as_ref().map(|value| match value.expire_timestamp_ms {
+                Some(_) => encode_versioned(OFFSET_COMMIT_VALUE_WITH_EXPIRY, FLEXIBLE, value),
+                None => encode_versioned(OFFSET_COMMIT_VALUE, FLEXIBLE, value),
+            }),
+            GroupRecord::GroupMetadata { value, .. } => {
+                value.as_ref().map(|value| encode_versioned(GROUP_METADATA_VALUE, FLEXIBLE, value))
+            }
             GroupRecord::Consumer { record, .. } => record.value(),
         }
     }
 
-    /// `None`: of a type that we do not know.
+    /// Returns `None` for a record of an unknown type.
     pub(super) fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<GroupRecord>, DecodeError> {
-        let mut key = Reader::new(key);
-        let kind = key.i16()?;
-        if OFFSET_COMMIT_KEYS.contains(&kind) {
-            let (group, topic, partition) = (string(&mut key)?, string(&mut key)?, key.i32()?);
-            let value = value.map(OffsetAndMetadata::decode).transpose()?;
-            return Ok(Some(GroupRecord::OffsetCommit { group, topic, partition, value }));
+        match version_of(&key)? {
+            kind if OFFSET_COMMIT_KEYS.contains(&kind) => {
+                let OffsetCommitKey { group, topic, partition } = decode_versioned(&key, NEVER_FLEXIBLE)?;
+                Ok(Some(GroupRecord::OffsetCommit { group, topic, partition, value: decode_value(value, FLEXIBLE)? }))
+            }
+            GROUP_METADATA_KEY => {
+                let group = decode_versioned(&key, NEVER_FLEXIBLE)?;
+                let mut value: Option<GroupMetadataValue> = decode_value(value, FLEXIBLE)?;
+                // Version 0 had only the session timeout.
+                let members = value.iter_mut().flat_map(|value| &mut value.members);
+                for member in members.filter(|member| member.rebalance_timeout_ms == -1) {
+                    member.rebalance_timeout_ms = member.session_timeout_ms;
+                }
+                Ok(Some(GroupRecord::GroupMetadata { group, value }))
+            }
+            kind => {
+                let Some(record) = ConsumerRecord::decode(kind, &key, value)? else { return Ok(None) };
+                Ok(Some(GroupRecord::Consumer { group: decode_versioned(&key, NEVER_FLEXIBLE)?, record }))
+            }
         }
-        if kind == GROUP_METADATA_KEY {
-            let group = string(&mut key)?;
-            let value = value.map(GroupMetadataValue::decode).transpose()?;
-            return Ok(Some(GroupRecord::GroupMetadata { group, value }));
-        }
-        if ConsumerRecord::is_key(kind) {
-            let (group, record) = ConsumerRecord::decode(kind, &mut key, value)?;
-            return Ok(Some(GroupRecord::Consumer { group, record }));
-        }
-        Ok(None)
-    }
-}
-
-/// A string of a value: compact from the first flexible version on.
-fn text(reader: &mut Reader, version: i16) -> Result<StrBytes, DecodeError> {
-    nullable_text(reader, version)?.ok_or(DecodeError::Invalid("null string"))
-}
-
-fn nullable_text(reader: &mut Reader, version: i16) -> Result<Option<StrBytes>, DecodeError> {
-    if version >= FLEXIBLE {
-        return Ok(reader.compact_string()?.map(StrBytes::from_string));
-    }
-    reader.nullable_string().map(|text| text.map(StrBytes::from_string))
-}
-
-fn string(reader: &mut Reader) -> Result<StrBytes, DecodeError> {
-    text(reader, 0)
-}
-
-impl OffsetAndMetadata {
-    fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_i16(if self.expire_timestamp_ms.is_some() {
-            OFFSET_COMMIT_VALUE_WITH_EXPIRY
-        } else {
-            OFFSET_COMMIT_VALUE
-        });
-        out.put_i64(self.offset);
-        if self.expire_timestamp_ms.is_none() {
-            out.put_i32(self.leader_epoch);
-        }
-        put_string(&mut out, &self.metadata);
-        out.put_i64(self.commit_timestamp_ms);
-        if let Some(expire) = self.expire_timestamp_ms {
-            out.put_i64(expire);
-        }
-        out.freeze()
-    }
-
-    fn decode(bytes: Bytes) -> Result<OffsetAndMetadata, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let version = reader.i16()?;
-        let offset = reader.i64()?;
-        let leader_epoch = if version >= 3 { reader.i32()? } else { -1 };
-        let metadata = text(&mut reader, version)?;
-        let commit_timestamp_ms = reader.i64()?;
-        let expire = if version == 1 { reader.i64()? } else { -1 };
-        let expire_timestamp_ms = (expire != -1).then_some(expire);
-        Ok(OffsetAndMetadata { offset, leader_epoch, metadata, commit_timestamp_ms, expire_timestamp_ms })
-    }
-}
-
-impl GroupMetadataValue {
-    fn encode(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_i16(GROUP_METADATA_VALUE);
-        put_string(&mut out, &self.protocol_type);
-        out.put_i32(self.generation);
-        put_nullable_string(&mut out, self.protocol.as_ref());
-        put_nullable_string(&mut out, self.leader.as_ref());
-        out.put_i64(self.state_timestamp_ms);
-        out.put_i32(i32::try_from(self.members.len()).expect("every member came in a request"));
-        for member in &self.members {
-            put_string(&mut out, &member.member_id);
-            put_nullable_string(&mut out, member.group_instance_id.as_ref());
-            put_string(&mut out, &member.client_id);
-            put_string(&mut out, &member.client_host);
-            out.put_i32(member.rebalance_timeout_ms);
-            out.put_i32(member.session_timeout_ms);
-            put_bytes(&mut out, &member.subscription);
-            put_bytes(&mut out, &member.assignment);
-        }
-        out.freeze()
-    }
-
-    fn decode(bytes: Bytes) -> Result<GroupMetadataValue, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let version = reader.i16()?;
-        let protocol_type = text(&mut reader, version)?;
-        let generation = reader.i32()?;
-        let protocol = nullable_text(&mut reader, version)?;
-        let leader = nullable_text(&mut reader, version)?;
-        let state_timestamp_ms = if version >= 2 { reader.i64()? } else { -1 };
-        let member = |reader: &mut Reader| MemberMetadata::decode(reader, version);
-        let members = if version >= FLEXIBLE { reader.array(member)? } else { reader.plain_array(member)? };
-        Ok(GroupMetadataValue { protocol_type, generation, protocol, leader, state_timestamp_ms, members })
-    }
-}
-
-impl MemberMetadata {
-    fn decode(reader: &mut Reader, version: i16) -> Result<MemberMetadata, DecodeError> {
-        let member_id = text(reader, version)?;
-        let group_instance_id = if version >= 3 { nullable_text(reader, version)? } else { None };
-        let client_id = text(reader, version)?;
-        let client_host = text(reader, version)?;
-        let rebalance_timeout_ms = if version >= 1 { reader.i32()? } else { -1 };
-        let session_timeout_ms = reader.i32()?;
-        let bytes = |reader: &mut Reader| if version >= FLEXIBLE { reader.compact_bytes() } else { reader.bytes() };
-        let (subscription, assignment) = (bytes(reader)?, bytes(reader)?);
-        if version >= FLEXIBLE {
-            reader.skip_tagged_fields()?;
-        }
-        // Version 0 knew one timeout only.
-        let rebalance_timeout_ms = if rebalance_timeout_ms == -1 { session_timeout_ms } else { rebalance_timeout_ms };
-        Ok(MemberMetadata {
-            member_id,
-            group_instance_id,
-            client_id,
-            client_host,
-            rebalance_timeout_ms,
-            session_timeout_ms,
-            subscription,
-            assignment,
-        })
     }
 }
 
@@ -330,7 +221,7 @@ mod tests {
     #[test]
     fn the_flexible_version_is_read_too() {
         let flexible = b"\0\x04\0\0\0\0\0\0\0\x2a\0\0\0\x04\x02m\0\0\0\0\0\0\x03\xe8\0";
-        let value = OffsetAndMetadata::decode(Bytes::from_static(flexible)).expect("version 4");
+        let value: OffsetAndMetadata = decode_versioned(&Bytes::from_static(flexible), FLEXIBLE).expect("version 4");
         let GroupRecord::OffsetCommit { value: Some(plain), .. } = offset_commit(None) else { unreachable!() };
         assert_eq!(value, plain);
     }
