@@ -1,10 +1,11 @@
-//! Where Kafka keeps the state of groups and transactions.
+//! The topics in which Kafka keeps the state of groups and transactions.
 
 /// The topic that stores groups and their offsets (`Topic.GROUP_METADATA_TOPIC_NAME`).
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic that stores the state of transactions (`Topic.TRANSACTION_STATE_TOPIC_NAME`).
 pub const TRANSACTION_TOPIC: &str = "__transaction_state";
-/// From this version of the `transaction.version` feature on a producer's epoch goes up with every transaction (KIP-890).
+/// From this version of the `transaction.version` feature on a producer's epoch goes up with every transaction
+/// (KIP-890).
 pub const BUMPS_EPOCH: i16 = 2;
 
 /// The partition of a coordinator's topic that a group or a transactional id belongs to

@@ -7,7 +7,7 @@ pub fn machine_of(broker: BrokerId) -> String {
     format!("broker-{broker}")
 }
 
-/// The node ids and machine names of so many controllers: `controller`, or `controller-1` and so on.
+/// Returns the node ids and machine names of `count` controllers: `controller`, or `controller-1` and so on.
 pub fn controller_nodes(count: u32) -> Vec<(BrokerId, String)> {
     const ONLY: i32 = 3000;
     match count {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::{ApiKey, TopicName};
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::wire::Ask;
+use crate::wire::EncodeRequest;
 use crate::{LeaderEpoch, message};
 
 const VERSIONS: RangeInclusive<i16> = 1..=2;
@@ -42,7 +42,7 @@ impl WriteMarkers {
     }
 }
 
-impl Ask for WriteMarkers {
+impl EncodeRequest for WriteMarkers {
     const KEY: i16 = ApiKey::WriteTxnMarkers as i16;
 
     fn version_of_header(_: i16) -> i16 {

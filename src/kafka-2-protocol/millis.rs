@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-/// A field's time; negative ones are none at all.
+/// Converts a field to a duration. A negative value becomes zero.
 pub fn duration_of(millis: i32) -> Duration {
     Duration::from_millis(u64::try_from(millis).unwrap_or(0))
 }
 
-/// What a field can hold of a time: 24 days at most.
+/// Converts a duration to a field, which holds at most 24 days.
 pub fn millis_of(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }

@@ -1,5 +1,5 @@
-//! Versions of messages that `kafka-protocol` does not have yet, as their difference from the newest version that it has.
-//! Requests are read into the library's types, and responses written from them.
+//! Versions of messages that `kafka-protocol` does not have yet, as their difference from the newest version that it
+//! has. Requests are read into the library's types, and responses written from them.
 
 use bytes::Bytes;
 use faultline_world::encode_pooled;
@@ -26,7 +26,7 @@ pub(super) fn same_fields(api_key: i16, version: i16) -> i16 {
     let newest = match api_key {
         API_VERSIONS => 4,
         LIST_OFFSETS => 10,
-        // Of the requests; the responses have another field each.
+        // This holds for the requests. Each of the two responses has one more field.
         DESCRIBE_LOG_DIRS => 4,
         DELETE_GROUPS => 2,
         // See [`in_older_layout`].
@@ -41,7 +41,7 @@ pub const OFFSET_COMMIT_HAS_IDS: i16 = 10;
 pub const OFFSET_FETCH_HAS_IDS: i16 = 10;
 pub const TXN_OFFSET_COMMIT_HAS_IDS: i16 = 6;
 
-/// Versions of the same messages with names.
+/// The last versions of these messages that have topic names.
 const OFFSETS_WITH_NAMES: i16 = 9;
 const TXN_WITH_NAMES: i16 = 5;
 
@@ -78,8 +78,9 @@ impl ApiVersionsBody {
 /// The codec for topics by id, each with partitions of the library.
 type TopicsById = Vec<(Uuid, Vec<Library>)>;
 
-/// The body of a request as the library can read it. Version 1 of AddRaftVoter ends with `AckWhenCommitted` and no tagged
-/// fields. Only controllers that join by themselves clear that flag (KIP-1186), so it is left out.
+/// Returns the body of a request in a layout that the library can read. Version 1 of AddRaftVoter ends with
+/// `AckWhenCommitted` and no tagged fields. Only controllers that join by themselves clear that flag (KIP-1186), so it
+/// is dropped.
 pub(super) fn in_older_layout(api_key: i16, version: i16, body: Bytes) -> Bytes {
     match &body[..] {
         [fields @ .., _, 0] if api_key == ApiKey::AddRaftVoter as i16 && version == 1 => [fields, &[0]].concat().into(),
@@ -146,7 +147,7 @@ pub fn read_offset_fetch(
     Ok(OffsetFetchRequest::default().with_groups(groups.collect()).with_require_stable(require_stable))
 }
 
-/// The frame of a response whose body `write` writes, before the tagged fields.
+/// Encodes a response with its header. `write` writes the body up to the tagged fields.
 fn frame(correlation_id: i32, version: i16, write: impl FnOnce(&mut Writer<'_>)) -> Bytes {
     encode_pooled(|buffer| {
         let mut out = Writer::new(buffer, version, FLEXIBLE);
@@ -178,7 +179,7 @@ fn put_extended(out: &mut Writer<'_>, structure: &(impl Decodable + Encodable + 
     out.no_tagged_fields();
 }
 
-/// A response to OffsetCommit with topic ids; `id` gives that of a topic.
+/// Encodes an OffsetCommit response with topic ids. `id` gives the id of a topic.
 pub fn offset_commit_response(
     response: &OffsetCommitResponse,
     correlation_id: i32,
@@ -190,7 +191,7 @@ pub fn offset_commit_response(
     })
 }
 
-/// A response to TxnOffsetCommit with topic ids; `id` gives that of a topic.
+/// Encodes a TxnOffsetCommit response with topic ids. `id` gives the id of a topic.
 pub fn txn_offset_commit_response(
     response: &TxnOffsetCommitResponse,
     correlation_id: i32,
@@ -202,7 +203,7 @@ pub fn txn_offset_commit_response(
     })
 }
 
-/// A response to OffsetFetch with topic ids; `id` gives that of a topic.
+/// Encodes an OffsetFetch response with topic ids. `id` gives the id of a topic.
 pub fn offset_fetch_response(
     response: &OffsetFetchResponse,
     correlation_id: i32,
@@ -220,7 +221,7 @@ pub fn offset_fetch_response(
     })
 }
 
-/// A response to DescribeLogDirs 5, which says whether a directory is cordoned (KIP-1066). None ever is.
+/// Encodes a DescribeLogDirs 5 response, which says whether a directory is cordoned (KIP-1066). Ours never are.
 pub fn describe_log_dirs_response(response: &DescribeLogDirsResponse, correlation_id: i32) -> Bytes {
     frame(correlation_id, 4, |out| {
         out.put(&response.throttle_time_ms);
@@ -229,7 +230,7 @@ pub fn describe_log_dirs_response(response: &DescribeLogDirsResponse, correlatio
     })
 }
 
-/// A response to DeleteGroups 3, which may give a reason. We have none that the error code does not say.
+/// Encodes a DeleteGroups 3 response. Its error messages are null, because the error code says all we know.
 pub fn delete_groups_response(response: &DeleteGroupsResponse, correlation_id: i32) -> Bytes {
     frame(correlation_id, 2, |out| {
         out.put(&response.throttle_time_ms);

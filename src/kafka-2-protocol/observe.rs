@@ -1,8 +1,8 @@
-//! What a process states about its own decisions. It does not know who listens: in the laboratory the trace and the
-//! checkers do, in `serve` nobody.
+//! The facts that a process reports about its own decisions. The process does not know its listeners: the trace and the
+//! checkers in a test, and none in `serve`.
 //!
-//! Observations come in families. Code that matches on them lists the kinds of the families it cares about and skips the
-//! others as a whole, so that a new kind concerns its own family only. What a kind looks like as text stands here too.
+//! Observations come in families. Code that matches on them lists the kinds of the families it cares about and skips
+//! the other families, so a new kind affects only its own family. This module also has the text of each kind.
 
 use std::fmt;
 use std::rc::Rc;
@@ -15,30 +15,30 @@ use uuid::Uuid;
 
 use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 
-/// Where observations go: `(when, which machine, what)`.
+/// Receives each observation with its time and its machine.
 pub type Observer = Rc<dyn Fn(Time, Name, Observation)>;
 
-/// Where a broker reports on its clients: `(client id, what)`. Only `faultline serve` needs it, so traces do not have it.
+/// Receives a broker's reports on its clients, by client id. Only `faultline serve` needs them, so traces omit them.
 pub type ClientObserver = Box<dyn Fn(&str, ClientActivity<'_>)>;
 
-/// What a broker knows about one client.
+/// An action of one client, as a broker sees it.
 pub enum ClientActivity<'a> {
-    /// It sent a join, a heartbeat or a commit for this group.
+    /// The client sent a join, a heartbeat or a commit for this group.
     InGroup(&'a str),
-    /// The records in [from, to) were sent to it.
+    /// The broker sent the records in [from, to) to the client.
     Fetched { partition: TopicPartition, from: Offset, to: Offset },
     /// The next response on this connection acknowledges these records.
     Acknowledged { broker: BrokerId, conn: ConnId, batches: Vec<(TopicPartition, std::ops::Range<Offset>)> },
 }
 
-/// One stored batch, as much as tells it from every other. Saved as `[base, last, epoch, crc]`.
+/// The fields that identify one stored batch. Saved as `[base, last, epoch, crc]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(into = "(Offset, Offset, LeaderEpoch, u32)", from = "(Offset, Offset, LeaderEpoch, u32)")]
 pub struct BatchInfo {
     pub base_offset: Offset,
     pub last_offset: Offset,
     pub leader_epoch: LeaderEpoch,
-    /// CRC-32C from the batch header: stands for the content.
+    /// The CRC-32C from the batch header, which stands for the content.
     pub crc: u32,
 }
 
@@ -54,18 +54,18 @@ impl From<(Offset, Offset, LeaderEpoch, u32)> for BatchInfo {
     }
 }
 
-/// What was appended at once: mostly one batch.
+/// The batches of one append. There is usually one.
 pub type Batches = SmallVec<[BatchInfo; 1]>;
 
-/// What a batch says of its idempotent producer. Saved as `[producer id, epoch, first, last]`.
+/// The idempotent producer of a batch, and its sequences. Saved as `[producer id, epoch, first, last]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(into = "(i64, i16, i32, i32)", from = "(i64, i16, i32, i32)")]
 pub struct Sequences {
     pub producer_id: i64,
     pub producer_epoch: i16,
-    /// Of its first record.
+    /// The sequence of the first record.
     pub first: i32,
-    /// Of its last record.
+    /// The sequence of the last record.
     pub last: i32,
 }
 
@@ -81,7 +81,7 @@ impl From<(i64, i16, i32, i32)> for Sequences {
     }
 }
 
-/// Why a replica's log was cut.
+/// The reason for truncating a replica's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TruncationReason {
@@ -89,11 +89,11 @@ pub enum TruncationReason {
     DivergingEpoch,
     /// Our log end is beyond or before the leader's whole log (OFFSET_OUT_OF_RANGE).
     OutOfRange,
-    /// Historic rule before KIP-101: to our own high watermark.
+    /// The replica truncated to its own high watermark, as Kafka did before KIP-101.
     HighWatermark,
 }
 
-/// Why a log begins later than before (Kafka's `LogStartOffsetIncrementReason`, the first kind told apart).
+/// The reason for a higher log start offset (`LogStartOffsetIncrementReason`, with retention split in two).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum LogStartReason {
     /// A segment older than `retention.ms` was deleted.
@@ -106,7 +106,7 @@ pub enum LogStartReason {
     Leader,
 }
 
-/// A fact about one process, stated at the moment it became true.
+/// A fact about one process, reported at the moment it became true.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Observation {
@@ -150,7 +150,7 @@ pub enum LogEvent {
         as_leader: bool,
         leader_epoch: LeaderEpoch,
         batches: Batches,
-        /// Of the one batch that a leader appends, if its producer is idempotent.
+        /// The sequences of the batch that a leader appends, if its producer is idempotent.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sequences: Option<Sequences>,
     },
@@ -184,7 +184,7 @@ pub enum ReplicaEvent {
     HighWatermark {
         offset: Offset,
         as_leader: bool,
-        /// Whose fetch moved it, on a leader: the last follower that the records had to wait for.
+        /// On a leader, the follower whose fetch moved the high watermark. The records waited for this follower last.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         follower: Option<BrokerId>,
     },
@@ -198,8 +198,8 @@ pub enum ReplicaEvent {
         leader: BrokerId,
         log_end: Offset,
     },
-    /// The leader learnt of another ISR, or asked for one. `pending`: sent to the controller, not confirmed. `refused`: the
-    /// controller has just rejected what it had asked for.
+    /// The leader learned of another ISR, or proposed one. `pending` was sent to the controller and is not confirmed.
+    /// `refused` is true if the controller has just rejected a proposal.
     IsrView {
         isr: Vec<BrokerId>,
         maximal_isr: Vec<BrokerId>,
@@ -208,28 +208,28 @@ pub enum ReplicaEvent {
     },
     /// A follower stops fetching, because its leader sent more than a segment may hold.
     BeyondSegment,
-    /// A follower stops fetching, because what its leader sent begins before the follower's log end.
+    /// A follower stops fetching, because its leader sent records that begin before the follower's log end.
     BeforeLogEnd,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ResponseEvent {
-    /// As many replicas as `required_acks` asks for have what was appended. The producer hears of it once this is settled
-    /// for all partitions of its request; with `required_acks` 0 never.
+    /// Enough replicas for `required_acks` have the appended records. The producer gets its response once this is
+    /// settled for all partitions of its request. With `required_acks` 0 it gets none.
     Acknowledged { required_acks: i16, base_offset: Offset, last_offset: Offset },
-    /// A produce request, or an append by the group coordinator, was refused with a Kafka error code.
+    /// A produce request, or an append by the group coordinator, was rejected with a Kafka error code.
     Refused { error_code: i16 },
-    /// The leader refused a producer's batch with OUT_OF_ORDER_SEQUENCE_NUMBER.
+    /// The leader rejected a producer's batch with OUT_OF_ORDER_SEQUENCE_NUMBER.
     OutOfSequence {
-        /// CRC-32C from its header.
+        /// The CRC-32C from the batch header.
         crc: u32,
     },
     /// The records in [from, to) were sent to a consumer.
     Served { from: Offset, to: Offset },
     /// The leader told a consumer at `offset` to fetch from `replica` (KIP-392).
     ReferredTo { offset: Offset, replica: BrokerId },
-    /// A follower's fetch waited until its timeout, although the partition had got enough records for it.
+    /// A follower's fetch waited until its timeout, although the partition had enough records for it.
     NotWoken,
     /// A client learned that the partition ends there (ListOffsets -1).
     LatestOffset { offset: Offset },
@@ -249,14 +249,14 @@ pub enum ControllerEvent {
         /// Eligible leader replicas (KIP-966).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         elr: Vec<BrokerId>,
-        /// Who led last, while nobody leads and eligible leader replicas are on.
+        /// The last leader, while the partition has none and eligible leader replicas are enabled.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         last_known_leader: Option<BrokerId>,
-        /// The new leader was neither in the ISR nor eligible, nor the last one to lead.
+        /// The new leader was not in the ISR, not eligible, and not the last leader.
         unclean: bool,
     },
-    /// `min.insync.replicas` changed, so the controller forgot which replicas outside the ISR may lead: the eligible ones, and
-    /// the last leader (`ReplicationControlManager.replayClearTopicElrs`).
+    /// `min.insync.replicas` changed, so the controller forgot which replicas outside the ISR may lead: the eligible
+    /// ones, and the last leader (`ReplicationControlManager.replayClearTopicElrs`).
     ElrCleared { partition: TopicPartition },
     /// The topic with this id was deleted, and this partition with it.
     PartitionDeleted {
@@ -264,62 +264,64 @@ pub enum ControllerEvent {
         #[serde(skip)]
         topic_id: Uuid,
     },
-    /// A broker was fenced or unfenced, or another incarnation of it registered, which begins fenced.
+    /// A broker was fenced or unfenced. A new incarnation of a broker also begins fenced.
     Fenced { broker: BrokerId, broker_epoch: BrokerEpoch, fenced: bool },
-    /// An operator removed its registration.
+    /// An operator removed the broker's registration.
     Unregistered { broker: BrokerId },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QuorumEvent {
-    /// It leads. `log_end` and `last_epoch`: where its log ended when it was elected, and the epoch of the last record.
+    /// The controller leads. At the election its log ended at `log_end`, with a record of `last_epoch`.
     Elected { leader_epoch: LeaderEpoch, log_end: Offset, last_epoch: LeaderEpoch },
-    /// It leads no longer.
+    /// The controller no longer leads.
     Deposed { leader_epoch: LeaderEpoch },
-    /// Its log is on disk and ends at `log_end`, with a record of `last_epoch`.
+    /// The controller's log is on disk and ends at `log_end`, with a record of `last_epoch`.
     Stored { log_end: Offset, last_epoch: LeaderEpoch },
-    /// It knows that the record at `offset` is committed. The changes that it states next are those of this record.
+    /// The controller knows that the record at `offset` is committed. It reports that record's changes next.
     Committed { offset: Offset, leader_epoch: LeaderEpoch, as_leader: bool },
-    /// It has a snapshot that stands for the log before `offset`, whose last record is of `last_epoch`. `crc`: of what it says.
+    /// The controller has a snapshot of the log before `offset`, whose last record is of `last_epoch`. `crc` covers the
+    /// content.
     Snapshot { offset: Offset, last_epoch: LeaderEpoch, crc: u32 },
-    /// It leads, and its log names these voters (`kraft.version` 1).
+    /// The controller leads, and its log names these voters (`kraft.version` 1).
     Voters { machines: Vec<String> },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroupEvent {
-    /// The coordinator deleted the group. The next member founds a new one, whose generations begin again.
+    /// The coordinator deleted the group. The next member creates a new one, whose generations begin again.
     Deleted,
     /// The first SyncGroup of a classic member arrived after the coordinator had stopped waiting for it.
     UnawaitedSync,
-    /// A joining member of a consumer group was refused with FENCED_MEMBER_EPOCH, which only tells it to join.
+    /// A joining member of a consumer group was rejected with FENCED_MEMBER_EPOCH, which only tells it to join.
     RefusedJoin,
     /// A member's session ended less than a session timeout after the coordinator had accepted its heartbeat.
     ExpiredEarly,
-    /// The last member that spoke the consumer protocol (KIP-848) has left, so the group becomes a classic group of this
-    /// generation, whose members are to join again. The stored record does not say that they are.
+    /// The last member of the consumer protocol (KIP-848) has left, so the group becomes a classic group of this
+    /// generation. Its members must rejoin, but the stored record does not say so.
     Downgraded { generation: i32 },
-    /// The coordinator's wall clock is behind the time of the last target assignment (KIP-848). No new assignment is made
-    /// until the clock has caught up (`GroupMetadataManager.canComputeNextTargetAssignment`).
+    /// The coordinator's wall clock is behind the time of the last target assignment (KIP-848). No new assignment is
+    /// made until the clock has caught up (`GroupMetadataManager.canComputeNextTargetAssignment`).
     AssignmentAwaitsClock,
-    /// The coordinator removed a commit that is older than `offsets.retention.minutes` (KIP-211). `is_rebalancing`: the
-    /// members of the classic group are joining, or wait for their assignments.
+    /// The coordinator removed a commit that is older than `offsets.retention.minutes` (KIP-211). `is_rebalancing` is
+    /// true if the members of the classic group are joining, or wait for their assignments.
     OffsetExpired { partition: TopicPartition, offset: Offset, is_rebalancing: bool },
-    /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner confirmed giving it up.
+    /// The coordinator of a consumer group (KIP-848) reassigned a partition before its old owner confirmed giving it
+    /// up.
     Unclaimed { partition: TopicPartition },
 }
 
-/// Each is stated once its record is committed.
+/// A step of a transaction. Each is reported once its record is committed.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TransactionEvent {
     /// A producer with this transactional id got its producer id and epoch.
     Initialized { producer_id: i64, producer_epoch: i16 },
-    /// The transaction has these partitions too. `begins`: they are its first.
+    /// The transaction added these partitions. `begins` is true if they are its first.
     Added { producer_id: i64, producer_epoch: i16, partitions: Vec<TopicPartition>, begins: bool },
-    /// Its coordinator's clock was set back to before it began, so its timeout comes later.
+    /// The coordinator's clock was set back to before the transaction began, so the timeout comes later.
     AwaitsClock { partitions: Vec<TopicPartition> },
     /// The outcome is certain, and markers are being written.
     Decided { is_commit: bool, by: EndedBy },
@@ -329,12 +331,12 @@ pub enum TransactionEvent {
     Completed,
 }
 
-/// Who ended a transaction.
+/// The party that ended a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EndedBy {
     Producer,
-    /// Another producer that began with the same transactional id.
+    /// Another producer that started with the same transactional id.
     Successor,
     /// `transaction.timeout.ms`
     Timeout,
@@ -343,7 +345,7 @@ pub enum EndedBy {
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BrokerEvent {
-    /// Registered with the controller under a new epoch.
+    /// The broker registered with the controller under a new epoch.
     Registered { broker_epoch: BrokerEpoch },
     /// A log directory failed, and all partitions in it.
     LogDirFailed { log_dir: String },
@@ -352,7 +354,7 @@ pub enum BrokerEvent {
 }
 
 impl Observation {
-    /// The partition that it is about, if it is about one.
+    /// Returns the partition that the observation is about, if there is one.
     pub fn partition(&self) -> Option<TopicPartition> {
         match self {
             Observation::Log(partition, _)
@@ -376,7 +378,7 @@ impl Observation {
     }
 }
 
-/// One sentence whose subject is the process that states it.
+/// Prints one sentence whose subject is the reporting process.
 impl fmt::Display for Observation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -646,7 +648,7 @@ impl fmt::Display for LogStartReason {
     }
 }
 
-/// Batches in short: the range of their offsets, and the CRC of one or the number of several.
+/// Prints batches briefly: their offset range, and the CRC of a single batch or the number of several.
 struct Range<'a>(&'a [BatchInfo]);
 
 impl fmt::Display for Range<'_> {

@@ -11,7 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use crate::codec::{DecodeError, Few, Field, Reader, Writer, code_of, error_of, put_fixed};
-use crate::wire::Ask;
+use crate::wire::EncodeRequest;
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, message};
 
 const VERSIONS: RangeInclusive<i16> = 3..=13;
@@ -62,13 +62,13 @@ pub struct ProduceResponse {
     pub rejections: Vec<Rejection>,
 }
 
-/// What is wrong with the records of one partition.
+/// The reason why the records of one partition were rejected.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Rejection {
-    /// Where the partition is in the response: topic, partition.
+    /// The position of the topic in the response, and of the partition in the topic.
     pub at: (usize, usize),
     pub message: String,
-    /// By their index in the batch.
+    /// The invalid records, each with its index in the batch and a message.
     pub records: Vec<(i32, String)>,
 }
 
@@ -76,18 +76,18 @@ pub struct Rejection {
 pub struct PartitionResponse {
     pub index: i32,
     pub error: Option<ErrorCode>,
-    /// -1: unknown.
+    /// -1 if it is unknown.
     pub base_offset: Offset,
-    /// -1 where the topic keeps the producers' timestamps.
+    /// -1 if the topic keeps the producers' timestamps.
     pub log_append_time_ms: i64,
-    /// -1: unknown; from version 5 on.
+    /// -1 if it is unknown. From version 5 on.
     pub log_start: Offset,
     /// From version 10 on.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
 }
 
 impl ProduceRequest {
-    /// Reads what follows a request's header, from `at` on.
+    /// Reads the request body, which begins at byte `at`.
     pub fn decode(frame: &Bytes, at: usize, version: i16) -> Result<ProduceRequest, DecodeError> {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
@@ -96,7 +96,7 @@ impl ProduceRequest {
     }
 }
 
-impl Ask for ProduceRequest {
+impl EncodeRequest for ProduceRequest {
     const KEY: i16 = ApiKey::Produce as i16;
 
     fn version_of_header(version: i16) -> i16 {
@@ -128,7 +128,7 @@ impl ProduceResponse {
         reader.end(ProduceResponse { topics, throttle_ms, node_endpoints, rejections: Vec::new() })
     }
 
-    /// The frame of a response, header included.
+    /// Encodes the response with its header.
     pub fn encode(&self, version: i16, correlation_id: i32) -> Bytes {
         encode_pooled(|buffer| {
             let mut out = Writer::new(buffer, version, FLEXIBLE);
@@ -317,7 +317,7 @@ mod tests {
         LibraryProduceResponse::default().with_responses(topics.collect()).with_node_endpoints(endpoints)
     }
 
-    /// What a message says of a topic in this version: its name or its id.
+    /// Keeps only the topic's name or only its id, as this version does.
     fn named(version: i16, topic: &mut TopicName, id: &mut Uuid) {
         if version >= 13 {
             *id = Uuid::from_u128(topic.len() as u128);
@@ -353,7 +353,7 @@ mod tests {
             let encoded = |response: &LibraryProduceResponse| wire::encode_response::<LibraryProduceRequest>(response, version, 7).unwrap();
             let expected = encoded(&in_library);
             prop_assert_eq!(&response.encode(version, 7), &expected);
-            // What we have no use for is read over.
+            // The decoder skips the fields that we do not use.
             if version >= 8 {
                 let error = BatchIndexAndErrorMessage::default().with_batch_index(1);
                 for partition in in_library.responses.iter_mut().flat_map(|t| &mut t.partition_responses) {

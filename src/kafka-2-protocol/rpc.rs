@@ -17,13 +17,13 @@ use rand::RngExt;
 use super::codec::DecodeError;
 use super::fetch::FetchResponse;
 use super::produce::ProduceResponse;
-use super::wire::{self, Ask};
+use super::wire::{self, EncodeRequest};
 
 /// A destination, made by [`RpcClient::peer`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PeerId(usize);
 
-/// How connections are made and kept.
+/// The settings for opening and keeping connections.
 #[derive(Clone, Debug)]
 pub struct RpcConfig {
     /// `client.id` in every request header.
@@ -31,8 +31,8 @@ pub struct RpcConfig {
     /// `reconnect.backoff.ms`, doubled per failure up to `reconnect.backoff.max.ms`, with 20 % jitter.
     pub reconnect_backoff: Duration,
     pub reconnect_backoff_max: Duration,
-    /// `socket.connection.setup.timeout.ms`, doubled per attempt that failed up to `socket.connection.setup.timeout.max.ms`, with
-    /// 20 % jitter (KIP-601).
+    /// `socket.connection.setup.timeout.ms`, doubled per attempt that failed up to
+    /// `socket.connection.setup.timeout.max.ms`, with 20 % jitter (KIP-601).
     pub connection_setup_timeout: Duration,
     pub connection_setup_timeout_max: Duration,
     /// Ask for the peer's API versions before the first request, as clients do
@@ -40,7 +40,7 @@ pub struct RpcConfig {
     pub discover_versions: bool,
 }
 
-/// Why a request got no response.
+/// The reason why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RpcError {
     /// The connection failed before a response came. The request may have been processed, unless `sent` is false.
@@ -64,7 +64,7 @@ impl RpcError {
     }
 }
 
-/// A response, decoded by who knows its type.
+/// A response frame. The caller knows its type and decodes it.
 #[derive(Clone, Debug)]
 pub struct Reply {
     frame: Bytes,
@@ -76,23 +76,23 @@ impl Reply {
         wire::decode_response::<R>(&self.frame, self.api_version)
     }
 
-    /// As [`Reply::decode`], of a Produce response.
+    /// Decodes a Produce response.
     pub fn decode_produce(&self) -> Result<ProduceResponse, DecodeError> {
         ProduceResponse::decode(&self.frame, self.api_version)
     }
 
-    /// As [`Reply::decode`], of a WriteTxnMarkers response, which is the same in each version.
+    /// Decodes a WriteTxnMarkers response, which is the same in every version.
     pub fn decode_markers(&self) -> Result<WriteTxnMarkersResponse, wire::WireError> {
         wire::decode_response::<WriteTxnMarkersRequest>(&self.frame, 1)
     }
 
-    /// As [`Reply::decode`], of a Fetch response.
+    /// Decodes a Fetch response.
     pub fn decode_fetch(&self) -> Result<FetchResponse, DecodeError> {
         FetchResponse::decode(&self.frame, self.api_version)
     }
 }
 
-/// The end of one request.
+/// The outcome of one request.
 #[derive(Debug)]
 pub struct Completion<T> {
     pub peer: PeerId,
@@ -117,7 +117,7 @@ struct InFlight<T> {
     tag: T,
 }
 
-/// How a connection stands, for callers that send only where it would go out at once.
+/// The state of a connection, for callers that send only if the request would go out at once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LinkState {
     /// No connection; the next attempt is allowed at `retry_at` (`reconnect.backoff.ms`).
@@ -139,15 +139,15 @@ struct Peer<T> {
     address: HostPort,
     link: Link,
     failures: u32,
-    /// Attempts to connect since the last connection that stood.
+    /// The connection attempts since the last established connection.
     failed_connects: u32,
     retry_at: Time,
-    /// (api key, min, max) once negotiated; empty: not asked.
+    /// The peer's (API key, min, max) versions. Empty if they were not requested.
     versions: Vec<(i16, i16, i16)>,
     /// The level of the feature `transaction.version` (KIP-890); 0 until it is known.
     transaction_version: i16,
     queued: VecDeque<Pending<T>>,
-    /// The timeout of the queued requests, which starts again when the connection stands.
+    /// The timeout of the queued requests, which restarts when the connection is ready.
     timeout_once_ready: Option<Duration>,
     in_flight: VecDeque<InFlight<T>>,
 }
@@ -166,7 +166,7 @@ impl<T> Peer<T> {
             Link::Down if !self.queued.is_empty() => Some(self.retry_at),
             Link::Down | Link::Ready { .. } => None,
         };
-        // Asked for after every event: what is nearly always so must cost next to nothing.
+        // This runs after every event, so the common case must be cheap.
         if self.queued.is_empty() && self.in_flight.len() <= 1 {
             return Time::earliest([link, self.in_flight.front().map(|request| request.deadline)]);
         }
@@ -180,7 +180,7 @@ impl<T> Peer<T> {
         Time::earliest([queued, in_flight])
     }
 
-    /// The connection stands once its server has said what it serves; false if that cannot be read.
+    /// Makes the connection ready with the server's ApiVersions response. Returns false if that is malformed.
     #[cold]
     fn on_versions(&mut self, conn: ConnId, frame: &Bytes) -> bool {
         let Ok(response) = wire::decode_response::<ApiVersionsRequest>(frame, 3) else { return false };
@@ -218,9 +218,9 @@ pub struct RpcClient<T> {
     peers: Vec<Peer<T>>,
     next_correlation_id: i32,
     disconnects: u64,
-    /// Requests whose version the peer does not serve, found while sending: completed by the next timer.
+    /// Requests whose version the peer does not serve. The next timer completes them.
     refused: Vec<Completion<T>>,
-    /// What [`RpcClient::deadline`] found, until something happens: it is asked for after every event of a process.
+    /// Caches [`RpcClient::deadline`] until something changes, because a process asks for it after every event.
     deadline: Cell<Option<Option<Time>>>,
 }
 
@@ -230,7 +230,7 @@ impl<T> RpcClient<T> {
         RpcClient { config, rng, peers, next_correlation_id: 0, disconnects: 0, refused, deadline }
     }
 
-    /// The peer at `address`; the same one for the same address.
+    /// Returns the peer at `address`. The same address always gives the same peer.
     pub fn peer(&mut self, address: &HostPort) -> PeerId {
         if let Some(i) = self.peers.iter().position(|p| p.address == *address) {
             return PeerId(i);
@@ -251,7 +251,7 @@ impl<T> RpcClient<T> {
     }
 
     /// `wanted`, or the newest version that `peer` serves if that is older (`NodeApiVersions.latestUsableVersion`).
-    pub fn usable_version<R: Ask>(&self, peer: PeerId, wanted: i16) -> i16 {
+    pub fn usable_version<R: EncodeRequest>(&self, peer: PeerId, wanted: i16) -> i16 {
         let served = self.peers[peer.0].versions.iter().find(|(key, ..)| *key == R::KEY);
         served.map_or(wanted, |(.., newest)| wanted.min(*newest))
     }
@@ -270,12 +270,12 @@ impl<T> RpcClient<T> {
         }
     }
 
-    /// The highest level of the feature `transaction.version` that a peer has told of.
+    /// The highest level of the feature `transaction.version` that any peer has reported.
     pub fn transaction_version(&self) -> i16 {
         self.peers.iter().map(|peer| peer.transaction_version).max().unwrap_or(0)
     }
 
-    /// How often a connection or an attempt at one has failed (`MetadataUpdater.handleServerDisconnect`).
+    /// Counts the connections and connection attempts that failed (`MetadataUpdater.handleServerDisconnect`).
     pub fn disconnects(&self) -> u64 {
         self.disconnects
     }
@@ -296,9 +296,9 @@ impl<T> RpcClient<T> {
         self.peers[index].link = Link::Connecting { conn, deadline: now + timeout };
     }
 
-    /// Sends a request, or queues it until the connection stands. It completes exactly once.
+    /// Sends a request, or queues it until the connection is ready. It completes exactly once.
     #[allow(clippy::too_many_arguments)] // what a request is made of
-    pub fn send<R: Ask>(
+    pub fn send<R: EncodeRequest>(
         &mut self,
         now: Time,
         peer: PeerId,
@@ -315,7 +315,7 @@ impl<T> RpcClient<T> {
         self.enqueue(now, peer, request, net);
     }
 
-    /// If requests wait for the connection to `peer`, they get a whole `timeout` once it stands (`NetworkClientUtils.awaitReady`).
+    /// Gives the requests queued for `peer` a full `timeout` once it is ready (`NetworkClientUtils.awaitReady`).
     pub fn await_ready(&mut self, peer: PeerId, timeout: Duration) {
         let peer = &mut self.peers[peer.0];
         peer.timeout_once_ready = (!peer.queued.is_empty()).then_some(timeout);
@@ -323,7 +323,7 @@ impl<T> RpcClient<T> {
 
     /// Sends a request that has no response (Produce with acks=0). It completes when it is handed to the network.
     #[allow(clippy::too_many_arguments)] // what a request is made of
-    pub fn send_oneway<R: Ask>(
+    pub fn send_oneway<R: EncodeRequest>(
         &mut self,
         now: Time,
         peer: PeerId,
@@ -347,7 +347,7 @@ impl<T> RpcClient<T> {
         self.deadline.set(None);
         let peer = &mut self.peers[to.0];
         match peer.link {
-            // Nothing is queued on a connection that stands.
+            // A ready connection has no queued requests.
             Link::Ready { conn } if peer.serves(request.api_key, request.api_version) => {
                 debug_assert!(peer.queued.is_empty());
                 peer.transmit(conn, request, net);
@@ -393,7 +393,7 @@ impl<T> RpcClient<T> {
         true
     }
 
-    /// Fails what is overdue and reconnects where a backoff has ended.
+    /// Fails overdue requests, and reconnects where a backoff has ended.
     pub fn on_timer(&mut self, now: Time, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return;
@@ -457,7 +457,7 @@ impl<T> RpcClient<T> {
             }
             return;
         }
-        // A server answers the requests of one connection in order.
+        // A server responds to the requests of one connection in order.
         match peer.in_flight.pop_front() {
             Some(request) if received == Some(request.correlation_id) => {
                 let reply = Reply { frame, api_version: request.api_version };
@@ -471,7 +471,7 @@ impl<T> RpcClient<T> {
         }
     }
 
-    /// Moves the peer as far as it goes without waiting: connect if there is something to send, send if ready.
+    /// Connects to the peer if requests are queued, and sends them if the connection is ready.
     #[inline(never)]
     fn advance(&mut self, now: Time, index: usize, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
         let peer = &mut self.peers[index];
@@ -498,8 +498,8 @@ impl<T> RpcClient<T> {
         }
     }
 
-    /// An overdue response or connection setup costs the connection
-    /// (`NetworkClient.handleTimedOutRequests`, `handleTimedOutConnections`).
+    /// Closes the connection if a response or its setup is overdue (`NetworkClient.handleTimedOutRequests`,
+    /// `handleTimedOutConnections`).
     fn expire(&mut self, now: Time, index: usize, net: &mut Endpoint, out: &mut Vec<Completion<T>>) {
         let id = PeerId(index);
         let peer = &mut self.peers[index];

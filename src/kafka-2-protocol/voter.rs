@@ -1,24 +1,25 @@
-//! Who votes among the controllers (KIP-853).
+//! The voters of the controller quorum (KIP-853).
 
 use faultline_world::HostPort;
 use uuid::Uuid;
 
 use super::BrokerId;
 
-/// `VoterSet.VoterNode`: a controller with the disk that it votes with, and where it listens.
+/// A controller with its disk and its address (`VoterSet.VoterNode`).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Voter {
     pub id: BrokerId,
-    /// Id of its metadata log directory; nil: any. Voters that are only configured (`kraft.version` 0) have none.
+    /// The id of its metadata log directory. It is nil for statically configured voters (`kraft.version` 0), and then
+    /// matches any directory.
     pub directory: Uuid,
     pub endpoint: HostPort,
 }
 
-/// Who has a copy of the metadata log (`ReplicaKey`). A controller with a new disk is another replica.
+/// One replica of the metadata log (`ReplicaKey`). A controller with a new disk is another replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReplicaKey {
     pub id: BrokerId,
-    /// Nil: not known. Our brokers have none, because they do not store the log.
+    /// Nil if it is unknown. Our brokers have none, because they do not store the log.
     pub directory: Uuid,
 }
 

@@ -9,7 +9,7 @@ use super::ErrorCode;
 use super::codec::put_fixed;
 use super::newer::{in_older_layout, same_fields};
 
-/// A frame that is not what the protocol says it must be.
+/// A frame that violates the protocol.
 #[derive(Debug, thiserror::Error)]
 #[error("malformed {what}: {reason}")]
 pub struct WireError {
@@ -29,17 +29,17 @@ pub struct RequestFrame {
     pub api_version: i16,
     pub correlation_id: i32,
     pub frame: Bytes,
-    /// How long it is; `None`: there is none.
+    /// The length of the client id, or `None` if it is null.
     client_id_bytes: Option<usize>,
-    /// Where in the frame the body begins.
+    /// The position of the body in the frame.
     pub body_at: usize,
 }
 
-/// Where a request's client id begins, behind its length.
+/// The position of the client id in a request, after its length.
 const CLIENT_ID_AT: usize = 10;
 
 impl RequestFrame {
-    /// Reads the header of a request. An API key that nobody knows is an error; the connection is then closed.
+    /// Reads the header of a request. An unknown API key is an error, and the caller then closes the connection.
     pub fn decode(frame: Bytes) -> Result<RequestFrame, WireError> {
         let what = "request header";
         let Some(mut header) = frame.get(..8) else {
@@ -70,13 +70,13 @@ impl RequestFrame {
     }
 }
 
-/// The length of the client id in a request header without tagged fields, and where that ends. None of those that we know has
-/// any; one that has is left to the library.
+/// Returns the length of the client id and the position of the body, for a header without tagged fields. No known
+/// client sends any, so the library reads the other headers.
 fn plain_header(frame: &[u8], version: i16) -> Option<(Option<usize>, usize)> {
     let length = i16::from_be_bytes([*frame.get(8)?, *frame.get(9)?]);
     let client_id_bytes = usize::try_from(length).ok();
     let end = CLIENT_ID_AT + client_id_bytes.unwrap_or(0);
-    // Nearly all are ASCII, and that is seen at a glance.
+    // Nearly all client ids are ASCII, which is cheaper to check than UTF-8.
     if length < -1 || !frame.get(CLIENT_ID_AT..end)?.is_ascii() {
         return None;
     }
@@ -87,7 +87,7 @@ fn plain_header(frame: &[u8], version: i16) -> Option<(Option<usize>, usize)> {
     }
 }
 
-/// As [`plain_header`], of any header.
+/// Like [`plain_header`], but reads any header.
 #[cold]
 fn read_header(frame: &Bytes, version: i16) -> anyhow::Result<(Option<usize>, usize)> {
     let mut left = frame.clone();
@@ -95,18 +95,18 @@ fn read_header(frame: &Bytes, version: i16) -> anyhow::Result<(Option<usize>, us
     Ok((header.client_id.map(|id| id.len()), frame.len() - left.len()))
 }
 
-/// A request that can be sent: any of the library's, and those that are written by hand.
-pub trait Ask {
-    /// `api_key`
+/// A request that can be sent: any of the library's, or one of our own.
+pub trait EncodeRequest {
+    /// The API key.
     const KEY: i16;
 
     fn version_of_header(version: i16) -> i16;
 
-    /// Writes what follows the header. Into a `Vec`: unlike `BytesMut`'s, its writes are inlined, a third of the cost.
+    /// Writes the body. `out` is a `Vec` because its writes are inlined, and cost a third of those of `BytesMut`.
     fn write(&self, out: &mut Vec<u8>, version: i16);
 }
 
-impl<R: Request> Ask for R {
+impl<R: Request> EncodeRequest for R {
     const KEY: i16 = <R as Request>::KEY;
 
     fn version_of_header(version: i16) -> i16 {
@@ -114,17 +114,22 @@ impl<R: Request> Ask for R {
     }
 
     fn write(&self, out: &mut Vec<u8>, version: i16) {
-        let version = same_fields(<R as Ask>::KEY, version);
+        let version = same_fields(<R as EncodeRequest>::KEY, version);
         self.encode(out, version).expect("our own requests fit the version they are built for");
     }
 }
 
 /// Encodes a request with its header.
-pub fn encode_request<R: Ask>(body: &R, api_version: i16, correlation_id: i32, client_id: &StrBytes) -> Bytes {
+pub fn encode_request<R: EncodeRequest>(
+    body: &R,
+    api_version: i16,
+    correlation_id: i32,
+    client_id: &StrBytes,
+) -> Bytes {
     let client_id_bytes = i16::try_from(client_id.len()).expect("a client id is a few words");
     encode_pooled(|buffer| {
         put_fixed::<10>(buffer, |out| {
-            out.put_i16(<R as Ask>::KEY);
+            out.put_i16(<R as EncodeRequest>::KEY);
             out.put_i16(api_version);
             out.put_i32(correlation_id);
             out.put_i16(client_id_bytes);
@@ -139,7 +144,7 @@ pub fn encode_request<R: Ask>(body: &R, api_version: i16, correlation_id: i32, c
 
 /// Encodes a response with its header. The ApiVersions response always has header v0 (KIP-511).
 ///
-/// An error if the version cannot carry it: a group's name may be longer than old versions of ListGroups allow. Kafka
+/// Fails if the version cannot hold the response, for example a long group name in an old version of ListGroups. Kafka
 /// then closes the connection, and so must the caller.
 pub fn encode_response<R: Request>(
     body: &R::Response,
@@ -157,14 +162,14 @@ pub fn encode_response<R: Request>(
     encoded.map(|()| frame)
 }
 
-/// An error message for a response, cut to what a string has room for in every version. It may repeat what a client sent.
+/// Truncates an error message to a length that fits every version. The message may repeat a client's input.
 pub fn error_message(mut text: String) -> StrBytes {
     const BYTES_MAX: usize = i16::MAX as usize;
     text.truncate(text.floor_char_boundary(BYTES_MAX));
     StrBytes::from_string(text)
 }
 
-/// Kafka's sentence for an error, where responses repeat it (`Errors.message`).
+/// Returns Kafka's message for an error, for responses that include it (`Errors.message`).
 pub fn message_of(error: ErrorCode) -> String {
     let message = match error {
         ErrorCode::InvalidRequest => {

@@ -1,10 +1,9 @@
-//! Coordinators: what a broker decides for clients that work together, and keeps in a topic of its own. Every group and
-//! every transactional id belongs to one partition of such a topic; the broker that leads it is the coordinator.
+//! The group coordinator and the transaction coordinator. Each keeps its state in an internal topic. Every group and
+//! every transactional id belongs to one partition of that topic, and the partition's leader is its coordinator.
 //!
-//! Plain synchronous code: requests, deadlines and the progress of the high watermark go in; appends and responses come out.
-//! `runtime` loads, appends and waits for all of them; `groups` decide about consumer groups, `transactions` about
-//! transactional ids. The broker finds coordinators,
-//! makes the topics, and carries the responses.
+//! The code is plain and synchronous: requests, deadlines and high watermarks go in, and appends and responses come
+//! out. `runtime` loads, appends and waits for both coordinators. `groups` decides about groups, and `transactions`
+//! about transactional ids. The broker finds coordinators, creates the topics and sends the responses.
 
 mod groups;
 mod records;
@@ -30,18 +29,18 @@ pub use self::transactions::{
     TransactionRequest, TransactionResponse, TransactionStep,
 };
 
-/// Names a request until it is answered. The first response counts.
+/// Identifies a request until it has a response. Only the first response counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(pub u64);
 
 /// The partitions of a coordinator's topic that this broker leads (`PartitionWriter`, and what the loader reads).
 pub trait CoordinatorLog {
-    /// Appends a batch as its leader; the offset of its first record.
+    /// Appends a batch as the leader, and returns the offset of its first record.
     fn append(&mut self, partition: i32, batch: &Bytes, appender: Appender) -> Result<Offset, ErrorCode>;
     fn bounds(&self, partition: i32) -> Result<LogBounds, ErrorCode>;
-    /// Whole batches from the one that holds `from`, at least one.
+    /// Reads at least one whole batch, starting with the one that holds `from`.
     fn read(&mut self, partition: i32, from: Offset, bytes_max: usize) -> Result<Bytes, ErrorCode>;
-    /// What the disk wants waited for since the last call.
+    /// Returns the disk I/O to wait for since the last call.
     fn take_wait(&mut self) -> Option<IoWait>;
 }
 
@@ -52,7 +51,7 @@ pub struct LogBounds {
     pub log_end: Offset,
 }
 
-/// What a client receives for an error of the log (`CoordinatorOperationExceptionHelper`,
+/// Maps an error of the log to the error that a client receives (`CoordinatorOperationExceptionHelper`,
 /// `TransactionStateManager.appendTransactionToLog`).
 fn response_error(error: ErrorCode) -> ErrorCode {
     match error {

@@ -1,4 +1,4 @@
-//! Coordinators' records in batches: written, and read when a partition is loaded.
+//! Encodes the coordinators' records as batches, and decodes them when a partition is loaded.
 
 use bytes::{Bytes, BytesMut};
 use faultline_log::EndMarker;
@@ -14,10 +14,10 @@ use kafka_protocol::records::{
 
 use super::runtime::Producer;
 
-/// What a coordinator's partition holds.
+/// One entry of a coordinator's partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Stored {
-    /// `producer_id`: of the transaction that it belongs to; -1: none.
+    /// A record. `producer_id` identifies its transaction, and is -1 if it has none.
     Record { offset: Offset, producer_id: i64, key: Bytes, value: Option<Bytes> },
     /// The end of a producer's transaction.
     End { offset: Offset, producer_id: i64, is_commit: bool },
@@ -94,7 +94,7 @@ pub fn encode_records(
     out.freeze()
 }
 
-/// What whole batches hold. Records without a key are left out.
+/// Decodes whole batches. Records without a key are skipped.
 pub fn decode_records(bytes: &Bytes) -> Result<Vec<Stored>, BatchError> {
     let mut decoded = Vec::new();
     for batch in batch::split(bytes, true)? {

@@ -1,9 +1,9 @@
-//! What every coordinator does alike (`CoordinatorRuntime`): it loads the partitions of its topic that this broker leads
-//! by replaying them, appends what a shard decides, and answers once the high watermark has passed it. What the records
-//! mean is the shard's business: [`CoordinatorShard`].
+//! The code that all coordinators share (`CoordinatorRuntime`). It replays the partitions that this broker leads,
+//! appends the records of a shard, and responds once the high watermark has passed them. Only the [`CoordinatorShard`]
+//! knows what the records mean.
 //!
-//! Kafka gathers appends for `group.coordinator.append.linger.ms`; here every decision is appended at once. So an append
-//! fails before it has changed the state, and nothing has to be taken back.
+//! Kafka batches appends for `group.coordinator.append.linger.ms`, but we append every decision at once. So an append
+//! fails before it has changed the state, and nothing has to be rolled back.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,16 +17,16 @@ use faultline_world::{IoWait, Time};
 use super::timers::Timers;
 use super::{CoordinatorLog, Ticket};
 
-/// Records of an operation that need not stay together go into batches of so many.
+/// The most records in one batch, for operations whose records need not stay together.
 const SPLIT_RECORDS: usize = 1_000;
-/// Until a deadline whose records could not be stored is due again (`CoordinatorTimer.schedule`).
+/// The delay before a timer fires again if its records could not be stored (`CoordinatorTimer.schedule`).
 pub(super) const TIMER_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
-/// What a step goes by.
+/// The clocks that one step reads.
 pub(super) trait Moment: Copy {
-    /// Deadlines go by the monotonic clock.
+    /// Returns the monotonic time, which deadlines use.
     fn now(self) -> Time;
-    /// Records go by the wall clock.
+    /// Returns the wall-clock time, which records use.
     fn wall_ms(self) -> i64;
 }
 
@@ -38,29 +38,29 @@ pub struct Producer {
     pub guard: Option<VerificationGuard>,
 }
 
-/// One partition of a coordinator's topic: the state that its records yield, and what is decided on it.
+/// One partition of a coordinator's topic: the state that its records yield, and the decisions on that state.
 pub(super) trait CoordinatorShard: Sized {
     type Moment<'a>: Moment;
     type Record;
     type Response;
     type Timer: Ord + Clone;
-    /// What follows when the records of an [`Outcome`] are committed, or cannot be. The default is nothing.
+    /// The action to take when the records of an [`Outcome`] are committed or have failed. The default does nothing.
     type Then: Default;
-    /// What an append makes of the state that its records do not say.
-    type Becomes;
+    /// An in-memory change that is applied with the append, but not stored in its records.
+    type StateChange;
 
     fn encode(records: &[Self::Record], producer: Option<Producer>, wall_ms: i64) -> Bytes;
 
     /// Replays the records of whole batches from offset `from` on.
     fn load(&mut self, batches: &Bytes, from: Offset, wall_ms: i64) -> Result<(), BatchError>;
 
-    /// All is loaded: deadlines begin to count.
+    /// Starts the timers once the partition is loaded.
     fn on_loaded(&mut self, moment: Self::Moment<'_>) -> Vec<Outcome<Self>>;
 
-    /// Another broker leads now. What waited for the high watermark was notified before, by [`CoordinatorShard::abandon`].
+    /// Another broker leads now. [`CoordinatorShard::abandon`] was already called for every waiting action.
     fn on_unloaded(&mut self);
 
-    /// A record was appended at `offset`. `replay`: it makes the state.
+    /// A record was appended at `offset`. If `replay` is true, the record must be applied to the state.
     fn on_written(
         &mut self,
         offset: Offset,
@@ -76,7 +76,7 @@ pub(super) trait CoordinatorShard: Sized {
     /// Everything below `offset` is committed.
     fn on_committed(&mut self, offset: Offset);
 
-    /// Calls `append`, which yields the log end, with what is to be done before and after it.
+    /// Calls `append`, which returns the log end. A shard overrides this to act before and after an append.
     fn around_append(
         &mut self,
         _moment: Self::Moment<'_>,
@@ -86,54 +86,54 @@ pub(super) trait CoordinatorShard: Sized {
         append(self, step.records)
     }
 
-    /// The records of a step are committed, or cannot be.
+    /// The records of a step are committed, or have failed.
     fn complete(&mut self, moment: Self::Moment<'_>, then: Self::Then, result: Result<(), ErrorCode>) -> Outcome<Self>;
 
-    /// As [`CoordinatorShard::complete`], when the shard ends before it knows.
+    /// Replaces [`CoordinatorShard::complete`] if the shard is unloaded before the result is known.
     fn abandon(&mut self, moment: Self::Moment<'_>, then: Self::Then);
 
-    /// How long `then` waits for its records to be committed; `None`: there is nothing that waits.
-    fn patience(&self, then: &Self::Then) -> Option<Duration>;
+    /// Returns how long `then` waits for its records to be committed, or `None` if nothing waits.
+    fn commit_timeout(&self, then: &Self::Then) -> Option<Duration>;
 
     fn on_timer(&mut self, moment: Self::Moment<'_>, key: &Self::Timer) -> Outcome<Self>;
 
     fn timers(&mut self) -> &mut Timers<Self::Timer>;
     fn deadline(&self) -> Option<Time>;
-    /// Responses that wait for nothing more.
+    /// Returns the responses that are ready to send.
     fn responses(&mut self) -> &mut Vec<(Ticket, Self::Response)>;
 }
 
-/// What a step wants done (`CoordinatorResult`).
+/// The result of one step (`CoordinatorResult`).
 #[must_use]
 pub(super) struct Outcome<S: CoordinatorShard> {
-    /// To be appended together.
+    /// The records to append.
     pub records: Vec<S::Record>,
-    /// The records make the state. Otherwise it has been changed already, or changes when they are committed.
+    /// The records are applied to the state. If false, the state has already changed, or changes on commit.
     pub replay: bool,
-    pub becomes: Option<S::Becomes>,
-    /// The records belong to its transaction.
+    pub state_change: Option<S::StateChange>,
+    /// The producer whose transaction the records belong to.
     pub producer: Option<Producer>,
-    /// Done once the records, and all before them, are committed.
+    /// The action to take once these records and all earlier ones are committed.
     pub then: S::Then,
 }
 
 impl<S: CoordinatorShard> Default for Outcome<S> {
     fn default() -> Outcome<S> {
-        Outcome { records: Vec::new(), replay: false, becomes: None, producer: None, then: S::Then::default() }
+        Outcome { records: Vec::new(), replay: false, state_change: None, producer: None, then: S::Then::default() }
     }
 }
 
 /// An [`Outcome`] whose records are about to be appended.
 pub(super) struct PendingWrite<'a, S: CoordinatorShard> {
     pub records: &'a [S::Record],
-    pub becomes: Option<S::Becomes>,
+    pub state_change: Option<S::StateChange>,
     pub then: &'a S::Then,
 }
 
 /// The partitions of a coordinator's topic that this broker leads.
 pub(super) struct Runtime<S: CoordinatorShard> {
     partitions: BTreeMap<i32, Context<S>>,
-    /// Answered without a partition, or by one that is gone.
+    /// The responses that needed no partition, or whose partition is gone.
     responses: Vec<(Ticket, S::Response)>,
     /// The earliest deadline of all partitions.
     next: Option<Time>,
@@ -147,11 +147,12 @@ impl<S: CoordinatorShard> Default for Runtime<S> {
 }
 
 impl<S: CoordinatorShard> Runtime<S> {
-    /// This broker leads `partition` since `leader_epoch`: it is loaded into `shard` in reads of `load_bytes`.
+    /// Loads `partition` into `shard` in reads of `load_bytes`, because this broker leads it in `leader_epoch`.
     pub fn on_election(
         &mut self,
         moment: S::Moment<'_>,
-        (partition, leader_epoch): (i32, LeaderEpoch),
+        partition: i32,
+        leader_epoch: LeaderEpoch,
         shard: S,
         load_bytes: usize,
         log: &mut dyn CoordinatorLog,
@@ -160,7 +161,7 @@ impl<S: CoordinatorShard> Runtime<S> {
             return;
         }
         self.on_resignation(moment, partition);
-        match Context::load(moment, (partition, leader_epoch), shard, load_bytes, log) {
+        match Context::load(moment, partition, leader_epoch, shard, load_bytes, log) {
             Ok(mut context) => {
                 if context.loading.is_none() {
                     context.on_loaded(moment, log);
@@ -172,7 +173,7 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// Another broker leads `partition`, or nobody, or it is gone.
+    /// Unloads `partition`, because this broker no longer leads it.
     pub fn on_resignation(&mut self, moment: S::Moment<'_>, partition: i32) {
         if let Some(mut context) = self.partitions.remove(&partition) {
             context.unload(moment);
@@ -180,12 +181,12 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// Partitions whose loading the disk still has to finish.
+    /// Returns the disk reads that loading partitions still wait for.
     pub fn loading(&self) -> impl Iterator<Item = IoWait> {
         self.partitions.values().filter_map(|context| context.loading)
     }
 
-    /// Ends the loading of what the disk has read.
+    /// Activates the partitions whose disk reads are done.
     pub fn finish_loading(
         &mut self,
         moment: S::Moment<'_>,
@@ -197,7 +198,7 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// The partition, if we lead it and it is loaded; else NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
+    /// Returns the partition if it is loaded. Fails with NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS.
     pub fn active(&mut self, partition: i32) -> Result<&mut Context<S>, ErrorCode> {
         match self.partitions.get_mut(&partition) {
             None => Err(ErrorCode::NotCoordinator),
@@ -237,7 +238,7 @@ impl<S: CoordinatorShard> Runtime<S> {
         self.is_loading
     }
 
-    /// Of what is loaded, as of the last [`Runtime::take_responses`].
+    /// Returns the earliest deadline of the loaded partitions, as of the last [`Runtime::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.next
     }
@@ -250,7 +251,8 @@ impl<S: CoordinatorShard> Runtime<S> {
         }
     }
 
-    /// Every response since the last call; called after all others. A ticket may come more than once: the first one counts.
+    /// Returns the responses since the last call. Call it after the other methods. If a ticket appears more than once,
+    /// its first response counts.
     pub fn take_responses(&mut self) -> Vec<(Ticket, S::Response)> {
         let mut responses = std::mem::take(&mut self.responses);
         self.next = None;
@@ -270,17 +272,17 @@ pub(super) struct Context<S: CoordinatorShard> {
     pub partition: i32,
     pub leader_epoch: LeaderEpoch,
     pub shard: S,
-    /// Its records are being read from the disk until this is over.
+    /// The disk read that loading still waits for.
     pub loading: Option<IoWait>,
-    /// Our log end, as far as it concerns the coordinator.
+    /// The log end after the coordinator's last append.
     last_written: Offset,
     /// The high watermark.
     committed: Offset,
-    /// In the order of their offsets.
+    /// The waiting actions, in the order of their offsets.
     deferred: VecDeque<Deferred<S>>,
 }
 
-/// What waits for the high watermark to reach an offset.
+/// An action that waits for the high watermark to reach an offset.
 struct Deferred<S: CoordinatorShard> {
     offset: Offset,
     deadline: Time,
@@ -291,7 +293,8 @@ impl<S: CoordinatorShard> Context<S> {
     /// Replays the partition (`CoordinatorLoaderImpl`).
     fn load(
         moment: S::Moment<'_>,
-        (partition, leader_epoch): (i32, LeaderEpoch),
+        partition: i32,
+        leader_epoch: LeaderEpoch,
         shard: S,
         load_bytes: usize,
         log: &mut dyn CoordinatorLog,
@@ -312,7 +315,7 @@ impl<S: CoordinatorShard> Context<S> {
         let mut next = bounds.log_start;
         while next < bounds.log_end {
             let bytes = log.read(partition, next, load_bytes)?;
-            // Nothing is left, or what is there is no batch (`ByteBufferLogInputStream.nextBatchSize`).
+            // The log has ended, or the bytes are not a batch (`ByteBufferLogInputStream.nextBatchSize`).
             let Some(end) = end_of(&bytes) else {
                 if bytes.is_empty() {
                     break;
@@ -342,10 +345,10 @@ impl<S: CoordinatorShard> Context<S> {
         Time::earliest([deferred, self.shard.deadline()])
     }
 
-    /// Does what a step wants, and what follows from that.
+    /// Appends the records of `outcome` and runs or defers its action, which may yield another outcome.
     pub fn execute(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog, outcome: Outcome<S>) {
         let mut next = Some(outcome);
-        while let Some(Outcome { records, replay, becomes, producer, then }) = next.take() {
+        while let Some(Outcome { records, replay, state_change, producer, then }) = next.take() {
             let (partition, last_written) = (self.partition, &mut self.last_written);
             let append = |shard: &mut S, records: &[S::Record]| {
                 let appender =
@@ -363,21 +366,22 @@ impl<S: CoordinatorShard> Context<S> {
                 }
                 Ok(*last_written)
             };
-            let step = PendingWrite { records: &records, becomes, then: &then };
+            let step = PendingWrite { records: &records, state_change, then: &then };
             let appended = self.shard.around_append(moment, step, append);
-            match (appended, self.shard.patience(&then)) {
+            match (appended, self.shard.commit_timeout(&then)) {
                 (Ok(_), None) => {}
                 (Ok(end), Some(_)) if end <= self.committed => next = Some(self.shard.complete(moment, then, Ok(()))),
-                (Ok(offset), Some(patience)) => {
+                (Ok(offset), Some(timeout)) => {
                     assert!(self.deferred.back().is_none_or(|last| last.offset <= offset));
-                    self.deferred.push_back(Deferred { offset, deadline: moment.now() + patience, then });
+                    self.deferred.push_back(Deferred { offset, deadline: moment.now() + timeout, then });
                 }
                 (Err(error), _) => next = Some(self.shard.complete(moment, then, Err(error))),
             }
         }
     }
 
-    /// Writes the marker that ends a producer's transaction here (`CoordinatorContext.completeTransaction`); returns the log end.
+    /// Writes the marker that ends a producer's transaction here (`CoordinatorContext.completeTransaction`); returns
+    /// the log end.
     pub fn end_transaction(
         &mut self,
         moment: S::Moment<'_>,
@@ -404,7 +408,7 @@ impl<S: CoordinatorShard> Context<S> {
         }
     }
 
-    /// One of those that wait for their records waits no longer.
+    /// Completes the deferred action at position `at`.
     fn settle(
         &mut self,
         moment: S::Moment<'_>,
@@ -418,7 +422,7 @@ impl<S: CoordinatorShard> Context<S> {
         self.execute(moment, log, follows);
     }
 
-    /// Deadlines that have passed: of responses that wait for their records, and of the shard.
+    /// Handles the passed deadlines of deferred actions, and then those of the shard.
     fn on_timer(&mut self, moment: S::Moment<'_>, log: &mut dyn CoordinatorLog) {
         while let Some(at) = self.deferred.iter().position(|deferred| deferred.deadline <= moment.now()) {
             self.settle(moment, log, at, Err(ErrorCode::RequestTimedOut));

@@ -51,7 +51,7 @@ impl CoordinatorLog for TestLog {
 }
 
 impl TestLog {
-    /// As compaction leaves it: the last record of each key.
+    /// Returns the log after compaction, with only the last record of each key.
     pub fn compacted(&self) -> TestLog {
         let mut last = BTreeMap::new();
         for stored in self.batches.iter().flat_map(|(_, batch)| decode_records(batch).unwrap()) {

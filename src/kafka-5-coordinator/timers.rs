@@ -43,7 +43,7 @@ impl<K: Ord + Clone> Timers<K> {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// The next one whose time has come; it is gone then.
+    /// Removes and returns the next key that is due.
     pub fn pop_due(&mut self, now: Time) -> Option<K> {
         if self.deadline()? > now {
             return None;

@@ -20,13 +20,13 @@ use crate::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE};
 const LOGGER_RESOURCE: i8 = 8;
 const CLIENT_METRICS_RESOURCE: i8 = 16;
 
-/// What kinds ListConfigResources can list, in its versions.
+/// The resource types that each version of ListConfigResources can list.
 const LISTED: [(i16, &[i8]); 2] = [
     (0, &[CLIENT_METRICS_RESOURCE]),
     (1, &[TOPIC_RESOURCE, BROKER_RESOURCE, LOGGER_RESOURCE, CLIENT_METRICS_RESOURCE, GROUP_RESOURCE]),
 ];
 
-/// Why a resource is not described: an error code and a sentence for people.
+/// The error code and the message for a resource that cannot be described.
 type Refusal = (ErrorCode, String);
 
 fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
@@ -40,7 +40,7 @@ pub fn identity(id: BrokerId, controllers: &[(BrokerId, HostPort)]) -> Vec<(&'st
 }
 
 impl Node<'_> {
-    /// `identity`: the settings that are no part of a `BrokerConfig`, such as the node's id and addresses.
+    /// Responds to DescribeConfigs. `identity` has the settings outside of `BrokerConfig`, such as the node's id.
     pub fn describe_configs(
         &self,
         request: &DescribeConfigsRequest,
@@ -102,7 +102,7 @@ impl Node<'_> {
         Ok(results)
     }
 
-    /// Only a broker itself knows its configuration. `or`: what else the name could have been.
+    /// Rejects other brokers' names, because a broker knows only its own configuration. `or` adds to the error message.
     fn check_broker_name(&self, name: &str, or: &str) -> Result<(), Refusal> {
         let own = self.id;
         match name.parse::<i32>() {
@@ -152,18 +152,18 @@ fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
 fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
     let source = config.source();
     let Described { key, value, synonyms } = config;
-    let told = |value: String| Some(StrBytes::from_string(value)).filter(|_| !key.is_sensitive());
+    let visible = |value: String| Some(StrBytes::from_string(value)).filter(|_| !key.is_sensitive());
     let synonym = |synonym: reference::Synonym| {
         DescribeConfigsSynonym::default()
             .with_name(StrBytes::from_static_str(synonym.name))
-            .with_value(told(synonym.value))
+            .with_value(visible(synonym.value))
             .with_source(synonym.source as i8)
     };
     let synonyms = synonyms.into_iter().filter(|_| request.include_synonyms).map(synonym).collect();
     let documentation = request.include_documentation.then(|| StrBytes::from_string(key.documentation()));
     DescribeConfigsResourceResult::default()
         .with_name(StrBytes::from_static_str(key.name))
-        .with_value(value.and_then(told))
+        .with_value(value.and_then(visible))
         .with_read_only(is_broker && !key.is_dynamic)
         .with_config_source(source as i8)
         .with_is_sensitive(key.is_sensitive())
@@ -172,8 +172,8 @@ fn result(config: Described, is_broker: bool, request: &DescribeConfigsRequest) 
         .with_documentation(documentation)
 }
 
-/// Keys that are set at run time and are not in Kafka's table: throttles, and keys of listeners or plugins. A value of unknown
-/// type may be a password, so it is hidden (`KafkaConfig.maybeSensitive`).
+/// Keys that are set at run time and are not in Kafka's table: throttles, and keys of listeners or plugins. A value of
+/// unknown type may be a password, so it is hidden (`KafkaConfig.maybeSensitive`).
 fn unlisted(
     settings: &Settings<'_>,
     resource: &DescribeConfigsResource,
@@ -206,7 +206,7 @@ fn unlisted(
     results
 }
 
-/// There is one logger, whose level nobody changes (`LoggingController`).
+/// There is one logger, and its level cannot change (`LoggingController`).
 fn loggers(resource: &DescribeConfigsResource) -> Vec<DescribeConfigsResourceResult> {
     const ROOT: &str = "root";
     let level = tracing::level_filters::LevelFilter::current().to_string().to_uppercase();

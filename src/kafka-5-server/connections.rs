@@ -1,8 +1,8 @@
-//! Connections that clients and brokers opened to us: one request of each is processed at a time
-//! (`SocketServer`: a channel is muted until its response is sent).
+//! Connections that clients and brokers opened to us: one request of each is processed at a time (`SocketServer`: a
+//! channel is muted until its response is sent).
 //!
-//! The time of a slow disk belongs to the request that the server is working for ([`Connections::work_for`]), and delays only
-//! that request's response. Disk calls without an owner delay no response.
+//! The time of a slow disk belongs to the request that the server is working for ([`Connections::work_for`]), and
+//! delays only that request's response. Disk calls without an owner delay no response.
 
 use std::collections::VecDeque;
 
@@ -12,11 +12,11 @@ use faultline_world::{BytesList, ConnId, Disk, Endpoint, IoWait, Time};
 use kafka_protocol::protocol::{Request, StrBytes};
 use rustc_hash::FxHashMap;
 
-/// Requests that may wait on one connection. Clients keep a handful in flight; more than this is abuse, where a
-/// real broker would stop reading from the socket.
+/// The most requests that may wait on one connection. Clients keep only a few in flight, so more is abuse. A real
+/// broker would stop reading from the socket.
 const WAITING_MAX: usize = 1_000;
 
-/// Where a response goes.
+/// The destination of a response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplyTo {
     pub conn: ConnId,
@@ -25,49 +25,49 @@ pub struct ReplyTo {
 }
 
 struct Connection {
-    /// Of the client, as Kafka prints an address: `/127.0.0.1` (`InetAddress.toString`).
+    /// The client's address as Kafka prints it: `/127.0.0.1` (`InetAddress.toString`).
     client_host: StrBytes,
     is_muted: bool,
     waiting: VecDeque<Bytes>,
-    /// What the client calls itself in its last request, and the bytes of that; noted only where there are quotas.
+    /// The client id and the size of the last request. They are recorded only if there are quotas.
     client: (StrBytes, usize),
-    /// It has used more than its quota: after the response it stays muted until then.
+    /// The client exceeded its quota, so the connection stays muted until then.
     throttled_until: Option<Time>,
-    /// What the disk needs for its current request.
+    /// The disk I/O that the current request waits for.
     wait: Option<IoWait>,
 }
 
-/// A response that waits until the I/O it tells of is over. A real broker's request handler thread would be blocked.
+/// A response that waits for its disk I/O. A real broker's request handler thread would be blocked.
 struct Held {
     conn: ConnId,
-    /// None: the request has no response.
+    /// `None` if the request has no response.
     frame: Option<BytesList>,
     wait: IoWait,
 }
 
-/// What becomes of a frame.
+/// The next step for a received frame.
 pub enum Received {
-    /// It came on a connection that we opened.
+    /// The frame came on a connection that we opened.
     NotOurs,
-    /// It is to be processed now; its connection is muted.
+    /// The request must be processed now. Its connection is muted.
     Request(Bytes),
-    /// Others of its connection come first, or none is processed yet.
+    /// The request waits behind others of its connection, or until processing is enabled.
     Waits,
 }
 
 pub struct Connections {
     by_id: FxHashMap<ConnId, Connection>,
-    /// Not muted, with requests waiting.
+    /// The connections that have waiting requests and are not muted.
     runnable: VecDeque<ConnId>,
-    /// Requests are processed: the broker was unfenced once (`SocketServer.enableRequestProcessing`).
+    /// Requests are processed only after the broker was first unfenced (`SocketServer.enableRequestProcessing`).
     is_enabled: bool,
-    /// So many requests can be blocked on the disk before no other is served.
+    /// When this many requests are blocked on the disk, no other request is served.
     io_threads: usize,
     disk: Disk,
     held: Vec<Held>,
     /// Connections that stay muted until a time.
     throttled: Vec<(Time, ConnId)>,
-    /// Disk calls are made for its request.
+    /// The connection whose request the current disk calls belong to.
     owner: Option<ConnId>,
 }
 
@@ -103,12 +103,12 @@ impl Connections {
         }
     }
 
-    /// What the last response that is held waits for.
+    /// Returns the disk I/O that the last held response waits for.
     pub fn last_wait(&self) -> Option<IoWait> {
         self.held.iter().rfind(|held| self.owns(held.conn)).map(|held| held.wait)
     }
 
-    /// When the disk lets a response go. One that waits for a stall to end has no time.
+    /// Returns when the disk next releases a response. A response that waits for a stall to end has no deadline.
     pub fn deadline(&self) -> Option<Time> {
         if self.held.is_empty() && self.throttled.is_empty() { None } else { self.deadline_of_held() }
     }
@@ -119,7 +119,7 @@ impl Connections {
         held.chain(self.throttled.iter().map(|(until, _)| *until)).min()
     }
 
-    /// Sends the responses that the disk has released, and hears clients again that a quota held back.
+    /// Sends the responses that the disk has released, and unmutes the connections whose throttling has ended.
     pub fn release(&mut self, now: Time, net: &mut Endpoint) {
         if !self.throttled.is_empty() {
             let due: Vec<_> = self.throttled.extract_if(.., |(until, _)| *until <= now).collect();
@@ -140,7 +140,7 @@ impl Connections {
         self.is_enabled && self.held.len() < self.io_threads
     }
 
-    /// Ends a request: at once, or when the disk has done what the request asked of it.
+    /// Ends a request, either at once or when its disk I/O is done.
     fn finish(&mut self, conn: ConnId, frame: Option<BytesList>, net: &mut Endpoint) {
         if self.owner == Some(conn) {
             self.work_for(None);
@@ -167,7 +167,7 @@ impl Connections {
         }
     }
 
-    /// The request is done and has no response.
+    /// Ends a request that has no response.
     pub fn finish_silently(&mut self, conn: ConnId, net: &mut Endpoint) {
         self.finish(conn, None, net);
     }
@@ -191,12 +191,12 @@ impl Connections {
         }
     }
 
-    /// The client's id, and the bytes of its last request.
+    /// Returns the client id and the size of the last request.
     pub fn client(&self, conn: ConnId) -> (StrBytes, usize) {
         self.by_id.get(&conn).map(|connection| connection.client.clone()).unwrap_or_default()
     }
 
-    /// After the next response the client is not heard until then.
+    /// Keeps the connection muted after its next response, until `until`.
     pub fn throttle(&mut self, conn: ConnId, until: Time) {
         if let Some(connection) = self.by_id.get_mut(&conn) {
             connection.throttled_until = Some(until);
@@ -224,7 +224,7 @@ impl Connections {
         self.is_enabled = true;
     }
 
-    /// Takes a frame if it is of one of our clients.
+    /// Takes the frame if it comes from one of our clients.
     pub fn receive(&mut self, conn: ConnId, frame: &mut BytesList, net: &mut Endpoint) -> Received {
         let is_serving = self.is_serving();
         let Some(connection) = self.by_id.get_mut(&conn) else { return Received::NotOurs };
@@ -237,7 +237,7 @@ impl Connections {
         Received::Waits
     }
 
-    /// A request could not be processed when it was its turn. It comes again, before the others of its connection.
+    /// Returns a request that cannot be processed yet to the front of its connection's queue.
     pub fn put_back(&mut self, conn: ConnId, frame: Bytes) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
         connection.is_muted = false;
@@ -245,7 +245,7 @@ impl Connections {
         self.runnable.push_back(conn);
     }
 
-    /// Leaves a request for [`Connections::next_runnable`].
+    /// Queues a request for [`Connections::next_runnable`].
     #[inline(never)]
     pub fn put_off(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
         let Some(connection) = self.by_id.get_mut(&conn) else { return };
@@ -258,7 +258,7 @@ impl Connections {
         connection.waiting.push_back(frame);
     }
 
-    /// The next waiting request whose turn it is; its connection is muted.
+    /// Returns the next waiting request that may run, and mutes its connection.
     pub fn next_runnable(&mut self) -> Option<(ConnId, Bytes)> {
         while self.is_serving() {
             let conn = self.runnable.pop_front()?;
@@ -282,7 +282,7 @@ impl Connections {
         }
     }
 
-    /// A response that is encoded already: those to Produce and Fetch write themselves.
+    /// Sends a response that is already encoded, such as one to Produce or Fetch.
     pub fn respond_with(&mut self, to: ReplyTo, frame: BytesList, net: &mut Endpoint) {
         self.finish(to.conn, Some(frame), net);
     }

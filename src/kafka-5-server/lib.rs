@@ -1,5 +1,5 @@
-//! What brokers and controllers have in common as servers (`SocketServer`, `ApiVersionManager`): connections with one
-//! request at a time, responses that wait for the disk, and the requests that describe a node: ApiVersions,
+//! The server code that brokers and controllers share (`SocketServer`, `ApiVersionManager`). It has connections with
+//! one request at a time, responses that wait for the disk, and the requests that describe a node: ApiVersions,
 //! DescribeCluster and DescribeConfigs. It does not know what the other requests mean.
 
 mod configs;
@@ -28,9 +28,9 @@ use crate::metadata::MetadataImage;
 /// An API that is served, with its lowest and highest version.
 type Api = (ApiKey, i16, i16);
 
-/// All operations that there are on a cluster, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+/// All operations on a cluster, with one bit for each `AclOperation` (`AclEntry.supportedOperations`).
 pub const CLUSTER_OPERATIONS: i32 = 8_096;
-/// Operations that nobody asked for.
+/// The value of the operations if the client did not ask for them.
 pub const NOT_ASKED: i32 = i32::MIN;
 
 /// Whether a server is a broker or a controller, with the numbers of `EndpointType` (KIP-919).
@@ -40,13 +40,13 @@ pub enum EndpointType {
     Controller = 2,
 }
 
-/// What a server says of itself.
+/// The facts that a server reports about itself.
 pub struct Node<'a> {
     pub served: &'a [Api],
     pub cluster_id: &'a str,
     pub id: BrokerId,
     pub image: &'a MetadataImage,
-    /// What it was started with.
+    /// The configuration that the server was started with.
     pub config: &'a BrokerConfig,
 }
 
@@ -63,7 +63,7 @@ impl Node<'_> {
         let own = self.served.iter().find(|(key, ..)| *key == ApiKey::ApiVersions).expect("every server has it");
         let version = request.api_version;
         if !(own.1..=own.2).contains(&version) {
-            // A client that is newer than we are learns what we know (KIP-511).
+            // A newer client learns from this which versions we support (KIP-511).
             let response = rejected(ErrorCode::UnsupportedVersion).with_api_keys(vec![api_version(own)]);
             return encode_response::<ApiVersionsRequest>(&response, 0, request.correlation_id);
         }
@@ -83,7 +83,8 @@ impl Node<'_> {
         encode_response::<ApiVersionsRequest>(&response, version, request.correlation_id)
     }
 
-    /// The response to DescribeCluster, which names only `nodes` of this server's own type (`AuthHelper.computeDescribeClusterResponse`).
+    /// The response to DescribeCluster, which names only `nodes` of this server's own type
+    /// (`AuthHelper.computeDescribeClusterResponse`).
     pub fn describe_cluster(
         &self,
         request: &DescribeClusterRequest,

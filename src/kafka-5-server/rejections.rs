@@ -23,7 +23,7 @@ pub trait Rejectable: Request {
     fn rejected(&self, error: ErrorCode, api_version: i16) -> Self::Response;
 }
 
-/// For requests whose response has one error code.
+/// Implements [`Rejectable`] for requests whose response has one error code.
 macro_rules! with_one_error {
     ($($request:ty,)+) => {$(
         impl Rejectable for $request {

@@ -1,27 +1,28 @@
-//! The defects, one entry each: what it is called, what it does, where it comes from.
+//! The defects, each with its name, its effect and its source.
 
 use super::release::{NEVER, Releases, since};
 
-/// A defect that can be switched on.
+/// Declares [`Defect`] and its accessors from one entry per defect.
 macro_rules! catalogue {
     ($($(#[$doc:meta])* $variant:ident = $name:literal { sentence: $sentence:literal, source: $source:literal, scenario: $scenario:expr, releases: $releases:expr })*) => {
-        /// A defect that can be switched on; [`Defect::sentence`] says what it does. Named as in the TLA+ specifications and
-        /// JIRA issues that they come from, with hyphens.
+        /// A defect that can be switched on; [`Defect::sentence`] says what it does. Named as in the TLA+
+        /// specifications and JIRA issues that they come from, with hyphens.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Defect {
             $($(#[$doc])* $variant),*
         }
 
         impl Defect {
-            /// Every defect, in the order of the decisions that they spoil: replication, controller, broker, disk, groups, consumer, producer.
+            /// Every defect, ordered by the area that it breaks: replication, controller, broker, disk, groups,
+            /// consumer, producer.
             pub const ALL: &'static [Defect] = &[$(Defect::$variant),*];
 
-            /// As scenarios write it.
+            /// Returns the name that scenarios use.
             pub const fn name(self) -> &'static str {
                 match self { $(Defect::$variant => $name),* }
             }
 
-            /// What goes wrong, in one sentence.
+            /// Describes the defect in one sentence.
             pub const fn sentence(self) -> &'static str {
                 match self { $(Defect::$variant => $sentence),* }
             }
@@ -36,7 +37,7 @@ macro_rules! catalogue {
                 match self { $(Defect::$variant => $releases),* }
             }
 
-            /// The scenario that shows it, as folder and name; `None` while only a search finds it.
+            /// The scenario that shows it, as folder and name. `None` if only a search finds it so far.
             pub const fn scenario(self) -> Option<&'static str> {
                 match self { $(Defect::$variant => $scenario),* }
             }

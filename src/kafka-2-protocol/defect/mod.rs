@@ -1,9 +1,9 @@
-//! Known defects that can be switched on (`[cluster] defects = ["truncate-to-hw"]`): what Kafka got wrong before a fix,
-//! and single guards taken away. None is on unless a scenario says so.
+//! Known defects that can be switched on (`[cluster] defects = ["truncate-to-hw"]`): bugs that Kafka has fixed, and
+//! single guards that we removed. None is on unless a scenario says so.
 //!
-//! Each is one visible branch, `if defects.has(Defect::X)`, at the decision that it spoils: what stands there without
-//! the branch is the rule. The list with its sentences and sources is [`catalogue`]. This module knows nothing of
-//! what it breaks; configurations carry the set to the code that decides.
+//! Each is one visible branch, `if defects.has(Defect::X)`, at the decision that it breaks. The code without the branch
+//! is the rule. `catalogue` lists the defects with their descriptions and sources. This module knows nothing of the
+//! code that it breaks; configurations carry the set there.
 
 mod catalogue;
 mod release;
@@ -16,9 +16,9 @@ pub use catalogue::Defect;
 pub use release::{Release, UnknownRelease};
 use serde::{Deserialize, Serialize};
 
-/// How a scenario writes the empty set.
+/// The name of the empty set in a scenario.
 pub const NONE: &str = "none";
-/// Between the names of several defects in one value of a matrix.
+/// Separates the names of several defects in one value of a matrix.
 pub const SEPARATOR: char = '+';
 
 impl Defect {
@@ -55,8 +55,8 @@ thread_local! {
     static ASKED: [Cell<u32>; Defect::ALL.len()] = const { [const { Cell::new(0) }; _] };
 }
 
-/// How often decisions have reached each defect, whether it was on or not. For a defect that none has reached, it makes no
-/// difference whether it is on.
+/// Counts how often decisions have reached each defect, whether it was on or not. A defect that no decision has reached
+/// cannot have changed the run.
 #[derive(Clone, Debug, Default)]
 pub struct Asked(Vec<(Defect, u32)>);
 
@@ -76,7 +76,7 @@ pub fn asked() -> Asked {
     Asked(all.filter(|(_, times)| *times > 0).collect())
 }
 
-/// Which defects are on: a bit set.
+/// The defects that are on, as a bit set.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(try_from = "Vec<String>", into = "Vec<&'static str>")]
 pub struct Defects(u64);
@@ -84,14 +84,15 @@ pub struct Defects(u64);
 impl Defects {
     pub const NONE: Defects = Defects(0);
 
-    /// Asked where the response makes a difference, and only there: behind the conditions that it depends on ([`asked`]).
+    /// Returns whether the defect is on, and counts the call for [`asked`]. Call it last in a condition, so that it
+    /// counts only where the result matters.
     #[inline]
     pub fn has(self, defect: Defect) -> bool {
         ASKED.with(|times| times[defect as usize].update(|times| times.saturating_add(1)));
         self.contains(defect)
     }
 
-    /// Whether it is in the set, for code that does not decide by it.
+    /// Like [`Defects::has`], but does not count the call. It is for code that makes no decision.
     pub fn contains(self, defect: Defect) -> bool {
         self.0 & defect.bit() != 0
     }
@@ -105,12 +106,12 @@ impl Defects {
         self.0 == 0
     }
 
-    /// Those that a release of Apache Kafka has.
+    /// Returns the defects that a release of Apache Kafka has.
     pub fn of(release: Release) -> Defects {
         Defect::ALL.iter().copied().filter(|defect| defect.releases().contain(release)).collect()
     }
 
-    /// In the order of [`Defect::ALL`].
+    /// Iterates in the order of [`Defect::ALL`].
     pub fn iter(self) -> impl Iterator<Item = Defect> {
         Defect::ALL.iter().copied().filter(move |defect| self.contains(*defect))
     }
@@ -136,7 +137,7 @@ impl From<Defects> for Vec<&'static str> {
     }
 }
 
-/// `none`, or the names joined by `+`: what a matrix has as one value.
+/// Prints `none`, or the names joined by `+`, which is one value of a matrix.
 impl fmt::Display for Defects {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_empty() {

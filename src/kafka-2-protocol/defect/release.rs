@@ -8,7 +8,7 @@ use std::str::FromStr;
 pub struct Release(pub u8, pub u8);
 
 impl Release {
-    /// Those that a scenario can name. Kafka went from 0.11 to 1.0, and from 2.8 to 3.0.
+    /// The release lines that a scenario can name. Kafka went from 0.11 to 1.0, and from 2.8 to 3.0.
     pub const ALL: [Release; 28] = {
         const fn of(major: u8, minor: u8) -> Release {
             Release(major, minor)
@@ -68,14 +68,14 @@ impl FromStr for Release {
     }
 }
 
-/// From the first release line that has something to the first that has not.
+/// A range of release lines, from the first that has a defect to the first that has the fix.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Releases {
     first: Option<Release>,
     mended: Option<Release>,
 }
 
-/// It never was in a release: a rule that was taken away to see what it is for, or a bug that did not outlast its line.
+/// No release has the defect. Either we removed a rule to show its purpose, or Kafka fixed the bug within its line.
 pub(super) const NEVER: Releases = Releases { first: None, mended: None };
 
 pub(super) const fn since(major: u8, minor: u8) -> Releases {

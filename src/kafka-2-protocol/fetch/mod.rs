@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::codec::Reader;
 
-/// What we read and write.
+/// The versions that we read and write.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=18;
 /// Versions from here on have compact lengths and tagged fields (KIP-482).
 const FLEXIBLE: i16 = 12;
@@ -26,7 +26,7 @@ pub struct FetchedTopic {
     pub name: TopicName,
     /// From version 13 on.
     pub id: Uuid,
-    /// How many partitions it has in the message.
+    /// The number of its partitions in the message.
     pub partitions: usize,
 }
 

@@ -7,13 +7,13 @@ use uuid::Uuid;
 
 use super::{FLEXIBLE, FetchedTopic, VERSIONS, read_topic};
 use crate::codec::{DecodeError, Few, Reader, Writer, put_fixed};
-use crate::wire::Ask;
+use crate::wire::EncodeRequest;
 use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
-/// What a fetcher asks.
+/// A Fetch request as a broker reads it.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchRequest {
-    /// [`BrokerId::NONE`]: a consumer.
+    /// [`BrokerId::NONE`] for a consumer.
     pub replica: BrokerId,
     /// From version 15 on (KIP-903).
     pub replica_epoch: BrokerEpoch,
@@ -21,19 +21,19 @@ pub struct FetchRequest {
     pub bytes_min: i32,
     pub bytes_max: i32,
     pub isolation_level: i8,
-    /// 0: none (KIP-227); from version 7 on.
+    /// 0 if there is no session (KIP-227). From version 7 on.
     pub session_id: i32,
-    /// 0: a new session, -1: none; from version 7 on.
+    /// 0 opens a new session, and -1 asks for none. From version 7 on.
     pub session_epoch: i32,
     pub topics: Few<FetchedTopic>,
     pub partitions: Few<PartitionRequest>,
-    /// Partitions that leave the session: by topic, name or id.
+    /// The partitions that leave the session, each with its topic's name or id.
     pub forgotten: Vec<(TopicName, Uuid, i32)>,
-    /// A consumer's `client.rack`, empty: none (KIP-392); from version 11 on.
+    /// A consumer's `client.rack`, or empty (KIP-392). From version 11 on.
     pub rack_id: StrBytes,
 }
 
-/// What is asked of one partition. Epochs are [`LeaderEpoch::NONE`] where the fetcher names none.
+/// The request for one partition. An epoch is [`LeaderEpoch::NONE`] if the fetcher names none.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct PartitionRequest {
     pub index: i32,
@@ -42,13 +42,13 @@ pub struct PartitionRequest {
     pub offset: Offset,
     /// From version 12 on.
     pub last_fetched_epoch: LeaderEpoch,
-    /// A follower's; from version 5 on.
+    /// The follower's log start offset. From version 5 on.
     pub log_start: Offset,
     pub bytes_max: i32,
 }
 
 impl FetchRequest {
-    /// Reads what follows a request's header, from `at` on. What we do not know is passed over.
+    /// Reads the request body, which begins at byte `at`. Unknown fields are skipped.
     pub fn decode(frame: &Bytes, at: usize, version: i16) -> Result<FetchRequest, DecodeError> {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
@@ -95,19 +95,19 @@ impl FetchRequest {
     }
 }
 
-/// What a follower asks its leader: in version 16, and without a session.
+/// The request that a follower sends to its leader. It is always in version 16 and has no session.
 pub struct FollowerRequest {
     pub replica: BrokerId,
     pub replica_epoch: BrokerEpoch,
     pub max_wait_ms: i32,
     pub bytes_min: i32,
     pub bytes_max: i32,
-    /// With their topics' ids, in the order in which they are asked for. So a topic may come several times
+    /// The partitions with their topic ids, in request order. A topic may appear several times
     /// (`FetchRequest.Builder.build`).
     pub partitions: Few<(Uuid, PartitionRequest)>,
 }
 
-impl Ask for FollowerRequest {
+impl EncodeRequest for FollowerRequest {
     const KEY: i16 = ApiKey::Fetch as i16;
 
     fn version_of_header(_version: i16) -> i16 {
@@ -233,7 +233,7 @@ mod tests {
         )
     }
 
-    /// The same in the library's words.
+    /// Converts the request to the library's type.
     fn in_library(fetch: &FetchRequest, version: i16) -> LibraryFetchRequest {
         let partition = |p: &PartitionRequest| {
             FetchPartition::default()

@@ -1,5 +1,5 @@
-//! The Fetch response. The envelope goes into a buffer, the records stay where they are (Kafka's `MultiRecordsSend`), unless
-//! they are few.
+//! The Fetch response. Only the envelope is written to a buffer. Records are not copied unless they are small
+//! (`MultiRecordsSend`).
 
 use bytes::{Buf, BufMut, Bytes};
 use faultline_world::{BytesList, encode_pooled};
@@ -9,17 +9,17 @@ use super::{FLEXIBLE, FetchedTopic, VERSIONS};
 use crate::codec::{DecodeError, Few, Field, Library, Reader, Writer, code_of, error_of, put_fixed};
 use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
-/// What a fetcher is answered.
+/// A Fetch response as a broker writes it and a follower reads it.
 #[derive(Clone, Default, Debug)]
 pub struct FetchResponse {
-    /// For how long the fetcher is held back by a quota.
+    /// The time for which a quota throttles the fetcher.
     pub throttle_ms: i32,
     pub error: Option<ErrorCode>,
-    /// 0: none (KIP-227); from version 7 on.
+    /// 0 if there is no session (KIP-227). From version 7 on.
     pub session_id: i32,
     pub topics: Few<FetchedTopic>,
     pub partitions: Vec<PartitionResponse>,
-    /// Where the brokers are that `current_leader` names (KIP-951); from version 16 on.
+    /// The addresses of the brokers that `current_leader` names (KIP-951), from version 16 on.
     pub node_endpoints: Vec<NodeEndpoint>,
 }
 
@@ -31,13 +31,13 @@ pub struct PartitionResponse {
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start: Offset,
-    /// The fetcher's log parts from ours (KIP-595); from version 12 on.
+    /// The epoch and offset at which the fetcher's log diverges from ours (KIP-595). From version 12 on.
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
     /// From version 12 on.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
-    /// `None`: the fetcher reads uncommitted records too.
+    /// `None` if the fetcher also reads uncommitted records.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// Whom the consumer shall fetch from instead (KIP-392); from version 11 on.
+    /// The replica that the consumer should fetch from instead (KIP-392). From version 11 on.
     pub preferred_read_replica: Option<BrokerId>,
     pub records: BytesList,
 }
@@ -62,9 +62,9 @@ impl PartitionResponse {
 }
 
 impl FetchResponse {
-    /// The frame of a response, header included.
+    /// Encodes the response with its header.
     pub fn encode(self, version: i16, correlation_id: i32) -> BytesList {
-        let mut apart = Apart::new();
+        let mut uncopied = Uncopied::new();
         let envelope = encode_pooled(|buffer| {
             let mut out = Writer::new(buffer, version, FLEXIBLE);
             out.put(&correlation_id);
@@ -84,16 +84,16 @@ impl FetchResponse {
                 }
                 out.length(topic.partitions);
                 for partition in partitions.by_ref().take(topic.partitions) {
-                    partition.encode(&mut out, &mut apart);
+                    partition.encode(&mut out, &mut uncopied);
                 }
                 out.no_tagged_fields();
             }
             out.node_endpoints(if version >= 16 { &self.node_endpoints } else { &[] });
         });
-        fill(envelope, apart)
+        fill(envelope, uncopied)
     }
 
-    /// Reads a response's frame. Snapshots and what we do not know are passed over.
+    /// Reads a response frame. Snapshot ids and unknown fields are skipped.
     pub fn decode(frame: &Bytes, version: i16) -> Result<FetchResponse, DecodeError> {
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Invalid("version"));
@@ -149,7 +149,7 @@ impl PartitionResponse {
         }
     }
 
-    fn encode(self, out: &mut Writer<'_>, apart: &mut Apart) {
+    fn encode(self, out: &mut Writer<'_>, uncopied: &mut Uncopied) {
         put_fixed::<22>(out.buffer, |out| {
             out.put_i32(self.index);
             out.put_i16(code_of(self.error));
@@ -167,7 +167,7 @@ impl PartitionResponse {
         if self.records.len() <= COPIED_BYTES_MAX {
             self.records.pieces().for_each(|piece| out.buffer.extend_from_slice(piece));
         } else {
-            apart.push((out.buffer.len(), self.records));
+            uncopied.push((out.buffer.len(), self.records));
         }
         if out.version() >= FLEXIBLE {
             out.buffer.push(u8::from(self.diverging_epoch.is_some()) + u8::from(self.current_leader.is_some()));
@@ -181,21 +181,21 @@ impl PartitionResponse {
     }
 }
 
-/// Records of so many bytes are copied into the envelope: a piece of its own would cost more.
+/// Records up to this size are copied into the envelope, because a separate piece would cost more.
 const COPIED_BYTES_MAX: usize = 512;
 
-/// Records that are not copied, each behind so many bytes of the envelope.
-type Apart = Vec<(usize, BytesList)>;
+/// The records that are not copied, each with its position in the envelope.
+type Uncopied = Vec<(usize, BytesList)>;
 
-/// The envelope with the records between that are apart.
-fn fill(envelope: Bytes, apart: Apart) -> BytesList {
-    if apart.is_empty() {
+/// Builds the frame by inserting the uncopied records into the envelope.
+fn fill(envelope: Bytes, uncopied: Uncopied) -> BytesList {
+    if uncopied.is_empty() {
         return envelope.into();
     }
     let mut frame = BytesList::new();
-    frame.reserve(apart.iter().map(|(_, records)| records.pieces().count() + 1).sum());
+    frame.reserve(uncopied.iter().map(|(_, records)| records.pieces().count() + 1).sum());
     let mut start = 0;
-    for (at, records) in apart {
+    for (at, records) in uncopied {
         frame.push(envelope.slice(start..at));
         frame.append(records);
         start = at;
@@ -277,7 +277,7 @@ mod tests {
         )
     }
 
-    /// The same in the library's words, as far as the version has them.
+    /// Converts the response to the library's type, without the fields that the version lacks.
     fn in_library(response: &FetchResponse, version: i16) -> LibraryFetchResponse {
         let code = |error: Option<ErrorCode>| error.map_or(0, |error| error.code());
         let partition = |p: &PartitionResponse| {

@@ -1,6 +1,6 @@
-//! What a heartbeat, or a JoinGroup of a classic member, means for a consumer group. Three things, as far as there is need:
-//! a member that is new or has changed its subscription moves the group epoch; a group epoch beyond that of the target
-//! assignment makes a new one; the member goes a step towards it.
+//! The effect of a heartbeat, or of a classic member's JoinGroup, on a consumer group. There are up to three steps. A
+//! new member or a changed subscription increases the group epoch. A group epoch above that of the target assignment
+//! causes a new target. Then the member moves one step towards its target.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, Partitions, 
 use super::request::Refusal;
 use super::shard::Moment;
 
-/// The member that a request is about, as it was, and the records that it takes to have it.
+/// The member of a request before the update, and the records that create it.
 pub(super) struct Found {
     pub member: Member,
     pub records: Vec<GroupRecord>,
@@ -26,7 +26,7 @@ impl Found {
         Found { member, records: Vec::new() }
     }
 
-    /// A static member that comes back under a new id, with what it had (`replaceMember`).
+    /// A static member that returns under a new id and keeps its assignment (`replaceMember`).
     pub fn replacing(group: &ConsumerGroup, former: &Member, id: StrBytes) -> Found {
         let current = CurrentAssignment { member_epoch: 0, previous_member_epoch: 0, ..former.current.clone() };
         let member = Member { id, metadata: former.metadata.clone(), current };
@@ -39,31 +39,31 @@ impl Found {
     }
 }
 
-/// The member as it is from now on.
+/// The member after the request.
 pub(super) struct Update<'a> {
     pub member: Member,
-    /// What it says that it consumes, if it says so.
+    /// The partitions that the member reports as owned, if it reports any.
     pub owned: Option<&'a Partitions>,
 }
 
-/// What is to be written, and the member that it makes.
+/// The records to write, and the member that results from them.
 pub(super) struct Advance {
     pub records: Vec<GroupRecord>,
     pub member: Member,
-    /// The group epoch that the topics were looked at for, if they were.
+    /// The group epoch for which the topics were refreshed, if they were.
     pub looked_up: Option<i32>,
-    /// The member's assignment, epoch or state is another one.
+    /// The member's assignment, epoch or state has changed.
     pub has_moved: bool,
-    /// What it was assigned, is not any more, and does not say that it consumes, nor has said before.
+    /// The partitions that the member loses without having confirmed that it released them.
     pub unclaimed: Vec<(StrBytes, i32)>,
-    /// The regular expressions of the group are to be resolved.
+    /// The regular expressions of the group must be resolved.
     pub refreshes_regexes: bool,
     /// A new target assignment has to wait until the clock has caught up with the last one.
     pub awaits_clock: bool,
 }
 
-/// Errors: those of [`reconcile`]; INVALID_REGULAR_EXPRESSION; UNKNOWN_SERVER_ERROR, if the members have more partitions
-/// than we know of.
+/// Fails with the errors of [`reconcile`], with INVALID_REGULAR_EXPRESSION, or with UNKNOWN_SERVER_ERROR if the members
+/// have more partitions than we know of.
 pub(super) fn advance(
     moment: Moment<'_>,
     config: &GroupCoordinatorConfig,
@@ -106,7 +106,7 @@ pub(super) fn advance(
         (group.assignment_epoch, group.target_of(&member).cloned())
     };
     let mut assigned = assigned.unwrap_or_default();
-    // The next target may take a while. It has no share any more of topics that it has unsubscribed from.
+    // The next target may be delayed, so drop the topics that the member has unsubscribed from now.
     let subscribed: BTreeSet<_> = group.topics_of(&member).filter_map(|name| Some(topics.get(name)?.id)).collect();
     assigned.retain(|id, _| subscribed.contains(id));
     let target = Target { epoch: target_epoch, partitions: &assigned };
@@ -115,7 +115,7 @@ pub(super) fn advance(
         let taken = group.owned_partitions();
         let next = reconcile(&member.current, target, owned, |topic, index| taken.contains(&(topic, index)))?;
         has_moved = next != member.current;
-        unclaimed = let_go(group, &member, &next);
+        unclaimed = unclaimed_partitions(group, &member, &next);
         member.current = next;
         if has_moved {
             records.push(group.current_record(&member));
@@ -125,18 +125,17 @@ pub(super) fn advance(
     Ok(Advance { records, member, looked_up, has_moved, unclaimed, refreshes_regexes: regex.refreshes, awaits_clock })
 }
 
-/// What goes from one state to the next without the member having released it, as far as is known, by the names of the
-/// topics: it has not been asked for it; or it has, and does not name it, but never named it since it was assigned it, and
-/// so may not have heard that it is asked for it and be about to take it up. (A member of the classic protocol has what it
-/// says that it has: it takes nothing up while it joins.)
-fn let_go(group: &ConsumerGroup, member: &Member, next: &CurrentAssignment) -> Vec<(StrBytes, i32)> {
+/// Returns the partitions, by topic name, that the member loses in `next` without having released them. Either they
+/// were never revoked, or the member has not reported them since they were assigned. It may then have missed the
+/// revocation and be about to consume them. A classic member starts nothing while it joins, so its report is exact.
+fn unclaimed_partitions(group: &ConsumerGroup, member: &Member, next: &CurrentAssignment) -> Vec<(StrBytes, i32)> {
     let current = &member.current;
-    let said = group.said.get(&member.id);
+    let reported = group.reported.get(&member.id);
     let mut partitions = Vec::new();
     for (name, TopicMetadata { id, .. }) in &group.topics {
-        let said = said.and_then(|said| said.get(id));
+        let reported = reported.and_then(|reported| reported.get(id));
         let may_take_up =
-            |index: &&i32| !member.uses_classic_protocol() && said.is_none_or(|said| !said.contains(index));
+            |index: &&i32| !member.uses_classic_protocol() && reported.is_none_or(|reported| !reported.contains(index));
         let assigned = current.assigned.get(id).into_iter().flatten();
         let revoked = current.pending_revocation.get(id).into_iter().flatten().filter(may_take_up);
         let gone = assigned.chain(revoked).filter(|index| !next.holds(id, **index));
@@ -145,14 +144,14 @@ fn let_go(group: &ConsumerGroup, member: &Member, next: &CurrentAssignment) -> V
     partitions
 }
 
-/// Target assignments are made `group.consumer.assignment.interval.ms` apart at least (`canComputeNextTargetAssignment`).
+/// Target assignments are at least `group.consumer.assignment.interval.ms` apart (`canComputeNextTargetAssignment`).
 fn may_assign(moment: Moment<'_>, config: &GroupCoordinatorConfig, group: &ConsumerGroup) -> bool {
     let interval_ms = i64::try_from(config.consumer_assignment_interval.as_millis()).unwrap_or(i64::MAX);
     let last = group.assignment_timestamp_ms;
     last == 0 || interval_ms == 0 || moment.wall_ms >= last.saturating_add(interval_ms)
 }
 
-/// `updateTargetAssignment`: the records of the shares that are other than before; the share of `member`.
+/// Returns the records of the targets that changed, and the target of `member` (`updateTargetAssignment`).
 ///
 /// Errors: UNKNOWN_SERVER_ERROR.
 #[allow(clippy::too_many_arguments)] // what an assignment is made from

@@ -1,5 +1,5 @@
-//! The protocol that consumers embed in the classic one (`ConsumerProtocol`), as far as a coordinator reads it: members
-//! of both protocols can be in one group only because of that.
+//! The protocol that consumers embed in the classic one (`ConsumerProtocol`). The coordinator reads it so that members
+//! of both protocols can be in one group.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition;
@@ -12,18 +12,19 @@ use super::topics::Topics;
 /// The newest version of both messages; later ones only add to the end.
 const VERSION: i16 = 3;
 
-/// The version of a message, in which the response to it is written.
+/// Returns the version of a message. The response uses the same version.
 pub(super) fn version_of(mut message: Bytes) -> i16 {
     message.try_get_i16().unwrap_or(0).clamp(0, VERSION)
 }
 
-/// `None`: malformed.
+/// Returns `None` if the subscription is malformed.
 pub(super) fn decode_subscription(mut bytes: Bytes) -> Option<ConsumerProtocolSubscription> {
     let version = bytes.try_get_i16().ok()?.clamp(0, VERSION);
     ConsumerProtocolSubscription::decode(&mut bytes, version).ok()
 }
 
-/// Partitions of topics that exist; `None`: malformed. A member without an assignment has none.
+/// Returns the assigned partitions of existing topics, or `None` if the bytes are malformed. Empty bytes assign
+/// nothing.
 pub(super) fn decode_assignment(mut bytes: Bytes, topics: &Topics) -> Option<Partitions> {
     if bytes.is_empty() {
         return Some(Partitions::new());
@@ -34,7 +35,7 @@ pub(super) fn decode_assignment(mut bytes: Bytes, topics: &Topics) -> Option<Par
     Some(by_id(message.assigned_partitions.iter().map(of_topic), topics))
 }
 
-/// What a subscription says that its member owns.
+/// Returns the partitions that a subscription reports as owned.
 pub(super) fn owned_partitions(subscription: &ConsumerProtocolSubscription, topics: &Topics) -> Partitions {
     by_id(subscription.owned_partitions.iter().map(|of| (of.topic.clone(), of.partitions.clone())), topics)
 }

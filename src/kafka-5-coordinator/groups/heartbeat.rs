@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat and what it sets off (`GroupMetadataManager`, its consumer half): members join, change their
-//! subscription, confirm what they released, leave, and are fenced when they are silent or keep what was taken from them.
+//! Handles ConsumerGroupHeartbeat (`GroupMetadataManager`, its consumer half). Members join, change their subscription,
+//! confirm revocations and leave. They are fenced if they are silent or keep a revoked partition.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::shard::{Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
 use super::{GroupNews, RequestContext, Response, Ticket};
 
-/// From this version on a member makes its id itself (KIP-1082).
+/// From this version on a member generates its own id (KIP-1082).
 const MEMBER_MAKES_ITS_ID: i16 = 1;
 
 impl Shard {
@@ -64,31 +64,32 @@ impl Shard {
         let session_timeout = config.consumer_session_timeout;
         let advance = advance(moment, config, group, found, update)?;
         let member = &advance.member;
-        let is_told = is_full(request) || member.current.assigned != before;
+        let sends_assignment = is_full(request) || member.current.assigned != before;
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member.id.clone()))
             .with_member_epoch(member.current.member_epoch)
             .with_heartbeat_interval_ms(millis_of(config.consumer_heartbeat_interval))
-            .with_assignment(is_told.then(|| assignment_of(&member.current.assigned)));
+            .with_assignment(sends_assignment.then(|| assignment_of(&member.current.assigned)));
         if created.is_some() {
             self.abandon_classic_group(moment, group_id);
         }
-        self.follow(moment, group_id, &advance);
+        self.apply_unstored(moment, group_id, &advance);
         if let (Some(owned), Some(Group::Consumer(group))) = (owned, self.groups.get_mut(group_id)) {
-            group.said.insert(member.id.clone(), owned);
+            group.reported.insert(member.id.clone(), owned);
         }
         self.schedule_session(moment, group_id, &member.id, session_timeout);
         records.extend(advance.records);
         Ok(Outcome::write(records, ticket, Response::ConsumerHeartbeat(response)))
     }
 
-    /// What is not written of an advance: when the topics are looked at next, and until when partitions must be given up.
-    pub(super) fn follow(&mut self, moment: Moment<'_>, group_id: &StrBytes, advance: &Advance) {
+    /// Applies the parts of an advance that no record stores, such as the next topic refresh and the revocation
+    /// deadline.
+    pub(super) fn apply_unstored(&mut self, moment: Moment<'_>, group_id: &StrBytes, advance: &Advance) {
         if let (Some(epoch), Some(Group::Consumer(group))) = (advance.looked_up, self.groups.get_mut(group_id)) {
             group.set_metadata_deadline(moment.now, epoch);
         }
         if advance.refreshes_regexes {
-            // Kafka has an executor for it; this is as soon as the heartbeat is written.
+            // Kafka uses an executor for this. We resolve them as soon as the heartbeat is written.
             self.timers.set_if_absent(TimerKey::Regexes { group: group_id.clone() }, moment.now);
         }
         if advance.awaits_clock
@@ -160,8 +161,7 @@ impl Shard {
         Ok(Outcome { then, ..self.fence_member(moment, &request.group_id.0, &member) })
     }
 
-    /// Takes a member out: it has left, or it is to be fenced with its next request (`consumerGroupFenceMember`).
-    /// Nothing happens if it is not there.
+    /// Removes a member that has left or must be fenced (`consumerGroupFenceMember`). An unknown member is ignored.
     pub(super) fn fence_member(&mut self, moment: Moment<'_>, group_id: &StrBytes, member: &StrBytes) -> Outcome {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return Outcome::default() };
         if !group.members.contains_key(member) {
@@ -188,7 +188,7 @@ impl Shard {
         }
     }
 
-    /// A member of a consumer group has been silent for too long, or has not given up in time what it had to.
+    /// A member of a consumer group has been silent for too long, or has not released its revoked partitions in time.
     pub(super) fn on_member_timer(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
         match key {
             TimerKey::Session { group, member }
@@ -211,7 +211,7 @@ impl Shard {
         }
     }
 
-    /// What members subscribe to by regular expressions is looked for among the topics.
+    /// Matches the members' regular expressions against the topics.
     pub(super) fn resolve_regexes(&mut self, moment: Moment<'_>, group_id: &StrBytes) -> Outcome {
         let records = match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => group.resolve_regexes(moment),
@@ -220,7 +220,7 @@ impl Shard {
         Outcome { records, replay: true, ..Outcome::default() }
     }
 
-    /// What the members of a loaded group need: they must be heard of (`GroupMetadataManager.onLoaded`).
+    /// Starts the timers of a loaded group's members (`GroupMetadataManager.onLoaded`).
     pub(super) fn on_consumer_group_loaded(&mut self, moment: Moment<'_>, group_id: &StrBytes) {
         let Some(Group::Consumer(group)) = self.groups.get(group_id) else { return };
         let members: Vec<Member> = group.members.values().cloned().collect();
@@ -234,12 +234,12 @@ impl Shard {
     }
 }
 
-/// It has been told to give something up, and is there to do it.
+/// Returns whether the member has partitions to revoke and has not left.
 fn must_revoke(member: &Member) -> bool {
     member.current.state == MemberState::UnrevokedPartitions && member.current.member_epoch >= 0
 }
 
-/// The topics without the subscriptions of members that go, and the next group epoch.
+/// Returns the records of the subscribed topics without those of the leaving members, and of the next group epoch.
 pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], moment: Moment<'_>) -> Vec<GroupRecord> {
     let mut records = Vec::new();
     records.extend(group.regex_tombstones_without(members));
@@ -305,7 +305,7 @@ fn validate(
     }
 }
 
-/// A member that says everything wants to be told everything.
+/// A member that sends all fields expects a full response.
 fn is_full(request: &ConsumerGroupHeartbeatRequest) -> bool {
     let subscribes = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     request.member_epoch == 0
@@ -321,7 +321,7 @@ pub(super) fn refuse_if_full(group: &ConsumerGroup, member: &StrBytes, max_size:
     Err(Refusal::new(ErrorCode::GroupMaxSizeReached, &message))
 }
 
-/// The member that a heartbeat is of, or a new one.
+/// Returns the member that sent a heartbeat, or a new one.
 fn find_member(
     group: &ConsumerGroup,
     request: &ConsumerGroupHeartbeatRequest,
@@ -360,7 +360,7 @@ fn find_member(
     }
 }
 
-/// The static member of an instance id: known, and this one.
+/// Returns the static member with this instance id. Fails if there is none, or if it has another member id.
 pub(super) fn static_member<'a>(
     group: &'a ConsumerGroup,
     instance: &StrBytes,
@@ -375,9 +375,9 @@ pub(super) fn static_member<'a>(
     Ok(member)
 }
 
-/// `throwIfConsumerGroupMemberEpochIsInvalid`: a member that joins may be known, if it was fenced or the end of its
-/// membership was not heard of (KAFKA-19233); one with its previous epoch may not have got the response that told it the new
-/// one, unless it owns what it has not been assigned.
+/// `throwIfConsumerGroupMemberEpochIsInvalid`. A joining member may be known already, if it was fenced or its leave was
+/// lost (KAFKA-19233). A member with its previous epoch may have missed the response with the new one. It is accepted
+/// unless it owns a partition that it was not assigned.
 fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defects: Defects) -> Result<(), Refusal> {
     let current = &member.current;
     let may_have_missed =
@@ -401,7 +401,7 @@ fn is_subset(partitions: &Partitions, of: &Partitions) -> bool {
     partitions.iter().all(|(topic, partitions)| of.get(topic).is_some_and(|of| partitions.is_subset(of)))
 }
 
-/// The member as its heartbeat describes it; what the request leaves out stays.
+/// Returns the member as its heartbeat describes it. Fields that the request omits keep their values.
 fn updated(member: &Member, context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> Member {
     let mut updated = member.clone();
     let metadata = &mut updated.metadata;

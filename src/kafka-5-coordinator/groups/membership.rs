@@ -1,9 +1,9 @@
 //! Joining, syncing, heartbeats and leaving under the classic protocol, and the deadlines of a rebalance
 //! (`GroupMetadataManager`, its classic half; names are Kafka's).
 //!
-//! A rebalance: members are asked to rejoin (PreparingRebalance) until all have or the rebalance timeout is over; whoever
-//! did not is out, static members excepted. All get the new generation (CompletingRebalance); the leader gets the
-//! members and sends the assignment with SyncGroup; once its record is committed everybody is given a share (Stable).
+//! A rebalance asks the members to rejoin (PreparingRebalance) until all have or the rebalance timeout ends. Dynamic
+//! members that did not rejoin are removed. The rest get the new generation (CompletingRebalance), and the leader sends
+//! the assignment with SyncGroup. Once its record is committed, each member gets its partitions (Stable).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use super::shard::{Assignments, Group, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupNews, RequestContext, Response, Ticket};
 
-/// How long a new member may wait in its first JoinGroup (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
+/// The longest wait of a new member in its first JoinGroup (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// From this version of JoinGroup on a dynamic member receives its id first (KIP-394).
 pub(super) const JOIN_REQUIRES_MEMBER_ID: i16 = 4;
@@ -209,11 +209,12 @@ impl Shard {
         }
     }
 
-    /// The record that SyncGroup waited for is committed, or will never be.
+    /// The record that SyncGroup waited for is committed, or has failed.
     pub fn on_assignment_stored(
         &mut self,
         moment: Moment<'_>,
-        (group, generation): (&StrBytes, i32),
+        group: &StrBytes,
+        generation: i32,
         assignments: &Assignments,
         result: Result<(), ErrorCode>,
     ) -> Outcome {
@@ -239,7 +240,7 @@ impl Shard {
         }
     }
 
-    /// The record of a static member's new id is committed, or will never be.
+    /// The record of a static member's new id is committed, or has failed.
     pub fn on_static_member_stored(
         &mut self,
         moment: Moment<'_>,
@@ -267,13 +268,13 @@ impl Shard {
                 .with_members(members)
                 .with_skip_assignment(is_leader)
         } else {
-            // An old client would treat itself as a leader that must assign: it receives the former one.
+            // An old client would act as the leader and assign, so it receives the former leader's id.
             join_response(step.group, member.clone(), leader)
         };
         step.complete_join(&member, response);
     }
 
-    /// What a loaded group needs: its members must be heard of (`GroupMetadataManager.onLoaded`).
+    /// Starts the sessions of a loaded group's members (`GroupMetadataManager.onLoaded`).
     pub fn on_group_loaded(&mut self, moment: Moment<'_>, group: &StrBytes) -> Outcome {
         let max_size = self.config.max_size;
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
@@ -284,7 +285,8 @@ impl Shard {
         if members.len() > max_size { step.prepare_rebalance() } else { Outcome::default() }
     }
 
-    /// A member that waits in a JoinGroup or SyncGroup looks for the new coordinator (`onUnloaded`).
+    /// Rejects the waiting JoinGroup and SyncGroup requests, so that the members find the new coordinator
+    /// (`onUnloaded`).
     pub fn refuse_waiting_members(&mut self) {
         let classic = self.groups.values_mut().filter_map(Group::classic_mut);
         for group in classic {
@@ -299,8 +301,8 @@ impl Shard {
         }
     }
 
-    /// The group of a consumer group that has become a classic one (`convertToClassicGroup`): its members must be heard of
-    /// and, unless one took another's place, share out again.
+    /// Starts the members' sessions after a downgrade to a classic group (`convertToClassicGroup`). The group
+    /// rebalances unless one member only replaced another.
     pub fn on_downgraded(&mut self, moment: Moment<'_>, group: &StrBytes, rebalances: bool) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         let members: Vec<StrBytes> = step.group.members.keys().cloned().collect();
@@ -315,8 +317,8 @@ impl Shard {
     }
 }
 
-/// A static member that came back under a new id while the group is stable: its JoinGroup is answered when the record
-/// of the new id is committed.
+/// A static member that returned under a new id while the group is stable. Its JoinGroup gets a response when the
+/// record of the new id is committed.
 #[derive(Clone, Debug)]
 pub(super) struct StaticReplacement {
     group: StrBytes,
@@ -327,7 +329,7 @@ pub(super) struct StaticReplacement {
     member: StrBytes,
     ticket: Ticket,
     api_version: i16,
-    /// Who led before.
+    /// The previous leader.
     leader: Option<StrBytes>,
 }
 
@@ -349,7 +351,7 @@ fn join_response(group: &ClassicGroup, member: StrBytes, leader: Option<StrBytes
         .with_leader(leader.unwrap_or_default())
 }
 
-/// One step of one group, with what it can reach.
+/// One step of one group, with the parts of the shard that it may change.
 struct GroupUpdate<'a> {
     moment: Moment<'a>,
     group: &'a mut ClassicGroup,
@@ -359,18 +361,19 @@ struct GroupUpdate<'a> {
     news: &'a mut Vec<GroupNews>,
 }
 
-/// What holds for a group after every step.
+/// Checks the invariants of a group after every step.
 impl Drop for GroupUpdate<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             return;
         }
-        // A member that is rejected for the group's size leaves without a word to those that waited for it (`acceptJoiningMember`).
+        // A member that is rejected for the group's size is removed without waking those that waited for it
+        // (`acceptJoiningMember`).
         let may_be_full = self.config.max_size < GroupCoordinatorConfig::default().max_size;
         let is_over = self.group.may_complete_join();
         assert!(!is_over || may_be_full, "a rebalance ends as soon as all members have joined");
-        // The session of a static member may end while its new id is being stored, and is watched again only once it is heard of
-        // (`expireClassicGroupMemberHeartbeat`).
+        // The session of a static member may end while its new id is being stored. It restarts only with the member's
+        // next request (`expireClassicGroupMemberHeartbeat`).
         let may_be_unwatched = |member: &Member| member.instance_id.is_some();
         let is_heard_of = |member: &Member| {
             member.awaiting_join.is_some() || member.awaiting_sync.is_some() || may_be_unwatched(member)
@@ -386,8 +389,8 @@ impl GroupUpdate<'_> {
         self.responses.push((ticket, response));
     }
 
-    /// Whether there is room (`acceptJoiningMember`). While the group prepares, only those count that wait already: the
-    /// last ones to rejoin are those that are too many.
+    /// Returns whether the group has room (`acceptJoiningMember`). While a rebalance is being prepared, only members
+    /// that have rejoined count, so the last ones to rejoin are rejected.
     fn accepts(&self, member: &StrBytes) -> bool {
         let group = &self.group;
         match group.state {
@@ -502,7 +505,7 @@ impl GroupUpdate<'_> {
         let instance = request.group_instance_id.as_ref().expect("the caller found it by its instance");
         let leader = self.group.leader.clone();
         let former = self.group.replace_static_member(instance, old, new);
-        // A member that waits under the old id is fenced.
+        // A request that waits under the old id is fenced.
         if let Some(waiting) = former.awaiting_join {
             self.respond(waiting, join_error(old, ErrorCode::FencedInstanceId));
         }
@@ -515,7 +518,7 @@ impl GroupUpdate<'_> {
             ClassicGroupState::Stable if self.group.protocol_name.as_ref() != Some(&self.group.select_protocol()) => {
                 self.maybe_prepare_rebalance_or_complete_join()
             }
-            // It gets what it had: no rebalance.
+            // The member keeps its assignment, so there is no rebalance.
             ClassicGroupState::Stable => {
                 let replaced = StaticReplacement {
                     group: self.group.id.clone(),
@@ -537,7 +540,7 @@ impl GroupUpdate<'_> {
                 self.complete_join(new, response);
                 Outcome::default()
             }
-            // The leader may have its old id and assign to that (KAFKA-9801).
+            // The leader may still assign to the member's old id (KAFKA-9801).
             ClassicGroupState::CompletingRebalance => self.prepare_rebalance(),
             ClassicGroupState::PreparingRebalance => self.maybe_complete_join_phase(),
             ClassicGroupState::Empty => unreachable!("an empty group has no static members"),
@@ -583,7 +586,7 @@ impl GroupUpdate<'_> {
         Outcome::default()
     }
 
-    /// The initial rebalance waits longer as long as members come (`tryCompleteInitialRebalanceElseSchedule`).
+    /// The initial rebalance is extended while members keep joining (`tryCompleteInitialRebalanceElseSchedule`).
     fn on_join_timer(&mut self) -> Outcome {
         let Some(InitialDelay { delay_ms, remaining_ms }) = self.group.initial_delay.take() else {
             return self.complete_join_phase();
@@ -624,7 +627,7 @@ impl GroupUpdate<'_> {
             self.cancel_heartbeat(member);
         }
         if !self.group.maybe_elect_new_joined_leader() && !self.group.members.is_empty() {
-            // Only static members are left, and none of them is back: their sessions decide.
+            // Only static members are left, and none has rejoined. The group waits until their sessions end.
             let timeout = Duration::from_millis(self.group.rebalance_timeout_ms());
             self.timers.set(self.join_key(), self.moment.now + timeout);
             return Outcome::default();
@@ -660,7 +663,7 @@ impl GroupUpdate<'_> {
         }
         let sent: BTreeMap<&StrBytes, &Bytes> =
             request.assignments.iter().map(|a| (&a.member_id, &a.assignment)).collect();
-        // Whom the leader forgot gets nothing.
+        // A member that the leader left out gets an empty assignment.
         let share = |id: &StrBytes| sent.get(id).map(|&share| share.clone()).unwrap_or_default();
         let assignments: Assignments = self.group.members.keys().map(|id| (id.clone(), share(id))).collect();
         let record = self.group.record(|member| share(&member.id));
@@ -706,7 +709,8 @@ impl GroupUpdate<'_> {
         self.propagate_assignment(Some(error));
     }
 
-    /// Responds to every waiting SyncGroup. Each member's session starts again, because it did not run while the member waited.
+    /// Responds to every waiting SyncGroup. Each member's session starts again, because it did not run while the member
+    /// waited.
     fn propagate_assignment(&mut self, error: Option<ErrorCode>) {
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         for id in members {
@@ -740,7 +744,7 @@ impl GroupUpdate<'_> {
         Outcome::default()
     }
 
-    /// Members that joined and do not sync hold up all others: they are out.
+    /// Removes the members that joined but did not sync, because they block all others.
     fn expire_pending_sync(&mut self) -> Outcome {
         let is_awaited = matches!(self.group.state, ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable);
         if !is_awaited || self.group.pending_sync.is_empty() {
@@ -772,7 +776,7 @@ impl GroupUpdate<'_> {
         }
     }
 
-    /// A member that goes while its JoinGroup waits: it may try again as a new one.
+    /// Fails the waiting JoinGroup of a removed member, which may then retry as a new member.
     fn fail_join(&mut self, member: &StrBytes, error: ErrorCode) {
         let Response::Join(response) = join_error(&StrBytes::default(), error) else { unreachable!("made as such") };
         self.complete_join(member, response);

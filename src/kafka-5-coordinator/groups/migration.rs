@@ -1,7 +1,7 @@
-//! The move between the protocols (KIP-848, `group.consumer.migration.policy`): a classic group becomes a consumer group
-//! when the first member of the new protocol joins, and is a classic one again when the last of them has left. In
-//! between, members of both protocols are in one consumer group: a classic one is brought to its target by its JoinGroup
-//! requests, with the member epoch for a generation.
+//! Migration between the protocols (KIP-848, `group.consumer.migration.policy`). A classic group becomes a consumer
+//! group when the first member of the new protocol joins, and a classic one again when the last has left. In between,
+//! one consumer group has members of both protocols. A classic member reaches its target through JoinGroup requests,
+//! with the member epoch as its generation.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,13 +24,13 @@ use super::heartbeat::{not_a_consumer_group, records_without, refuse_if_full, st
 use super::membership::JOIN_REQUIRES_MEMBER_ID;
 use super::record::{ClassicMemberMetadata, CurrentAssignment, GroupRecord, MemberState, Partitions};
 use super::request::Refusal;
-use super::shard::{Becomes, Group, Moment, Outcome, Shard, Then};
+use super::shard::{Downgrade, Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
 use super::{GroupNews, RequestContext, Response, Ticket};
 
 impl Shard {
-    /// The consumer group that a heartbeat needs and that is not there yet: a new one, or one made of a classic group
-    /// (`getOrMaybeCreateConsumerGroup`). `None`: it is there.
+    /// Creates the consumer group for a heartbeat, either empty or from a classic group
+    /// (`getOrMaybeCreateConsumerGroup`). Returns `None` if it already exists.
     pub(super) fn make_consumer_group(
         &self,
         moment: Moment<'_>,
@@ -62,9 +62,9 @@ impl Shard {
             && group.members.len() <= self.config.consumer_max_size
     }
 
-    /// A consumer group is about to take the place of a classic one: a member that waits there joins again, and is waited for.
-    /// Assignments that were withdrawn count for nothing, although who had one may consume until it has joined again; nor
-    /// does what members said in JoinGroup that they own (`ConsumerGroup.fromClassicGroup`).
+    /// Prepares a classic group for its upgrade: each waiting member must rejoin. The upgrade ignores withdrawn
+    /// assignments, although a member may consume them until it rejoins. It also ignores the partitions that members
+    /// reported as owned in JoinGroup (`ConsumerGroup.fromClassicGroup`).
     pub(super) fn abandon_classic_group(&mut self, moment: Moment<'_>, id: &StrBytes) {
         let Some(Group::Classic(group)) = self.groups.get_mut(id) else { return };
         let mut sessions = Vec::new();
@@ -88,8 +88,8 @@ impl Shard {
         }
     }
 
-    /// What happens instead of taking `member` out: the last member of the new protocol goes, and the group is a classic
-    /// one again (`validateOnlineDowngradeWithFencedMember`).
+    /// Downgrades the group instead of only removing `member`, if that is the last member of the new protocol
+    /// (`validateOnlineDowngradeWithFencedMember`).
     pub(super) fn maybe_downgrade_without(
         &self,
         moment: Moment<'_>,
@@ -108,8 +108,8 @@ impl Shard {
         let classic = downgraded(group, members.map(|member| (member, &member.id)), moment)?;
         let mut records = group.tombstones();
         records.push(classic.record(|member| member.assignment.clone()));
-        let becomes = Some(Becomes { group: Box::new(classic), rebalances: true });
-        Some(Outcome { records, becomes, ..Outcome::default() })
+        let state_change = Some(Downgrade { group: Box::new(classic), rebalances: true });
+        Some(Outcome { records, state_change, ..Outcome::default() })
     }
 
     /// `classicGroupJoinToConsumerGroup`
@@ -123,7 +123,7 @@ impl Shard {
     ) -> Outcome {
         let is_unknown = request.member_id.is_empty();
         let id = if is_unknown { new_member_id(&StrBytes::default()) } else { request.member_id.clone() };
-        match self.try_join_consumer_group(moment, context, request, (id, is_unknown), ticket) {
+        match self.try_join_consumer_group(moment, context, request, id, is_unknown, ticket) {
             Ok(outcome) => outcome,
             Err(refusal) => {
                 self.responses.push((ticket, join_refused(&request.member_id, refusal.error)));
@@ -137,7 +137,8 @@ impl Shard {
         moment: Moment<'_>,
         context: &RequestContext,
         request: &JoinGroupRequest,
-        (id, is_unknown): (StrBytes, bool),
+        id: StrBytes,
+        is_unknown: bool,
         ticket: Ticket,
     ) -> Result<Outcome, Refusal> {
         let group_id = &request.group_id.0;
@@ -184,8 +185,8 @@ impl Shard {
             Update { member, owned: Some(&owned) },
         )?;
         let member = advance.member.clone();
-        // One that was taken out comes back under its id as if it were new, and is not told: what it has it has not released
-        // of (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
+        // A removed member rejoins under its id as a new one, without knowing it. So it has not released its partitions
+        // (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
         if is_new {
             advance.unclaimed.extend(claimed_without(group, &owned, &member));
         }
@@ -199,7 +200,7 @@ impl Shard {
         if let Some(outcome) = self.maybe_downgrade_with(moment, group, &member, &records) {
             return Ok(Outcome { then, ..outcome });
         }
-        self.follow(moment, group_id, &advance);
+        self.apply_unstored(moment, group_id, &advance);
         self.timers.cancel(&TimerKey::ClassicJoin { group: group_id.clone(), member: member.id.clone() });
         self.schedule_session(moment, group_id, &member.id, duration_of(session_timeout_ms));
         let syncing = TimerKey::ClassicSync { group: group_id.clone(), member: member.id.clone() };
@@ -207,7 +208,7 @@ impl Shard {
         Ok(Outcome { records, replay: true, then, ..Outcome::default() })
     }
 
-    /// The last member of the new protocol is static, and back with the old one
+    /// Downgrades the group if its last member of the new protocol is static and returns with the classic protocol
     /// (`validateOnlineDowngradeWithReplacedMemberId`).
     fn maybe_downgrade_with(
         &self,
@@ -225,7 +226,7 @@ impl Shard {
         }
         let others = group.members.values().filter(|member| member.id != *leaving).map(|member| (member, &member.id));
         let classic = downgraded(group, others.chain([(joining, leaving)]), moment)?;
-        // What was written about the joining member is to go, and with it the group.
+        // The tombstones must cover the joining member's records as well as the group.
         let mut replayed = ConsumerGroup::new(group.id.clone());
         for id in group.members.keys().filter(|id| *id != leaving).chain([&joining.id]) {
             replayed.members.insert(id.clone(), Member::new(id.clone()));
@@ -233,8 +234,8 @@ impl Shard {
         let mut records = Vec::from(records);
         records.extend(replayed.tombstones());
         records.push(classic.record(|member| member.assignment.clone()));
-        let becomes = Some(Becomes { group: Box::new(classic), rebalances: false });
-        Some(Outcome { records, becomes, ..Outcome::default() })
+        let state_change = Some(Downgrade { group: Box::new(classic), rebalances: false });
+        Some(Outcome { records, state_change, ..Outcome::default() })
     }
 
     /// `classicGroupSyncToConsumerGroup`
@@ -247,7 +248,7 @@ impl Shard {
         let group_id = &request.group_id.0;
         let instance = request.group_instance_id.as_ref();
         let (group, member, classic) =
-            self.classic_member(group_id, (&request.member_id, instance), request.generation_id)?;
+            self.classic_member(group_id, &request.member_id, instance, request.generation_id)?;
         let (name, metadata) = classic.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
         if request.protocol_type.as_ref().is_some_and(|kind| kind.as_str() != CONSUMER_PROTOCOL_TYPE)
             || request.protocol_name.as_ref().is_some_and(|asked| asked != name)
@@ -255,7 +256,7 @@ impl Shard {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let (id, session) = (member.id.clone(), duration_of(classic.session_timeout_ms));
-        // One that has yet to give something up finishes that first.
+        // A member that still has partitions to revoke finishes that first.
         let is_behind = group.epoch > member.current.member_epoch;
         if is_behind && member.current.state != MemberState::UnrevokedPartitions {
             let timeout = duration_of(member.metadata.rebalance_timeout_ms);
@@ -282,7 +283,7 @@ impl Shard {
         let group_id = &request.group_id.0;
         let instance = request.group_instance_id.as_ref();
         let (group, member, classic) =
-            self.classic_member(group_id, (&request.member_id, instance), request.generation_id)?;
+            self.classic_member(group_id, &request.member_id, instance, request.generation_id)?;
         let must_rejoin = member.current.member_epoch < group.epoch
             || match member.current.state {
                 MemberState::UnrevokedPartitions => true,
@@ -350,12 +351,13 @@ impl Shard {
         Ok(member.id.clone())
     }
 
-    /// A member of a consumer group that speaks the classic protocol, and knows the group's generation as its own epoch
+    /// Returns a classic member of a consumer group. Its generation must equal its member epoch
     /// (`validateConsumerGroupMember`, `validateMemberEpoch`).
     fn classic_member(
         &self,
         group: &StrBytes,
-        (id, instance): (&StrBytes, Option<&StrBytes>),
+        id: &StrBytes,
+        instance: Option<&StrBytes>,
         generation: i32,
     ) -> Result<(&ConsumerGroup, &Member, &ClassicMemberMetadata), ErrorCode> {
         let Some(Group::Consumer(group)) = self.groups.get(group) else { return Err(ErrorCode::UnknownMemberId) };
@@ -371,14 +373,14 @@ impl Shard {
         Ok((group, member, classic))
     }
 
-    /// A classic member was asked to rejoin, and has its rebalance timeout for that, counted from the first time.
+    /// Gives a classic member its rebalance timeout to rejoin, counted from the first time it was asked.
     fn expect_join(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes, timeout: Duration) {
         let key = TimerKey::ClassicJoin { group: group.clone(), member: member.clone() };
         self.timers.set_if_absent(key, moment.now + timeout);
     }
 }
 
-/// What a member has that it is not assigned, by the names of the topics.
+/// Returns the partitions, by topic name, that a member owns but is not assigned.
 fn claimed_without(group: &ConsumerGroup, owned: &Partitions, member: &Member) -> Vec<(StrBytes, i32)> {
     let mut claimed = Vec::new();
     for (name, topic) in &group.topics {
@@ -398,14 +400,14 @@ fn is_last_of_new_protocol(group: &ConsumerGroup, member: &StrBytes) -> bool {
     group.members.values().all(|other| other.uses_classic_protocol() != (other.id == *member))
 }
 
-/// `ConsumerGroup.supportsClassicProtocols`: one of them is known to all classic members.
+/// Returns whether all classic members support one of the protocols (`ConsumerGroup.supportsClassicProtocols`).
 fn supports_protocols(group: &ConsumerGroup, kind: &StrBytes, protocols: &classic::Protocols) -> bool {
     let classic = || group.members.values().filter_map(|member| member.metadata.classic.as_ref());
     let is_known = |name: &StrBytes| classic().all(|member| member.protocols.iter().any(|(known, _)| known == name));
     kind.as_str() == CONSUMER_PROTOCOL_TYPE && protocols.iter().any(|(name, _)| is_known(name))
 }
 
-/// Whether something that the member is to get is not free yet (`waitingOnUnreleasedPartition`).
+/// Returns whether another member still holds a partition of this member's target (`waitingOnUnreleasedPartition`).
 fn waits_for_others(group: &ConsumerGroup, member: &Member) -> bool {
     let Some(target) = group.target.get(&member.id) else { return false };
     let owned = group.owned_partitions();
@@ -457,7 +459,7 @@ fn upgraded(classic: &ClassicGroup, moment: Moment<'_>) -> Option<ConsumerGroup>
     Some(group)
 }
 
-/// What a member of a classic group may consume without being assigned it any more, by the names of the topics.
+/// Returns the partitions, by topic name, that a classic member may still consume but is no longer assigned.
 fn held_unassigned(
     member: &classic::Member,
     protocol: Option<&StrBytes>,
@@ -465,10 +467,10 @@ fn held_unassigned(
 ) -> BTreeSet<(StrBytes, i32)> {
     let decode = |bytes: &Bytes| decode_assignment(bytes.clone(), moment.topics).unwrap_or_default();
     let assigned = decode(&member.assignment);
-    let said = decode_subscription(member.metadata_of(protocol));
-    let said = said.map(|subscription| owned_partitions(&subscription, moment.topics)).unwrap_or_default();
+    let reported = decode_subscription(member.metadata_of(protocol));
+    let reported = reported.map(|subscription| owned_partitions(&subscription, moment.topics)).unwrap_or_default();
     let mut held = BTreeSet::new();
-    for (topic, partitions) in member.withdrawn.iter().flat_map(decode).chain(said) {
+    for (topic, partitions) in member.withdrawn.iter().flat_map(decode).chain(reported) {
         let Some(name) = moment.topics.name(&topic) else { continue };
         let gone = partitions.into_iter().filter(|index| !assigned.get(&topic).is_some_and(|of| of.contains(index)));
         held.extend(gone.map(|index| (name.clone(), index)));
@@ -476,8 +478,8 @@ fn held_unassigned(
     held
 }
 
-/// `ClassicGroup.fromConsumerGroup`: a group of these members, each with the id of whose target assignment it takes over.
-/// `None` if one of them does not speak the classic protocol.
+/// Builds a classic group (`ClassicGroup.fromConsumerGroup`). Each member comes with the id whose target assignment it
+/// takes over. Returns `None` if a member does not use the classic protocol.
 fn downgraded<'a>(
     group: &ConsumerGroup,
     members: impl Iterator<Item = (&'a Member, &'a StrBytes)>,

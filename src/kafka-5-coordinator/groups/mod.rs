@@ -1,11 +1,9 @@
-//! Group coordination (`GroupCoordinatorService` and what is below it): which members a group has, who consumes what, and
-//! how far they have come. Every group belongs to one partition of `__consumer_offsets`; the broker that leads it is the
-//! group's coordinator.
+//! The group coordinator (`GroupCoordinatorService`). It tracks the members of each group, their assignments and their
+//! offsets. Every group belongs to one partition of `__consumer_offsets`, whose leader is its coordinator.
 //!
-//! By subject: `classic` (a group of the classic protocol) and `membership` (join, sync, heartbeat, leave: the
-//! rebalance); `consumer` (a group of KIP-848), `heartbeat` and `advance` (what moves it), `migration` (from one protocol to
-//! the other); `offsets` (commits), `shard` (the groups of one partition, their expiry), `record` (what is written),
-//! `runtime` (which request is decided where, and what follows an append).
+//! For the classic protocol, `classic` has a group's state and `membership` the rebalance. For KIP-848, `consumer` has
+//! the state, and `heartbeat` and `advance` change it. `migration` converts between the two. `offsets` has the commits,
+//! `shard` the groups of one partition, `record` the stored format, and `runtime` dispatches requests.
 
 mod advance;
 mod classic;
@@ -44,26 +42,26 @@ use self::topics::Topics;
 use super::runtime::Runtime;
 use super::{CoordinatorLog, Ticket};
 
-/// What an observer of groups wants to know.
+/// An event in a group. Only observers need it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupNews {
-    /// The group is not there any more, or begins again.
+    /// The group was deleted, or starts again.
     Deleted(StrBytes),
-    /// A partition goes to others although nobody has heard that the member of a consumer group releases it. It was
-    /// assigned it and says what it consumes, not naming it (nor before, if it was asked to give it up), and may be about to
-    /// take it up; or, of the classic protocol, it was taken out, has not heard of that, and comes back with it; or the group
-    /// moves to the classic protocol while it consumes what is to be another's, and would move back
-    /// with that taken for done; or a group moves to the consumer protocol in a rebalance, and what a member had before it has
-    /// been withdrawn already.
+    /// A partition is reassigned before its old owner has confirmed giving it up. There are four cases:
+    ///
+    /// - The member has not reported the partition since it was assigned, and may be about to start consuming it.
+    /// - A classic member was removed without knowing it, and rejoins with the partition.
+    /// - The group downgrades while a member still has a partition meant for another. An upgrade would forget that.
+    /// - The group upgrades during a rebalance, after the member's earlier assignment was withdrawn.
     Unclaimed { group: StrBytes, topic: StrBytes, partition: i32 },
-    /// A SyncGroup came of a member that had sent none in this generation, and it was not waited for any more.
+    /// A member's first SyncGroup of this generation arrived after the coordinator had stopped waiting for it.
     UnawaitedSync(StrBytes),
-    /// A member of a consumer group that begins again is asked to begin again.
+    /// A joining member of a consumer group is rejected with an error that only tells it to join.
     RefusedJoin(StrBytes),
     /// A member's session ends although its last heartbeat is less than a session timeout old.
     ExpiredEarly(StrBytes),
-    /// A consumer group becomes a classic one of this generation because a member is gone, and is to be shared out again:
-    /// that is nowhere written, and the next coordinator treats it as stable.
+    /// A consumer group becomes a classic group of this generation because a member is gone, and must rebalance. No
+    /// record says so, and the next coordinator treats the group as stable.
     Downgraded { group: StrBytes, generation: i32 },
     /// The wall clock is behind the time of the last target assignment, so there is no new one until it has caught up
     /// (`group.consumer.assignment.interval.ms`).
@@ -80,7 +78,7 @@ pub struct GroupCoordinator {
     rng: Rng,
 }
 
-/// What groups need of the cluster's metadata.
+/// The part of the cluster's metadata that groups need.
 #[derive(Default)]
 struct Metadata {
     topics: Topics,
@@ -97,7 +95,7 @@ impl Metadata {
 }
 
 impl GroupCoordinator {
-    /// `rng`: for member ids.
+    /// `rng` generates member ids.
     pub fn new(config: GroupCoordinatorConfig, rng: Rng) -> GroupCoordinator {
         GroupCoordinator { config, runtime: Runtime::default(), metadata: Metadata::default(), rng }
     }
@@ -116,20 +114,20 @@ impl GroupCoordinator {
     ) {
         let moment = self.metadata.at(now, wall_ms);
         let (shard, load_bytes) = (Shard::new(self.config.clone()), self.config.offsets_load_buffer_size);
-        self.runtime.on_election(moment, (partition, leader_epoch), shard, load_bytes, log);
+        self.runtime.on_election(moment, partition, leader_epoch, shard, load_bytes, log);
     }
 
-    /// Another broker leads `partition`, or nobody, or it is gone (`onResignation`).
+    /// Unloads `partition`, because this broker no longer leads it (`onResignation`).
     pub fn on_resignation(&mut self, (now, wall_ms): (Time, i64), partition: i32) {
         self.runtime.on_resignation(self.metadata.at(now, wall_ms), partition);
     }
 
-    /// Partitions whose loading the disk still has to finish.
+    /// Returns the disk reads that loading partitions still wait for.
     pub fn loading(&self) -> impl Iterator<Item = IoWait> {
         self.runtime.loading()
     }
 
-    /// Ends the loading of what the disk has read.
+    /// Activates the partitions whose disk reads are done.
     pub fn finish_loading(
         &mut self,
         (now, wall_ms): (Time, i64),
@@ -139,7 +137,7 @@ impl GroupCoordinator {
         self.runtime.finish_loading(self.metadata.at(now, wall_ms), log, is_over);
     }
 
-    /// Asks the coordinator of `partition`, which the group of the request belongs to ([`partition_for`]).
+    /// Handles a request whose group belongs to `partition` ([`partition_for`]).
     pub fn handle(
         &mut self,
         (now, wall_ms): (Time, i64),
@@ -153,7 +151,7 @@ impl GroupCoordinator {
         let rng = &mut self.rng;
         let member_id = |prefix: &StrBytes| new_member_id(prefix, rng);
         match validate(&self.config, request).and_then(|()| self.runtime.active(partition)) {
-            Ok(partition) => runtime::handle(partition, moment, log, (context, request), member_id, ticket),
+            Ok(partition) => runtime::handle(partition, moment, log, context, request, member_id, ticket),
             Err(error) => self.runtime.respond(ticket, request.failed(error)),
         }
     }
@@ -171,7 +169,7 @@ impl GroupCoordinator {
         self.runtime.active(partition)?.end_transaction(moment, log, producer, marker)
     }
 
-    /// The groups of all partitions. An error while one is being loaded.
+    /// Lists the groups of all partitions. Fails while a partition is being loaded.
     pub fn list_groups(&self, states: &[StrBytes], types: &[StrBytes]) -> Result<Vec<ListedGroup>, ErrorCode> {
         if self.loading().next().is_some() {
             return Err(ErrorCode::CoordinatorLoadInProgress);
@@ -196,7 +194,7 @@ impl GroupCoordinator {
         self.metadata.configs = configs;
     }
 
-    /// Topics that are new or have more partitions. What has not changed is ignored.
+    /// Notes the topics that are new or have more partitions. Unchanged topics are ignored.
     pub fn on_topics(&mut self, topics: impl IntoIterator<Item = (StrBytes, TopicMetadata)>) {
         let mut changed = Vec::new();
         for (name, topic) in topics {
@@ -209,7 +207,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Topics are gone, and with them what was committed for them.
+    /// Forgets deleted topics and their committed offsets.
     pub fn on_topics_deleted(
         &mut self,
         (now, wall_ms): (Time, i64),
@@ -239,7 +237,7 @@ impl GroupCoordinator {
         self.runtime.is_loading()
     }
 
-    /// Of what is loaded, as of the last [`GroupCoordinator::take_responses`].
+    /// Returns the earliest deadline of the loaded partitions, as of the last [`GroupCoordinator::take_responses`].
     pub fn deadline(&self) -> Option<Time> {
         self.runtime.deadline()
     }
@@ -248,18 +246,19 @@ impl GroupCoordinator {
         self.runtime.on_timer(self.metadata.at(now, wall_ms), log);
     }
 
-    /// Every response since the last call; called after all others. A ticket may come more than once: the first one counts.
+    /// Returns the responses since the last call. Call it after the other methods. If a ticket appears more than once,
+    /// its first response counts.
     pub fn take_responses(&mut self) -> Vec<(Ticket, Response)> {
         self.runtime.take_responses()
     }
 
-    /// What happened to groups since the last call.
+    /// Returns the observations since the last call.
     pub fn take_news(&mut self) -> Vec<GroupNews> {
         self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.news)).collect()
     }
 }
 
-/// What Kafka checks before it asks a partition.
+/// Runs the checks that Kafka makes before a request reaches its partition.
 fn validate(config: &GroupCoordinatorConfig, request: &GroupRequest) -> Result<(), ErrorCode> {
     let needs_group = match request {
         GroupRequest::Join(_)
@@ -268,16 +267,16 @@ fn validate(config: &GroupCoordinatorConfig, request: &GroupRequest) -> Result<(
         | GroupRequest::Leave(_)
         | GroupRequest::TransactionalCommit(..)
         | GroupRequest::OffsetDelete(_) => true,
-        // Once there were consumers with an empty group id.
+        // Old consumers could use an empty group id.
         GroupRequest::Commit(_)
         | GroupRequest::Fetch { .. }
         | GroupRequest::Describe(_)
         | GroupRequest::ConsumerDescribe(_)
         | GroupRequest::Delete(_) => false,
-        // Refused with a message.
+        // The shard rejects this request itself, with a message.
         GroupRequest::ConsumerHeartbeat(_) => false,
     };
-    // A name that does not fit a record cannot be remembered (Kafka: UNKNOWN_SERVER_ERROR).
+    // An id that does not fit a record cannot be stored. Kafka returns UNKNOWN_SERVER_ERROR.
     if needs_group && request.group_id().is_empty() || request.group_id().len() > i16::MAX as usize {
         return Err(ErrorCode::InvalidGroupId);
     }
@@ -291,7 +290,7 @@ fn validate(config: &GroupCoordinatorConfig, request: &GroupRequest) -> Result<(
     Ok(())
 }
 
-/// The partition of each group, with the groups that it has, in their order.
+/// Splits `groups` by their partitions, and keeps their order.
 pub fn by_partition(groups: &[GroupId], partitions: i32) -> BTreeMap<i32, Vec<GroupId>> {
     let mut by_partition: BTreeMap<i32, Vec<GroupId>> = BTreeMap::new();
     for group in groups {

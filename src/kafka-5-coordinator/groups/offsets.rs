@@ -1,8 +1,8 @@
 //! Committed offsets (`OffsetMetadataManager`).
 //!
-//! A commit is in the state as soon as it is appended; until it is committed, readers that do not ask for stable offsets
-//! see what was there before (Kafka keeps timeline data structures for that). A commit in a transaction is pending until the
-//! transaction's marker comes.
+//! A commit is in the state as soon as it is appended; until it is committed, readers that do not ask for stable
+//! offsets see what was there before (Kafka keeps timeline data structures for that). A commit in a transaction is
+//! pending until the transaction's marker comes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,10 +42,10 @@ const COMMIT_KNOWS_GROUP_ID_NOT_FOUND: i16 = 9;
 /// From this version of TxnOffsetCommit on an unknown group, and an old member epoch, are reported as such.
 const TRANSACTIONAL_COMMIT_KNOWS_ERRORS: i16 = 6;
 
-/// What was written for one partition: the last one that is committed, and those after it, in order.
+/// The offsets written for one partition, in order: the last committed one and those after it.
 struct Written {
     versions: Vec<(Offset, Option<OffsetAndMetadata>)>,
-    /// Where the record of the last one lies: before the marker that made it count, if it was written in a transaction.
+    /// The log offset of the last one's record. In a transaction it lies before the marker that made it count.
     recorded_at: Offset,
 }
 
@@ -65,7 +65,7 @@ impl Written {
     }
 }
 
-/// By (topic, partition).
+/// One group's offsets, by topic and partition.
 type OfGroup = BTreeMap<StrBytes, BTreeMap<i32, Written>>;
 
 /// Group, topic and partition.
@@ -74,11 +74,11 @@ type Place = (StrBytes, StrBytes, i32);
 /// The offsets of a shard's groups.
 pub(super) struct Offsets {
     by_group: BTreeMap<StrBytes, OfGroup>,
-    /// What open transactions have committed, by producer, and where its record lies.
+    /// The offsets of open transactions by producer, each with the log offset of its record.
     pending: BTreeMap<i64, BTreeMap<Place, (Offset, OffsetAndMetadata)>>,
-    /// The producers whose transactions have committed something there.
+    /// The producers whose open transactions have an offset for each partition.
     open: BTreeMap<Place, BTreeSet<i64>>,
-    /// Records below it are committed: what they replaced is not asked for again.
+    /// The records below this offset are committed, so no request reads the values that they replaced.
     committed: Offset,
 }
 
@@ -106,7 +106,7 @@ impl Offsets {
         self.by_group.retain(|_, topics| !topics.is_empty());
     }
 
-    /// Takes in the record at `offset`, which waits for the end of its producer's transaction if it has one; `None` removes.
+    /// Applies the record at `offset`, where `None` is a tombstone. A transactional record waits for its marker.
     pub fn put(
         &mut self,
         offset: Offset,
@@ -130,8 +130,8 @@ impl Offsets {
         }
     }
 
-    /// A producer's transaction ends at `offset`: what it has committed counts from there on, unless a later record says
-    /// something else (`replayEndTransactionMarker`).
+    /// Ends a producer's transaction at `offset`. Its offsets count from there on, unless a later record has replaced
+    /// them (`replayEndTransactionMarker`).
     pub fn end_transaction(&mut self, offset: Offset, producer_id: i64, is_commit: bool) {
         for (place, (recorded_at, value)) in self.pending.remove(&producer_id).into_iter().flatten() {
             if let Some(producers) = self.open.get_mut(&place) {
@@ -187,7 +187,7 @@ impl Offsets {
         self.by_group.get(group)?.get(topic)?.get(&partition)
     }
 
-    /// (topic, partition, offset) of everything that a group has, committed or not.
+    /// Returns the latest (topic, partition, offset) entries of a group, committed or not.
     pub fn latest_of(&self, group: &StrBytes) -> impl Iterator<Item = (&StrBytes, i32, &OffsetAndMetadata)> {
         let topics = self.by_group.get(group).into_iter().flatten();
         topics.flat_map(|(topic, partitions)| {
@@ -287,7 +287,8 @@ impl Shard {
         Ok(Outcome { producer: Some(producer), ..outcome })
     }
 
-    /// Adds the record of one committed offset, unless its metadata are too long. Returns the error code of the response.
+    /// Adds the record of one committed offset, unless its metadata are too long. Returns the error code of the
+    /// response.
     fn record_commit(
         &self,
         (group, topic, partition): (&StrBytes, &StrBytes, i32),
@@ -306,8 +307,8 @@ impl Shard {
         0
     }
 
-    /// `ClassicGroup.validateOffsetCommit`, and the simple group that a commit without membership makes. A transactional
-    /// commit may come without a member, from before KIP-447.
+    /// `ClassicGroup.validateOffsetCommit`, and the simple group that a commit without membership makes. A
+    /// transactional commit may come without a member, from before KIP-447.
     fn validate_offset_commit<'a>(
         &self,
         moment: Moment<'_>,
@@ -331,7 +332,7 @@ impl Shard {
                 });
                 // Any version of TxnOffsetCommit with members knows their epochs.
                 let api_version = if is_transactional { i16::MAX } else { api_version };
-                return group.validate_offset_commit(api_version, (member_id, generation), partitions);
+                return group.validate_offset_commit(api_version, member_id, generation, partitions);
             }
             None => {
                 return match api_version {
@@ -342,7 +343,7 @@ impl Shard {
                 };
             }
         };
-        // An administrator, or a consumer that is no member.
+        // The sender is an administrator, or a consumer that is not a member.
         if generation < 0 && group.state == ClassicGroupState::Empty {
             return Ok(());
         }
@@ -353,14 +354,14 @@ impl Shard {
         if generation != group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-        // It knows the new generation, and commits what it had in the old one.
+        // The member knows the new generation, but commits partitions that it had in the old one.
         if group.state == ClassicGroupState::CompletingRebalance && !is_transactional {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// A commit is a sign of life (of members of the classic protocol).
+    /// A commit also counts as a heartbeat of a classic member.
     fn refresh_session(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
         let Some(Group::Classic(group)) = self.groups.get(group) else { return };
         if !matches!(group.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
@@ -383,7 +384,8 @@ impl Shard {
         }
     }
 
-    /// `fetchOffsets` and `fetchAllOffsets`. `committed`: the state up to there; `None`: all that is written.
+    /// `fetchOffsets` and `fetchAllOffsets`. Reads the state up to `committed`, or everything written if that is
+    /// `None`.
     pub fn fetch_offsets(
         &self,
         request: &OffsetFetchRequestGroup,

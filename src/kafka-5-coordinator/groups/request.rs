@@ -1,4 +1,4 @@
-//! What is asked of a group coordinator, and what it answers, each as Kafka's message.
+//! The requests and responses of a group coordinator, as Kafka's messages.
 
 use faultline_log::VerificationGuard;
 use faultline_protocol::ErrorCode;
@@ -22,12 +22,12 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::response_error;
 
-/// Who asks.
+/// The sender of a request.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     pub api_version: i16,
     pub client_id: StrBytes,
-    /// As Kafka prints an address: `/127.0.0.1`.
+    /// The client's address as Kafka prints it: `/127.0.0.1`.
     pub client_host: StrBytes,
 }
 
@@ -37,22 +37,22 @@ pub enum GroupRequest {
     Join(JoinGroupRequest),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
-    /// Of a member of a consumer group (KIP-848).
+    /// A heartbeat from a member of a consumer group (KIP-848).
     ConsumerHeartbeat(ConsumerGroupHeartbeatRequest),
-    /// In the form of version 3 and later: members in `members`.
+    /// The request has the form of version 3 and later, with the members in `members`.
     Leave(LeaveGroupRequest),
-    /// Of partitions that exist.
+    /// The request names only partitions that exist.
     Commit(OffsetCommitRequest),
-    /// Of partitions that exist, in a transaction that the guard says is open.
+    /// The request names only partitions that exist. The guard proves that the transaction is open.
     TransactionalCommit(TxnOffsetCommitRequest, Option<VerificationGuard>),
     Fetch {
         group: OffsetFetchRequestGroup,
         require_stable: bool,
     },
     OffsetDelete(OffsetDeleteRequest),
-    /// All of one partition.
+    /// All groups belong to one partition.
     Describe(Vec<GroupId>),
-    /// Consumer groups only, all of one partition.
+    /// Describes only consumer groups. All belong to one partition.
     ConsumerDescribe(Vec<GroupId>),
     Delete(Vec<GroupId>),
 }
@@ -74,7 +74,7 @@ pub enum Response {
     Delete(Vec<DeletableGroupResult>),
 }
 
-/// Why nothing was done about a request, with what Kafka says to it.
+/// The error code and Kafka's message for a rejected request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Refusal {
     pub error: ErrorCode,
@@ -102,7 +102,7 @@ impl From<ErrorCode> for Refusal {
 }
 
 impl GroupRequest {
-    /// The group whose partition is asked; of several, any.
+    /// Returns the group that selects the partition. If the request has several, any of them does.
     pub fn group_id(&self) -> &str {
         match self {
             GroupRequest::Join(request) => &request.group_id.0,
@@ -120,7 +120,7 @@ impl GroupRequest {
         }
     }
 
-    /// The response when nothing could be done about it, with the error that Kafka gives in the case
+    /// Returns the response to a failed request, with the error that Kafka gives in that case
     /// (`GroupCoordinatorService`, `handleOperationException`).
     pub(super) fn failed(&self, error: ErrorCode) -> Response {
         let error = response_error(error);
@@ -132,7 +132,7 @@ impl GroupRequest {
             }
             GroupRequest::Sync(_) => Response::Sync(SyncGroupResponse::default().with_error_code(code)),
             GroupRequest::Heartbeat(_) => {
-                // While the group is loaded its members are taken to be alive.
+                // While the group is being loaded, its members are treated as alive.
                 let code = if error == ErrorCode::CoordinatorLoadInProgress { 0 } else { code };
                 Response::Heartbeat(HeartbeatResponse::default().with_error_code(code))
             }
@@ -169,7 +169,7 @@ fn leave_failed(request: &LeaveGroupRequest, error: ErrorCode) -> LeaveGroupResp
     if error != ErrorCode::UnknownMemberId {
         return LeaveGroupResponse::default().with_error_code(error.code());
     }
-    // The group is not there, and none of the members.
+    // The group does not exist, so none of its members does.
     let members = request.members.iter().map(|member| {
         MemberResponse::default()
             .with_member_id(member.member_id.clone())
@@ -203,14 +203,14 @@ pub fn transactional_commit_failed(request: &TxnOffsetCommitRequest, error: Erro
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// Consumers before 3.9 do not try again after COORDINATOR_NOT_AVAILABLE (`handleOffsetFetchException`).
+/// Consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE (`handleOffsetFetchException`).
 fn fetch_failed(group: GroupId, error: ErrorCode) -> OffsetFetchResponseGroup {
     let error = if error == ErrorCode::CoordinatorNotAvailable { ErrorCode::NotCoordinator } else { error };
     OffsetFetchResponseGroup::default().with_group_id(group).with_error_code(error.code())
 }
 
 impl Response {
-    /// What it becomes when its records cannot be committed.
+    /// Turns the response into an error, because its records could not be committed.
     pub(super) fn failed(self, error: ErrorCode) -> Response {
         let error = response_error(error);
         let code = error.code();

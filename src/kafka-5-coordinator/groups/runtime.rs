@@ -1,4 +1,4 @@
-//! The groups of one partition as a shard of the coordinator's runtime, and which request is decided where.
+//! Makes the groups of one partition a shard of the coordinator runtime, and dispatches their requests.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use kafka_protocol::messages::JoinGroupResponse;
 use kafka_protocol::protocol::StrBytes;
 
 use super::record::{self, ConsumerRecord, GroupRecord};
-use super::shard::{Becomes, Moment, Outcome, Shard, Then};
+use super::shard::{Downgrade, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupNews, GroupRequest, RequestContext, Response, Ticket};
 use crate::runtime::{Context, CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
 use crate::{CoordinatorLog, Stored, decode_records, encode_records, response_error};
 
-/// With [`Defect::MarkersAckBeforeApply`]: how long the end of a transaction waits in the queue of Kafka's scheduler.
+/// The time that a transaction's end waits in Kafka's scheduler under [`Defect::MarkersAckBeforeApply`].
 const BUSY_SCHEDULER: Duration = Duration::from_millis(500);
 
 impl crate::runtime::Moment for Moment<'_> {
@@ -36,7 +36,7 @@ impl CoordinatorShard for Shard {
     type Response = Response;
     type Timer = TimerKey;
     type Then = Then;
-    type Becomes = Becomes;
+    type StateChange = Downgrade;
 
     fn encode(records: &[GroupRecord], producer: Option<Producer>, wall_ms: i64) -> Bytes {
         encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
@@ -46,7 +46,7 @@ impl CoordinatorShard for Shard {
         for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
             match stored {
                 Stored::Record { offset, producer_id, key, value } => {
-                    if let Some(record) = record::understood(offset, key, value) {
+                    if let Some(record) = record::decode_or_skip(offset, key, value) {
                         self.replay(offset, producer_id, record, wall_ms);
                     }
                 }
@@ -93,27 +93,28 @@ impl CoordinatorShard for Shard {
         self.offsets.set_committed(offset);
     }
 
-    /// A group may become one of the other protocol, and one that goes is news.
+    /// Applies a downgrade to the classic protocol, and reports deleted groups.
     fn around_append(
         &mut self,
         moment: Moment<'_>,
         step: PendingWrite<'_, Shard>,
         append: impl FnOnce(&mut Shard, &[GroupRecord]) -> Result<Offset, ErrorCode>,
     ) -> Result<Offset, ErrorCode> {
-        let PendingWrite { records, becomes, then } = step;
+        let PendingWrite { records, state_change, then } = step;
         let removed = self.removed_by(records);
-        let promised = becomes.as_ref().map_or_else(Vec::new, |becomes| self.promised_by(&becomes.group));
+        let unreleased =
+            state_change.as_ref().map_or_else(Vec::new, |state_change| self.unreleased_in(&state_change.group));
         let appended = append(self, records);
-        if let (Ok(end), Some(becomes)) = (appended, becomes) {
-            if becomes.rebalances {
-                let (group, generation) = (becomes.group.id.clone(), becomes.group.generation);
+        if let (Ok(end), Some(state_change)) = (appended, state_change) {
+            if state_change.rebalances {
+                let (group, generation) = (state_change.group.id.clone(), state_change.group.generation);
                 self.news.push(GroupNews::Downgraded { group, generation });
             }
-            self.replace_group(moment, becomes, end);
-            self.news.extend(promised);
+            self.replace_group(moment, state_change, end);
+            self.news.extend(unreleased);
         }
         for (id, generation) in removed {
-            // A group that only moves to the other protocol continues counting.
+            // A group that only changes its protocol keeps its generation.
             if self.groups.get(&id).is_none_or(|group| group.generation() < generation) {
                 self.news.push(GroupNews::Deleted(id));
             }
@@ -137,14 +138,14 @@ impl CoordinatorShard for Shard {
                 self.responses.push((ticket, response));
             }
             Then::AssignmentStored { group, generation, assignments } => {
-                return self.on_assignment_stored(moment, (&group, generation), &assignments, result);
+                return self.on_assignment_stored(moment, &group, generation, &assignments, result);
             }
             Then::StaticMemberStored(replaced) => self.on_static_member_stored(moment, replaced, result),
             Then::Expired(key) => {
                 if result.is_err_and(|error| error != ErrorCode::NotCoordinator) {
-                    // As in Kafka, the retry replaces the session of a member that has been heard of meanwhile.
+                    // As in Kafka, the retry replaces the session of a member that has sent a heartbeat meanwhile.
                     if let TimerKey::Session { group, member } = &key {
-                        self.forget_heard(group, member);
+                        self.forget_heartbeats(group, member);
                     }
                     self.timers.set(key, moment.now + TIMER_RETRY_BACKOFF);
                 }
@@ -173,7 +174,7 @@ impl CoordinatorShard for Shard {
         }
     }
 
-    fn patience(&self, then: &Then) -> Option<Duration> {
+    fn commit_timeout(&self, then: &Then) -> Option<Duration> {
         (!matches!(then, Then::Nothing)).then_some(self.config.offsets_commit_timeout)
     }
 
@@ -205,34 +206,37 @@ impl Shard {
         removed.filter_map(|id| Some((id.clone(), self.groups.get(id)?.generation()))).collect()
     }
 
-    /// Decides a request. `None`: it is answered already.
+    /// Decides a request. Returns `None` if the request already has its response.
     fn decide(
         &mut self,
         moment: Moment<'_>,
         committed: Offset,
-        (context, request): (&RequestContext, &GroupRequest),
+        context: &RequestContext,
+        request: &GroupRequest,
         new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
         ticket: Ticket,
     ) -> Option<Result<Outcome, ErrorCode>> {
         let response = match request {
             GroupRequest::Join(request) => {
-                // It may ask for a shorter session.
-                self.forget_heard(&request.group_id.0, &request.member_id);
+                // The member may ask for a shorter session.
+                self.forget_heartbeats(&request.group_id.0, &request.member_id);
                 return Some(Ok(self.join_group(moment, context, request, new_member_id, ticket)));
             }
             GroupRequest::Sync(request) => return Some(self.sync_group(moment, request, ticket)),
             GroupRequest::Heartbeat(request) => {
                 let accepted = self.heartbeat(moment, request, ticket);
-                return Some(accepted.inspect(|_| self.note_heard(moment, &request.group_id.0, &request.member_id)));
+                return Some(
+                    accepted.inspect(|_| self.note_heartbeat(moment, &request.group_id.0, &request.member_id)),
+                );
             }
             GroupRequest::ConsumerHeartbeat(request) => {
                 let new_member_id = || new_member_id(&Default::default());
                 match self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket) {
                     Ok(outcome) => {
                         if request.member_epoch > 0 {
-                            self.note_heard(moment, &request.group_id.0, &request.member_id);
+                            self.note_heartbeat(moment, &request.group_id.0, &request.member_id);
                         } else {
-                            self.forget_heard(&request.group_id.0, &request.member_id);
+                            self.forget_heartbeats(&request.group_id.0, &request.member_id);
                         }
                         return Some(Ok(outcome));
                     }
@@ -255,7 +259,7 @@ impl Shard {
                 let described = groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));
                 Response::ConsumerDescribe(described.collect())
             }
-            // Stable offsets are all that is written, told once it is committed.
+            // A request for stable offsets reads everything written, and gets its response once that is committed.
             GroupRequest::Fetch { group, require_stable } => match self.validate_offset_fetch(group) {
                 Err(error) => return Some(Err(error)),
                 Ok(()) if *require_stable => {
@@ -272,17 +276,18 @@ impl Shard {
     }
 }
 
-/// Decides a request and does what follows.
+/// Decides a request and executes the outcome.
 pub(super) fn handle(
     partition: &mut Context<Shard>,
     moment: Moment<'_>,
     log: &mut dyn CoordinatorLog,
-    (context, request): (&RequestContext, &GroupRequest),
+    context: &RequestContext,
+    request: &GroupRequest,
     new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
     ticket: Ticket,
 ) {
     let committed = partition.committed();
-    match partition.shard.decide(moment, committed, (context, request), new_member_id, ticket) {
+    match partition.shard.decide(moment, committed, context, request, new_member_id, ticket) {
         None => {}
         Some(Ok(outcome)) => partition.execute(moment, log, outcome),
         Some(Err(error)) => partition.shard.responses.push((ticket, request.failed(error))),

@@ -1,5 +1,5 @@
-//! The groups and offsets of one partition of `__consumer_offsets` (`GroupCoordinatorShard`): what a request decides, and
-//! the state that replaying the partition's records yields.
+//! The groups and offsets of one partition of `__consumer_offsets` (`GroupCoordinatorShard`), and the replay of the
+//! partition's records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +27,7 @@ use super::topics::Topics;
 use super::{GroupNews, Response, Ticket};
 use crate::runtime;
 
-/// What one step goes by: both clocks (deadlines go by the monotonic one, records by the wall clock), and the topics of
-/// the cluster.
+/// The inputs of one step: the monotonic clock for deadlines, the wall clock for records, and the cluster's topics.
 #[derive(Clone, Copy)]
 pub(super) struct Moment<'a> {
     pub now: Time,
@@ -79,8 +78,8 @@ impl Group {
         }
     }
 
-    /// Whether members are joining, or have yet to hear what they are assigned. A consumer group (KIP-848) knows what its
-    /// members subscribe to all the time.
+    /// Returns whether members are joining, or wait for their assignments. A consumer group (KIP-848) always knows its
+    /// members' subscriptions.
     fn is_rebalancing(&self) -> bool {
         match self {
             Group::Classic(group) => match group.state {
@@ -112,7 +111,7 @@ impl Group {
         }
     }
 
-    /// The records that remove it, its offsets aside.
+    /// Returns the records that remove the group, but not its offsets.
     fn tombstones(&self, id: &StrBytes) -> Vec<GroupRecord> {
         match self {
             Group::Classic(_) => vec![GroupRecord::GroupMetadata { group: id.clone(), value: None }],
@@ -121,20 +120,20 @@ impl Group {
     }
 }
 
-/// Each member's share, as the leader serialized it.
+/// Each member's assignment, as the leader serialized it.
 pub(super) type Assignments = BTreeMap<StrBytes, Bytes>;
 
-/// What a step wants done. Its records make the state if it says `replay`; that of classic groups has changed already.
+/// The result of one step. With `replay` its records change the state. A classic group has already changed.
 pub(super) type Outcome = runtime::Outcome<Shard>;
 
-/// A consumer group that is a classic one from now on.
-pub(super) struct Becomes {
+/// The classic group that replaces a consumer group.
+pub(super) struct Downgrade {
     pub group: Box<ClassicGroup>,
-    /// A member has left: the others share out again.
+    /// A member has left, so the others must rebalance.
     pub rebalances: bool,
 }
 
-/// What follows when the records of an [`Outcome`] are committed, or cannot be.
+/// The action to take when the records of an [`Outcome`] are committed or have failed.
 #[derive(Default, Debug)]
 pub(super) enum Then {
     #[default]
@@ -152,7 +151,7 @@ pub(super) enum Then {
         group: StrBytes,
         member: StrBytes,
     },
-    /// What a deadline brought about; the deadline is set again if it cannot be.
+    /// A timer caused the records. It is set again if they fail.
     Expired(TimerKey),
 }
 
@@ -165,7 +164,7 @@ impl Outcome {
         Outcome { records, replay: true, then: Then::Response(ticket, response), ..Outcome::default() }
     }
 
-    /// Nothing to append and nothing to wait for.
+    /// Returns whether there is nothing to append and nothing to wait for.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty() && matches!(self.then, Then::Nothing)
     }
@@ -176,11 +175,11 @@ pub(super) struct Shard {
     pub groups: BTreeMap<StrBytes, Group>,
     pub offsets: Offsets,
     pub timers: Timers,
-    /// Responses that wait for nothing.
+    /// The responses that are ready to send.
     pub responses: Vec<(Ticket, Response)>,
     pub news: Vec<GroupNews>,
-    /// By group and member, when a session may end at the earliest. It decides nothing: it checks the timers.
-    pub heard_until: BTreeMap<(StrBytes, StrBytes), Time>,
+    /// The earliest time at which each session may end, by group and member. It only checks the timers.
+    pub alive_until: BTreeMap<(StrBytes, StrBytes), Time>,
 }
 
 impl Shard {
@@ -192,11 +191,11 @@ impl Shard {
             timers: Timers::default(),
             responses: Vec::new(),
             news: Vec::new(),
-            heard_until: BTreeMap::new(),
+            alive_until: BTreeMap::new(),
         }
     }
 
-    /// Takes a record at `offset` into the state. `producer_id`: of the transaction that it belongs to; -1: none.
+    /// Applies the record at `offset`. `producer_id` identifies its transaction, and is -1 if it has none.
     pub fn replay(&mut self, offset: Offset, producer_id: i64, record: GroupRecord, wall_clock_ms: i64) {
         match record {
             GroupRecord::OffsetCommit { group, topic, partition, value } => {
@@ -242,9 +241,9 @@ impl Shard {
         group.replay(record);
     }
 
-    /// A consumer group has become a classic one, and that is written up to `end`.
-    pub fn replace_group(&mut self, moment: Moment<'_>, becomes: Becomes, end: Offset) {
-        let Becomes { mut group, rebalances } = becomes;
+    /// Replaces a consumer group with a classic one, whose records end at `end`.
+    pub fn replace_group(&mut self, moment: Moment<'_>, state_change: Downgrade, end: Offset) {
+        let Downgrade { mut group, rebalances } = state_change;
         group.visible_from = end;
         let id = group.id.clone();
         self.groups.insert(id.clone(), Group::Classic(*group));
@@ -252,15 +251,15 @@ impl Shard {
         assert!(follows.is_empty(), "nobody has rejoined yet");
     }
 
-    /// What its members are to have in a group that becomes this one, and others of them still have.
-    pub fn promised_by(&self, becomes: &ClassicGroup) -> Vec<GroupNews> {
-        let Some(Group::Consumer(group)) = self.groups.get(&becomes.id) else { return Vec::new() };
-        let promised = group.promised(|member| becomes.members.contains_key(member)).into_iter();
-        let unclaimed = |(topic, partition)| GroupNews::Unclaimed { group: becomes.id.clone(), topic, partition };
-        promised.map(unclaimed).collect()
+    /// Returns the partitions that `classic` assigns to one member while another member still has them.
+    pub fn unreleased_in(&self, classic: &ClassicGroup) -> Vec<GroupNews> {
+        let Some(Group::Consumer(group)) = self.groups.get(&classic.id) else { return Vec::new() };
+        let unreleased = group.unreleased(|member| classic.members.contains_key(member)).into_iter();
+        let unclaimed = |(topic, partition)| GroupNews::Unclaimed { group: classic.id.clone(), topic, partition };
+        unreleased.map(unclaimed).collect()
     }
 
-    /// Topics were made, changed or deleted: groups that subscribe to them look at them with the next heartbeat
+    /// Makes the groups that subscribe to these changed topics refresh them on the next heartbeat
     /// (`onNewMetadataImage`).
     pub fn on_topics_changed(&mut self, topics: &[StrBytes]) {
         for group in self.groups.values_mut().filter_map(Group::consumer_mut) {
@@ -279,7 +278,7 @@ impl Shard {
         }
     }
 
-    /// What needs no log: timers of loaded groups (`onLoaded`).
+    /// Starts the timers of the loaded groups (`onLoaded`).
     pub fn start_timers(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
         self.schedule_expiration(moment);
         let groups: Vec<StrBytes> = self.groups.keys().cloned().collect();
@@ -292,13 +291,13 @@ impl Shard {
     }
 
     /// A heartbeat of this member was accepted.
-    pub fn note_heard(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
+    pub fn note_heartbeat(&mut self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) {
         if let Some(session) = self.session_timeout(moment, group, member) {
-            self.heard_until.insert((group.clone(), member.clone()), moment.now + session);
+            self.alive_until.insert((group.clone(), member.clone()), moment.now + session);
         }
     }
 
-    /// `None` if it is no member.
+    /// Returns `None` for an unknown member.
     fn session_timeout(&self, moment: Moment<'_>, group: &StrBytes, member: &StrBytes) -> Option<Duration> {
         match self.groups.get(group)? {
             Group::Classic(of) => Some(duration_of(of.members.get(member)?.session_timeout_ms)),
@@ -309,9 +308,9 @@ impl Shard {
         }
     }
 
-    /// The member's earlier heartbeats promise nothing any more. Returns until when they did.
-    pub fn forget_heard(&mut self, group: &StrBytes, member: &StrBytes) -> Option<Time> {
-        self.heard_until.remove(&(group.clone(), member.clone()))
+    /// Forgets the member's earlier heartbeats, and returns the time until which they kept its session alive.
+    pub fn forget_heartbeats(&mut self, group: &StrBytes, member: &StrBytes) -> Option<Time> {
+        self.alive_until.remove(&(group.clone(), member.clone()))
     }
 
     pub fn on_deadline(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
@@ -319,7 +318,7 @@ impl Shard {
             // A group that has changed its protocol ignores the timers of the other one.
             && matches!(self.groups.get(group), Some(Group::Classic(_))) == matches!(key, TimerKey::Heartbeat { .. })
             && self.session_timeout(moment, group, member).is_some()
-            && self.forget_heard(group, member).is_some_and(|until| moment.now < until)
+            && self.forget_heartbeats(group, member).is_some_and(|until| moment.now < until)
         {
             self.news.push(GroupNews::ExpiredEarly(group.clone()));
         }
@@ -327,9 +326,9 @@ impl Shard {
             TimerKey::Expiration => {
                 self.schedule_expiration(moment);
                 self.offsets.prune();
-                self.heard_until.retain(|_, until| moment.now < *until);
+                self.alive_until.retain(|_, until| moment.now < *until);
                 let records = self.expired_records(moment.wall_ms);
-                self.tell_expired(&records);
+                self.observe_expired(&records);
                 Outcome { records, replay: true, ..Outcome::default() }
             }
             TimerKey::Session { .. }
@@ -363,7 +362,7 @@ impl Shard {
         records
     }
 
-    fn tell_expired(&mut self, tombstones: &[GroupRecord]) {
+    fn observe_expired(&mut self, tombstones: &[GroupRecord]) {
         for record in tombstones {
             let GroupRecord::OffsetCommit { group, topic, partition, value: None } = record else { continue };
             let mut of_group = self.offsets.latest_of(group);
@@ -380,7 +379,7 @@ impl Shard {
         }
     }
 
-    /// True if the group has no offsets, or all expire now.
+    /// Returns true if the group has no offsets, or all of them expire now.
     fn expire_offsets(
         &self,
         id: &StrBytes,
@@ -396,7 +395,7 @@ impl Shard {
         }
         let mut is_settled = true;
         let whatever_the_group_does = self.config.defects.has(Defect::OffsetExpiryByCommit);
-        // From when on the retention counts.
+        // The retention counts from this time.
         let by_state = match group {
             _ if whatever_the_group_does => None,
             Group::Consumer(_) => None,
@@ -416,7 +415,7 @@ impl Shard {
         for (topic, partition, committed) in of_group {
             let since = by_state.unwrap_or(committed.commit_timestamp_ms);
             let is_over = match committed.expire_timestamp_ms {
-                // A commit of an old client said when.
+                // An old client set the expiry in its commit.
                 Some(expire_timestamp_ms) => now_ms >= expire_timestamp_ms,
                 None => now_ms.saturating_sub(since) >= retention_ms,
             };
@@ -427,7 +426,7 @@ impl Shard {
                 is_all = false;
             }
         }
-        // While members come, what they will subscribe to is not known (KAFKA-13636).
+        // While members join, their subscriptions are unknown (KAFKA-13636).
         if records.len() > before && !is_settled && !self.config.defects.has(Defect::ExpireDuringRebalance) {
             records.truncate(before);
             return false;
@@ -435,7 +434,7 @@ impl Shard {
         is_all && !has_pending
     }
 
-    /// `describeGroups`, of the committed state.
+    /// Describes the committed state of a group (`describeGroups`).
     pub fn describe_group(&self, id: &StrBytes, committed: Offset) -> DescribedGroup {
         let described = DescribedGroup::default().with_group_id(GroupId(id.clone()));
         let Some(Group::Classic(group)) = self.groups.get(id).filter(|group| group.visible_from() <= committed) else {
@@ -449,7 +448,7 @@ impl Shard {
             .with_members(group.members.values().map(|member: &Member| member.describe(protocol)).collect())
     }
 
-    /// `consumerGroupDescribe`, of a group whose first record is committed.
+    /// Describes a group whose first record is committed (`consumerGroupDescribe`).
     pub fn describe_consumer_group(
         &self,
         moment: Moment<'_>,
@@ -473,7 +472,7 @@ impl Shard {
         }
     }
 
-    /// `listGroups`, of the committed state. Filters are empty or name what is wanted, in any case of letters.
+    /// Lists the committed groups (`listGroups`). An empty filter matches all groups, and filters ignore case.
     pub fn list_groups(&self, states: &[StrBytes], types: &[StrBytes], committed: Offset) -> Vec<ListedGroup> {
         let is_wanted = |filter: &[StrBytes], value: &str| {
             filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(value))
@@ -495,7 +494,7 @@ impl Shard {
         wanted.map(listed).collect()
     }
 
-    /// `deleteGroups`: only groups without members.
+    /// Deletes those of the groups that have no members (`deleteGroups`).
     pub fn delete_groups(&mut self, ids: &[StrBytes], ticket: Ticket) -> Outcome {
         let mut records = Vec::new();
         let mut results = Vec::new();

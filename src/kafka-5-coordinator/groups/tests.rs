@@ -188,7 +188,7 @@ impl Bench {
             "sync" => self.sync(name, args),
             "heartbeat" => self.heartbeat(name, args),
             "beat" => self.beat(name, args),
-            "follow" => self.follow(name),
+            "follow" => self.apply_unstored(name),
             "settle" => self.reconcile(&args.words[1..]),
             "leave" => self.leave(name, args),
             "commit" => self.commit(name, args),
@@ -235,7 +235,8 @@ impl Bench {
         self.coordinator.on_topics(known(&self.topics));
     }
 
-    /// `fail-over [disk-ms=0]`: another broker takes over, which has nothing but the log; its disk takes that long to read it.
+    /// `fail-over [disk-ms=0]`: another broker takes over, which has nothing but the log; its disk takes that long to
+    /// read it.
     fn fail_over(&mut self, args: &Args<'_>) {
         let disk = args.get("disk-ms").map(Duration::from_millis);
         self.log.wait = disk.map(|time| IoWait { until: self.now + time, is_stalled: false });
@@ -362,7 +363,8 @@ impl Bench {
                 let member = self.member(who);
                 assert!(!member.id.is_empty() || member.instance.is_some(), "it is told its id first (KIP-394)");
                 (member.id, member.epoch) = (joined.member_id.to_string(), joined.generation_id);
-                // A member that has come back with another id, which we have not heard of yet, is known by its instance.
+                // A member that has come back with another id, which we have not heard of yet, is known by its
+                // instance.
                 let name = |m: &JoinGroupResponseMember| match self.name_of(&m.member_id) {
                     Some(name) => name.to_owned(),
                     None => m.group_instance_id.as_deref().unwrap_or("?").to_owned(),
@@ -505,8 +507,8 @@ impl Bench {
         self.ask(name, 9, &GroupRequest::Heartbeat(request));
     }
 
-    /// `beat NAME [epoch=N] [instance=ID] [topics=a,b] [regex=R] [assignor=A] [owns=0,1] [silent|again]`. Who is `silent`
-    /// does not say what it consumes. `again`: the response is lost.
+    /// `beat NAME [epoch=N] [instance=ID] [topics=a,b] [regex=R] [assignor=A] [owns=0,1] [silent|again]`. Who is
+    /// `silent` does not say what it consumes. `again`: the response is lost.
     fn beat(&mut self, name: &str, args: &Args<'_>) {
         let id = args.named.get("id").map_or_else(|| self.id_of(name).to_string(), |id| (*id).to_owned());
         let member = self.member(name);
@@ -541,7 +543,7 @@ impl Bench {
     }
 
     /// The member releases what it is not assigned, and takes up what it is.
-    fn follow(&mut self, name: &str) {
+    fn apply_unstored(&mut self, name: &str) {
         let member = self.member(name);
         member.has_news |= member.owned != member.assigned;
         member.owned.clone_from(&member.assigned);
@@ -553,7 +555,7 @@ impl Bench {
         for _ in 0..6 {
             for name in names {
                 self.beat(name, &Args::default());
-                self.follow(name);
+                self.apply_unstored(name);
                 self.advance_to(self.now + Duration::from_millis(10));
             }
         }

@@ -1,14 +1,14 @@
-//! What the deadlines of groups are for.
+//! The timers of groups.
 
 use faultline_protocol::Offset;
 use kafka_protocol::protocol::StrBytes;
 
 pub(super) type Timers = crate::timers::Timers<TimerKey>;
 
-/// What a deadline of a shard is for.
+/// The purpose of one of a shard's timers.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum TimerKey {
-    /// A member of a classic group, or one that has yet to join with its new id, must be heard of.
+    /// The session of a classic member ends, or of one that has yet to join with its new id.
     Heartbeat {
         group: StrBytes,
         member: StrBytes,
@@ -21,12 +21,12 @@ pub(super) enum TimerKey {
     Sync {
         group: StrBytes,
     },
-    /// A member of a consumer group must be heard of.
+    /// The session of a member of a consumer group ends.
     Session {
         group: StrBytes,
         member: StrBytes,
     },
-    /// A member of a consumer group must have given up what was taken from it.
+    /// A member of a consumer group must have released its revoked partitions.
     Rebalance {
         group: StrBytes,
         member: StrBytes,
@@ -40,16 +40,17 @@ pub(super) enum TimerKey {
         group: StrBytes,
         member: StrBytes,
     },
-    /// The regular expressions of a consumer group are to be resolved.
+    /// Resolves the regular expressions of a consumer group.
     Regexes {
         group: StrBytes,
     },
-    /// The offsets of a transaction count from now on, or never ([`Defect::MarkersAckBeforeApply`](faultline_protocol::defect::Defect)).
+    /// Applies or drops the offsets of a transaction late
+    /// ([`Defect::MarkersAckBeforeApply`](faultline_protocol::defect::Defect)).
     TransactionEnded {
         offset: Offset,
         producer_id: i64,
         is_commit: bool,
     },
-    /// Offsets and groups are looked at for expiry (KIP-211).
+    /// Checks offsets and groups for expiry (KIP-211).
     Expiration,
 }

@@ -1,4 +1,4 @@
-//! The cluster's topics, as far as groups need to know them (what the group coordinator keeps of Kafka's `TopicsImage`).
+//! The part of Kafka's `TopicsImage` that the group coordinator keeps.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::record::TopicMetadata;
 pub(super) struct Topics {
     by_name: BTreeMap<StrBytes, TopicMetadata>,
     names: BTreeMap<Uuid, StrBytes>,
-    /// Goes up with every topic that is new.
+    /// Increases with every new topic.
     version: i64,
 }
 
@@ -24,7 +24,7 @@ impl Topics {
         self.by_name.keys()
     }
 
-    /// What was found by a lower one may lack topics (`lastMetadataImageWithNewTopics`).
+    /// A regular expression that was resolved at a lower version may lack topics (`lastMetadataImageWithNewTopics`).
     pub fn version(&self) -> i64 {
         self.version
     }
@@ -33,7 +33,7 @@ impl Topics {
         self.names.get(id)
     }
 
-    /// A topic is there with so many partitions. True if that is news.
+    /// Adds or updates a topic. Returns true if that changed anything.
     pub fn put(&mut self, name: &StrBytes, topic: TopicMetadata) -> bool {
         let former = self.by_name.insert(name.clone(), topic);
         if former == Some(topic) {
@@ -47,7 +47,7 @@ impl Topics {
         true
     }
 
-    /// A topic is gone. Its name may be that of another one already.
+    /// Removes a topic. Another topic may already have its name.
     pub fn remove(&mut self, id: &Uuid) {
         if let Some(name) = self.names.remove(id)
             && self.by_name.get(&name).is_some_and(|topic| topic.id == *id)

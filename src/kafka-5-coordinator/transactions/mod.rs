@@ -1,8 +1,9 @@
-//! Transaction coordination (`TransactionCoordinator`, `TransactionStateManager`): which producer has a transactional id, what
-//! its transaction has written to, and how it ends. Every transactional id belongs to one partition of `__transaction_state`.
+//! The transaction coordinator (`TransactionCoordinator`, `TransactionStateManager`). It tracks the producer of each
+//! transactional id, the partitions of its transaction, and the outcome. Every transactional id belongs to one
+//! partition of `__transaction_state`.
 //!
-//! `state` (one transactional id), `shard` (what requests and timeouts make of it), `record` (what is written). The broker
-//! writes the markers, and says which are written.
+//! `state` has one transactional id, `shard` handles requests and timeouts, and `record` has the stored format. The
+//! broker writes the markers and reports which are written.
 
 mod record;
 mod shard;
@@ -29,10 +30,10 @@ use self::state::TxnLogState;
 use super::runtime::Runtime;
 use super::{CoordinatorLog, Ticket};
 
-/// What a producer asks about its transactional id. A producer is its id and epoch.
+/// A producer's request about its transactional id. A producer is identified by its id and epoch.
 #[derive(Clone, Debug)]
 pub enum TransactionRequest {
-    /// InitProducerId. `expected`: what the producer has, if it only wants a new epoch (KIP-360).
+    /// InitProducerId. `expected` is the producer's id and epoch, if it only wants a new epoch (KIP-360).
     Begin { transactional_id: StrBytes, timeout_ms: i32, expected: Option<(i64, i16)> },
     /// AddPartitionsToTxn and AddOffsetsToTxn.
     Add {
@@ -55,7 +56,7 @@ impl TransactionRequest {
     }
 }
 
-/// The producer's id and epoch from now on; -1 each where the request's version does not say them.
+/// The producer's new id and epoch. Both are -1 if the response of this version does not have them.
 pub type TransactionResponse = Result<(i64, i16), ErrorCode>;
 
 /// Markers that end one transaction.
@@ -70,7 +71,7 @@ pub struct Markers {
     pub partitions: Vec<TopicAndPartition>,
 }
 
-/// What became of a transactional id, for observers: nobody else needs it.
+/// A change to a transactional id. Only observers need it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TransactionNews {
     pub transactional_id: StrBytes,
@@ -83,13 +84,13 @@ pub enum TransactionStep {
     Initialized {
         producer: (i64, i16),
     },
-    /// The transaction has these partitions too. `begins`: they are its first.
+    /// The transaction added these partitions. `begins` is true if they are its first.
     Added {
         producer: (i64, i16),
         partitions: Vec<TopicAndPartition>,
         begins: bool,
     },
-    /// It began later than it is now: the wall clock was set back. Its timeout counts from there all the same.
+    /// The wall clock was set back to before the transaction began. The timeout still counts from that start.
     AwaitsClock {
         partitions: Vec<TopicAndPartition>,
     },
@@ -105,16 +106,16 @@ pub enum TransactionStep {
     Completed,
 }
 
-/// Who ends a transaction.
+/// The party that ends a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EndedBy {
     Producer,
-    /// Another producer, which begins with the same transactional id.
+    /// Another producer, which starts with the same transactional id.
     Successor,
     Timeout,
 }
 
-/// The transaction coordinator of one broker. Every call may yield responses, markers and news.
+/// The transaction coordinator of one broker. Every call may yield responses, markers and observations.
 pub struct TransactionCoordinator {
     config: TransactionCoordinatorConfig,
     runtime: Runtime<Shard>,
@@ -129,7 +130,8 @@ impl TransactionCoordinator {
         &self.config
     }
 
-    /// The feature `transaction.version` has this level from now on. It decides the format of records, and how a producer is fenced.
+    /// The feature `transaction.version` has this level from now on. It decides the format of records, and how a
+    /// producer is fenced.
     pub fn set_transaction_version(&mut self, level: i16) {
         self.config.transaction_version = level;
         self.runtime.all_mut().for_each(|context| context.shard.config.transaction_version = level);
@@ -144,7 +146,7 @@ impl TransactionCoordinator {
         log: &mut dyn CoordinatorLog,
     ) {
         let shard = Shard::new(self.config.clone(), partition, leader_epoch);
-        self.runtime.on_election(moment, (partition, leader_epoch), shard, self.config.load_buffer_size, log);
+        self.runtime.on_election(moment, partition, leader_epoch, shard, self.config.load_buffer_size, log);
     }
 
     pub fn on_resignation(&mut self, moment: Moment<'_>, partition: i32) {
@@ -173,7 +175,7 @@ impl TransactionCoordinator {
         self.runtime.finish_loading(moment, log, is_over);
     }
 
-    /// Asks the coordinator of `partition`, which the transactional id belongs to.
+    /// Handles a request whose transactional id belongs to `partition`.
     pub fn handle(
         &mut self,
         moment: Moment<'_>,
@@ -194,7 +196,7 @@ impl TransactionCoordinator {
     }
 
     fn validate(&self, request: &TransactionRequest) -> Result<(), ErrorCode> {
-        // A name that does not fit a record cannot be remembered (Kafka: UNKNOWN_SERVER_ERROR).
+        // An id that does not fit a record cannot be stored. Kafka returns UNKNOWN_SERVER_ERROR.
         if request.transactional_id().is_empty() || request.transactional_id().len() > i16::MAX as usize {
             return Err(ErrorCode::InvalidRequest);
         }
@@ -224,7 +226,8 @@ impl TransactionCoordinator {
         Ok(partitions.iter().map(response).collect())
     }
 
-    /// The leaders of `marked` have written the marker, or the partitions are gone. True if this coordinator is over.
+    /// The leaders of `marked` have written the marker, or the partitions are gone. Returns true if the markers'
+    /// coordinator is no longer current.
     pub fn on_marked(
         &mut self,
         moment: Moment<'_>,
@@ -262,17 +265,17 @@ impl TransactionCoordinator {
         self.runtime.on_timer(moment, log);
     }
 
-    /// Every response since the last call; called after all others.
+    /// Returns the responses since the last call. Call it after the other methods.
     pub fn take_responses(&mut self) -> Vec<(Ticket, TransactionResponse)> {
         self.runtime.take_responses()
     }
 
-    /// Markers to be written since the last call.
+    /// Returns the markers to write since the last call.
     pub fn take_markers(&mut self) -> Vec<Markers> {
         self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.markers)).collect()
     }
 
-    /// What has happened since the last call.
+    /// Returns the observations since the last call.
     pub fn take_news(&mut self) -> Vec<TransactionNews> {
         self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.news)).collect()
     }

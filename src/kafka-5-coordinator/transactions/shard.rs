@@ -1,5 +1,5 @@
-//! The transactional ids of one partition of `__transaction_state`, and what requests make of them
-//! (`TransactionCoordinator`). The state changes when its record is committed; until then the id is busy.
+//! The transactional ids of one partition of `__transaction_state`, and the requests that change them
+//! (`TransactionCoordinator`). The state changes when its record is committed. Until then the id is busy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,17 +19,17 @@ use crate::runtime::{self, CoordinatorShard};
 use crate::timers::Timers;
 use crate::{Stored, Ticket, decode_records, encode_records, response_error};
 
-/// Until the end of a transaction that could not be stored is written again.
+/// The delay before the end of a transaction is written again, if it could not be stored.
 const COMPLETION_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(super) type Outcome = runtime::Outcome<Shard>;
 
-/// What one step goes by.
+/// The inputs of one step besides its request.
 #[derive(Clone, Copy)]
 pub struct Moment<'a> {
     pub now: Time,
     pub wall_ms: i64,
-    /// Gives out a producer id, or COORDINATOR_LOAD_IN_PROGRESS while the broker waits for some.
+    /// Allocates a producer id. Fails with COORDINATOR_LOAD_IN_PROGRESS while the broker waits for a block of ids.
     pub new_producer_id: &'a dyn Fn() -> Result<i64, ErrorCode>,
 }
 
@@ -45,29 +45,29 @@ impl runtime::Moment for Moment<'_> {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum TimerKey {
-    /// Open transactions are looked at for their timeout.
+    /// Checks open transactions for their timeout.
     Timeouts,
-    /// Transactional ids are looked at for their expiry.
+    /// Checks transactional ids for their expiry.
     Expiration,
-    /// The end of a transaction whose markers are written is to be stored.
+    /// Stores the end of a transaction whose markers are written.
     Completion(StrBytes),
 }
 
 struct Entry {
     transaction: Transaction,
-    /// A record about it is on its way.
+    /// A record about this id is not committed yet.
     is_busy: bool,
-    /// An epoch was given up to fence a producer, and that could not be stored (`hasFailedEpochFence`).
+    /// The epoch was bumped to fence a producer, but the record could not be stored (`hasFailedEpochFence`).
     has_failed_fence: bool,
     /// Partitions that have yet to get the marker.
     unmarked: BTreeSet<TopicAndPartition>,
 }
 
-/// Who ends a transaction, and waits for it.
+/// The party that ends a transaction, with its waiting request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Ending {
     Client(Ticket),
-    /// Another producer begins with the same transactional id, and shall ask again.
+    /// Another producer starts with the same transactional id. It must retry afterwards.
     Successor(Ticket),
     Timeout,
 }
@@ -82,7 +82,7 @@ impl Ending {
     }
 }
 
-/// What follows once the record of a transition is committed.
+/// The action to take once the record of a transition is committed.
 #[derive(Default)]
 pub(super) enum Then {
     #[default]
@@ -117,10 +117,10 @@ pub(super) struct Shard {
     coordinator_epoch: LeaderEpoch,
     entries: BTreeMap<StrBytes, Entry>,
     timers: Timers<TimerKey>,
-    /// The last one that was aborted in this round of looking for transactions that are open for too long.
+    /// The last transaction that the current timeout check has aborted.
     last_timed_out: Option<StrBytes>,
     pub responses: Vec<(Ticket, TransactionResponse)>,
-    /// To be written by the leaders of the partitions.
+    /// The markers that the partition leaders must write.
     pub markers: Vec<Markers>,
     pub news: Vec<TransactionNews>,
 }
@@ -159,14 +159,14 @@ impl Shard {
         self.entries.get(id).map(|entry| &entry.transaction)
     }
 
-    /// A transaction, and the partitions that are still to get its marker: all of them before it ends.
+    /// Returns a transaction and the partitions that still need its marker. Before it ends, all of them do.
     pub fn get_with_unmarked(&self, id: &StrBytes) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
         let Entry { transaction, unmarked, .. } = self.entries.get(id)?;
         let is_ending = matches!(transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
         Some((transaction, if is_ending { unmarked } else { &transaction.partitions }))
     }
 
-    fn tell(&mut self, id: &StrBytes, step: TransactionStep) {
+    fn observe(&mut self, id: &StrBytes, step: TransactionStep) {
         self.news.push(TransactionNews { transactional_id: id.clone(), step });
     }
 
@@ -210,12 +210,13 @@ impl Shard {
             }
             TransactionRequest::End { transactional_id, producer, is_commit, client_version } => {
                 let ending = Ending::Client(ticket);
-                self.end(moment, transactional_id, *producer, (*is_commit, *client_version), ending)
+                self.end(moment, transactional_id, *producer, *is_commit, *client_version, ending)
             }
         }
     }
 
-    /// `prepareInitProducerIdTransit`. `expected`: id and epoch that the producer has and wants to continue from (KIP-360).
+    /// Handles InitProducerId (`prepareInitProducerIdTransit`). `expected` is the id and epoch that the producer wants
+    /// to continue from (KIP-360).
     fn begin(
         &mut self,
         moment: Moment<'_>,
@@ -271,17 +272,18 @@ impl Shard {
             entry.transaction.last_epoch = NO_PRODUCER_EPOCH;
         }
         let producer = (entry.transaction.producer_id, entry.transaction.epoch);
-        self.end(moment, id, producer, (false, version), ending)
+        self.end(moment, id, producer, false, version, ending)
     }
 
-    /// `endTransaction` and `endTransactionWithTV1`. A producer of `transaction.version` 2 gets a new epoch with the response, so
-    /// one that did not hear it may ask again with the old one.
+    /// Ends a transaction (`endTransaction`, `endTransactionWithTV1`). Under `transaction.version` 2 the response has a
+    /// new epoch, so a producer that missed the response may retry with the old epoch.
     fn end(
         &mut self,
         moment: Moment<'_>,
         id: &StrBytes,
         (producer_id, epoch): (i64, i16),
-        (is_commit, client_version): (bool, i16),
+        is_commit: bool,
+        client_version: i16,
         ending: Ending,
     ) -> Result<Outcome, ErrorCode> {
         let Entry { transaction, is_busy, .. } = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
@@ -348,7 +350,7 @@ impl Shard {
         }
     }
 
-    /// The transaction is in a state whose markers are to be written; the end of it is already known.
+    /// Starts writing the markers of a transaction whose outcome is decided.
     fn write_markers(&mut self, moment: Moment<'_>, id: &StrBytes) -> Outcome {
         let entry = self.entries.get_mut(id).expect("it has just changed");
         let transaction = &entry.transaction;
@@ -375,7 +377,7 @@ impl Shard {
         let partitions = entry.unmarked.iter().filter(|partition| marked.contains(partition)).cloned().collect();
         entry.unmarked.retain(|partition| !marked.contains(partition));
         let is_over = entry.unmarked.is_empty();
-        self.tell(id, TransactionStep::Marked { partitions });
+        self.observe(id, TransactionStep::Marked { partitions });
         if is_over { self.complete_transaction(moment, id) } else { Outcome::default() }
     }
 
@@ -385,7 +387,7 @@ impl Shard {
         self.transition(id, next, |next| Then::Completed { id: of, next })
     }
 
-    /// Aborts what has been open for longer than its producer wanted (`abortTimedOutTransactions`).
+    /// Aborts the transactions that are open for longer than their timeout (`abortTimedOutTransactions`).
     fn abort_timed_out(&mut self, moment: Moment<'_>) -> Outcome {
         let is_over = |entry: &Entry| {
             let Transaction { state, start_ms, timeout_ms, .. } = entry.transaction;
@@ -401,7 +403,7 @@ impl Shard {
             let step = TransactionStep::AwaitsClock { partitions: transaction.partitions.iter().cloned().collect() };
             self.news.push(TransactionNews { transactional_id: id.clone(), step });
         }
-        // One after another: each is a record of its own. One whose record is refused waits for the next round.
+        // Each abort is a separate record, so they run one by one. A rejected one waits for the next check.
         let wait = if self.last_timed_out.is_some() { Duration::ZERO } else { self.config.timeout_interval };
         if is_any_open {
             self.timers.set(TimerKey::Timeouts, moment.now + wait);
@@ -450,7 +452,7 @@ impl Shard {
             Then::Begun { id, next, ticket } => {
                 let producer = (next.producer_id, next.epoch);
                 self.responses.push((ticket, Ok(producer)));
-                self.tell(&id, TransactionStep::Initialized { producer });
+                self.observe(&id, TransactionStep::Initialized { producer });
                 self.change(&id, *next);
             }
             Then::Added { id, next, ticket } => {
@@ -460,7 +462,7 @@ impl Shard {
                 let before = &self.entries[&id].transaction;
                 let partitions = next.partitions.difference(&before.partitions).cloned().collect();
                 let begins = before.state.is_idle();
-                self.tell(&id, TransactionStep::Added { producer, partitions, begins });
+                self.observe(&id, TransactionStep::Added { producer, partitions, begins });
                 self.change(&id, *next);
             }
             Then::Prepared { id, next, ending } => {
@@ -475,11 +477,11 @@ impl Shard {
                 };
                 self.respond(ending, Ok(response));
                 let is_commit = self.entries[&id].transaction.state == TxnLogState::PrepareCommit;
-                self.tell(&id, TransactionStep::Decided { is_commit, by: ending.by() });
+                self.observe(&id, TransactionStep::Decided { is_commit, by: ending.by() });
                 return self.write_markers(moment, &id);
             }
             Then::Completed { id, next } => {
-                self.tell(&id, TransactionStep::Completed);
+                self.observe(&id, TransactionStep::Completed);
                 self.change(&id, *next);
             }
             Then::Expired(ids) => ids.iter().for_each(|id| drop(self.entries.remove(id))),
@@ -515,7 +517,7 @@ impl CoordinatorShard for Shard {
     type Response = TransactionResponse;
     type Timer = TimerKey;
     type Then = Then;
-    type Becomes = ();
+    type StateChange = ();
 
     fn encode(records: &[TransactionRecord], producer: Option<runtime::Producer>, wall_ms: i64) -> Bytes {
         encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
@@ -540,8 +542,7 @@ impl CoordinatorShard for Shard {
         Ok(())
     }
 
-    /// The markers of transactions whose outcome is decided are written once more: nobody knows how far the last coordinator
-    /// came.
+    /// Writes the markers of decided transactions again, because the last coordinator may not have finished.
     fn on_loaded(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
         if !self.entries.is_empty() {
             self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
@@ -595,8 +596,8 @@ impl CoordinatorShard for Shard {
         let _ = self.complete(moment, then, Err(ErrorCode::NotCoordinator));
     }
 
-    /// Kafka gives an append as long as the transaction has.
-    fn patience(&self, then: &Then) -> Option<Duration> {
+    /// Kafka uses the transaction's timeout for the append.
+    fn commit_timeout(&self, then: &Then) -> Option<Duration> {
         match then {
             Then::Nothing => None,
             Then::Begun { next, .. }

@@ -1,4 +1,4 @@
-//! What a coordinator knows of one transactional id, and how it goes from one state to the next (`TransactionMetadata`).
+//! The state of one transactional id, and its transitions (`TransactionMetadata`).
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::BUMPS_EPOCH;
 use kafka_protocol::protocol::StrBytes;
 
-/// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a transaction is in them only while
-/// Kafka has released its lock.
+/// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a transaction is in them only
+/// while Kafka has released its lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TxnLogState {
     Empty,
@@ -63,17 +63,17 @@ pub type TopicAndPartition = (StrBytes, i32);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transaction {
     pub producer_id: i64,
-    /// That before the last change.
+    /// The producer id before the last change.
     pub previous_producer_id: i64,
-    /// That of the next transaction, if the epochs of this one are used up.
+    /// The producer id of the next transaction, if the epochs of this one are exhausted.
     pub next_producer_id: i64,
     pub epoch: i16,
-    /// That before the last bump, so that a repeated request finds its response (KIP-360); not written.
+    /// The epoch before the last bump, which identifies a retried request (KIP-360). It is not stored.
     pub last_epoch: i16,
     pub timeout_ms: i32,
     pub state: TxnLogState,
     pub partitions: BTreeSet<TopicAndPartition>,
-    /// -1: there was none yet.
+    /// -1 if no transaction has begun yet.
     pub start_ms: i64,
     pub last_update_ms: i64,
     /// `transaction.version` of the producer.
@@ -102,13 +102,13 @@ impl Transaction {
         }
     }
 
-    /// The same in another state (`prepareTransitionTo`).
+    /// Returns a copy in another state (`prepareTransitionTo`).
     fn next(&self, state: TxnLogState, now_ms: i64) -> Transaction {
         Transaction { state, previous_producer_id: self.producer_id, last_update_ms: now_ms, ..self.clone() }
     }
 
-    /// For a producer that begins: with a higher epoch, or the same one if it asks again (`prepareIncrementProducerEpoch`).
-    /// `expected`: the epoch that it had.
+    /// Gives a starting producer a higher epoch, or the same one on a retry (`prepareIncrementProducerEpoch`).
+    /// `expected` is the epoch that the producer had.
     pub fn increment_epoch(
         &self,
         timeout_ms: i32,
@@ -128,7 +128,7 @@ impl Transaction {
         Ok(Transaction { epoch, last_epoch, timeout_ms, partitions: BTreeSet::new(), start_ms: -1, ..next })
     }
 
-    /// For a producer that begins when the epochs are used up (`prepareProducerIdRotation`).
+    /// Gives a starting producer a new id, because the epochs are exhausted (`prepareProducerIdRotation`).
     pub fn rotate(&self, producer_id: i64, timeout_ms: i32, keeps_last_epoch: bool, now_ms: i64) -> Transaction {
         let last_epoch = if keeps_last_epoch { self.epoch } else { NO_PRODUCER_EPOCH };
         let next = self.next(TxnLogState::Empty, now_ms);
@@ -143,7 +143,7 @@ impl Transaction {
         Transaction { partitions, start_ms, client_version, ..self.next(TxnLogState::Ongoing, now_ms) }
     }
 
-    /// The outcome is decided (`prepareAbortOrCommit`). `next_producer_id`: in case the epochs are used up.
+    /// Decides the outcome (`prepareAbortOrCommit`). `next_producer_id` is used if the epochs are exhausted.
     pub fn prepare_end(
         &self,
         is_commit: bool,

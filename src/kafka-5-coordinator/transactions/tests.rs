@@ -1,7 +1,7 @@
 //! Golden scripts for the coordinator of transactions, over a log that commits at once but after `commits off`.
 //!
-//! Producers have names and remember their ids and epochs. Their transactional id is `t` unless `id=` says otherwise. The
-//! output shows every response, every marker and every change of `t`. Time stands still except for `advance`.
+//! Producers have names and remember their ids and epochs. Their transactional id is `t` unless `id=` says otherwise.
+//! The output shows every response, every marker and every change of `t`. Time stands still except for `advance`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! Records of KRaft itself (`ControlRecordType`), in batches of their own. They say nothing about the cluster's metadata.
+//! Records of KRaft itself (`ControlRecordType`), in batches of their own. They say nothing about the cluster's
+//! metadata.
 
 use bytes::Bytes;
 use faultline_protocol::codec::{Reader, Writer};
@@ -10,7 +11,7 @@ use super::records::MetadataRecord;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlRecord {
-    /// SnapshotHeaderRecord (3): a snapshot begins. `last_timestamp_ms`: of the last record that it stands for.
+    /// SnapshotHeaderRecord (3) begins a snapshot. The timestamp is that of the last record in the snapshot.
     SnapshotHeader { last_timestamp_ms: i64 },
     /// SnapshotFooterRecord (4): the snapshot is complete.
     SnapshotFooter,
@@ -20,7 +21,7 @@ pub enum ControlRecord {
     Voters(Vec<Voter>),
 }
 
-/// `ControlRecordType.LEADER_CHANGE`: the first record of an epoch, which we need not know.
+/// `ControlRecordType.LEADER_CHANGE` is the first record of an epoch. We ignore it.
 const LEADER_CHANGE: i16 = 2;
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;

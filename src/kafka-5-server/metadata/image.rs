@@ -58,13 +58,13 @@ message! {
 pub mod directory {
     use uuid::Uuid;
 
-    /// Chosen by the broker, which has not said so yet: from before directories were known.
+    /// The replica is older than directory ids, so its broker has not reported its directory yet.
     pub const MIGRATING: Uuid = Uuid::from_u128(0);
     /// The broker has yet to choose.
     pub const UNASSIGNED: Uuid = Uuid::from_u128(1);
-    /// One that is offline, the broker cannot say which.
+    /// The directory is offline, and the broker cannot say which one it is.
     pub const LOST: Uuid = Uuid::from_u128(2);
-    /// Ids below are reserved.
+    /// Ids below this one are reserved.
     pub const RESERVED_END: u128 = 100;
 
     /// Whether a replica in `directory` is available, given the broker's online directories (`DirectoryId.isOnline`).
@@ -122,7 +122,7 @@ impl PartitionState {
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
     }
 
-    /// The log directory of a replica; [`directory::MIGRATING`] if nobody has said.
+    /// Returns the log directory of a replica, or [`directory::MIGRATING`] if none was reported.
     pub fn directory_of(&self, broker: BrokerId) -> Uuid {
         let at = self.replicas.iter().position(|replica| *replica == broker);
         at.and_then(|at| self.directories.get(at)).copied().unwrap_or(directory::MIGRATING)
@@ -137,7 +137,7 @@ impl PartitionState {
         self.leader != BrokerId::NONE
     }
 
-    /// The first replica leads.
+    /// Returns whether the first replica leads.
     pub fn has_preferred_leader(&self) -> bool {
         self.replicas.first() == Some(&self.leader)
     }
@@ -164,10 +164,11 @@ pub const BROKER_RESOURCE: i8 = 4;
 /// The id of every cluster that we format.
 pub const CLUSTER_ID: &str = "ZmF1bHRsaW5lLXRlc3QtMQ";
 
-/// Whom a quota is for: by `user`, `client-id` or `ip` a name, or none for the default (`ClientQuotaEntity`).
+/// The subject of a quota (`ClientQuotaEntity`). It maps `user`, `client-id` or `ip` to a name, or to `None` for the
+/// default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
-/// What changed since the caller last looked.
+/// The changes since the caller last took them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ImageChanges {
     pub brokers: BTreeSet<BrokerId>,
@@ -175,7 +176,7 @@ pub struct ImageChanges {
     pub partitions: BTreeSet<(Uuid, i32)>,
     /// Topics removed, with their name.
     pub removed_topics: BTreeMap<Uuid, String>,
-    /// Topics whose configuration changed, or that of brokers, from which they inherit.
+    /// The topics whose configuration changed, directly or through the brokers' configuration.
     pub configs: BTreeSet<Uuid>,
     /// The configuration of brokers changed.
     pub broker_configs: bool,
@@ -183,7 +184,7 @@ pub struct ImageChanges {
 }
 
 impl ImageChanges {
-    /// What may differ after a snapshot has replaced `old` by `new`.
+    /// Returns everything that may differ after a snapshot has replaced `old` with `new`.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> ImageChanges {
         let partitions =
             new.topics.values().flat_map(|topic| topic.partitions.keys().map(move |index| (topic.id, *index)));
@@ -209,11 +210,11 @@ pub struct MetadataImage {
     pub features: BTreeMap<String, i16>,
     /// `None` with `kraft.version` 0, where the voters are configured.
     pub voters: Option<Vec<Voter>>,
-    /// What holds for brokers whatever their files say, by broker id; without a name for all of them.
+    /// The dynamic broker configs by broker id, which override the brokers' files. The empty name means all brokers.
     pub broker_configs: BTreeMap<String, BTreeMap<String, String>>,
-    /// By group, the keys that are set for it.
+    /// The configs that are set for each group.
     pub group_configs: BTreeMap<String, BTreeMap<String, String>>,
-    /// Configurations of resources that we do not model, by type and name: only kept.
+    /// The configs of resources that we do not model, by type and name. They are only stored.
     pub other_configs: BTreeMap<(i8, String), BTreeMap<String, String>>,
     /// Limits for clients, by key.
     pub client_quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
@@ -228,8 +229,8 @@ pub struct MetadataImage {
 impl MetadataImage {
     /// Applies one record and notes what it changed (`MetadataDelta.replay`).
     ///
-    /// Panics if the record speaks of a broker, topic or partition that does not exist: only a defect of the
-    /// controller could write such a record, or a gap in what the caller replays.
+    /// Panics if the record names a broker, topic or partition that does not exist. That takes a bug in the controller,
+    /// or a gap in the records that the caller replays.
     pub fn apply(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord, changes: &mut ImageChanges) {
         match record {
             MetadataRecord::RegisterBroker { .. } => self.register_broker(record, changes),
@@ -290,7 +291,7 @@ impl MetadataImage {
         self.last_epoch = epoch.0;
     }
 
-    /// The image that the records of a snapshot make, which stands for the log before `end`.
+    /// Builds the image from a snapshot of the log before `end`.
     pub fn of_snapshot(snapshot: &Snapshot, end: Offset, epoch: LeaderEpoch) -> MetadataImage {
         let (mut image, mut changes) = (MetadataImage::default(), ImageChanges::default());
         image.voters.clone_from(&snapshot.voters);
@@ -299,10 +300,10 @@ impl MetadataImage {
         image
     }
 
-    /// What makes this image out of nothing, in the order of `MetadataImage.write`.
+    /// Returns the records that rebuild this image, in the order of `MetadataImage.write`.
     pub fn records(&self) -> Vec<MetadataRecord> {
         let level = |name: &String, level: i16| MetadataRecord::FeatureLevel { name: name.clone(), level };
-        // It says how the records after it are to be read.
+        // `metadata.version` comes first, because it determines how the later records are read.
         let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
         let mut records: Vec<MetadataRecord> =
             first.into_iter().chain(others).map(|(name, of)| level(name, *of)).collect();
@@ -412,7 +413,7 @@ impl MetadataImage {
         }
     }
 
-    /// Of a topic, of one broker, or of all (`kafka-configs --entity-type brokers --entity-default`).
+    /// Sets a config of a topic, of one broker, or of all (`kafka-configs --entity-type brokers --entity-default`).
     fn set_config(&mut self, record: &MetadataRecord, changes: &mut ImageChanges) {
         let MetadataRecord::Config { resource_type, resource_name, name, value } = record else {
             unreachable!("called for Config")
@@ -447,7 +448,8 @@ impl MetadataImage {
         self.features.get(METADATA_VERSION).map_or(MetadataVersion::NEWEST, |level| MetadataVersion(*level))
     }
 
-    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with the configured levels.
+    /// The level of a feature. A simulated cluster is not formatted, so its coordinators start with the configured
+    /// levels.
     pub fn level_of(&self, feature: &str, config: &BrokerConfig) -> i16 {
         let finalized = self.features.get(feature).copied();
         match feature {
@@ -463,12 +465,12 @@ impl MetadataImage {
         self.features.get(ELR_VERSION).is_some_and(|level| *level >= 1)
     }
 
-    /// The value that the metadata have for all brokers, if they do.
+    /// Returns the value that the metadata sets for all brokers, if there is one.
     pub fn cluster_default(&self, key: &str) -> Option<&str> {
         self.broker_configs.get("")?.get(key).map(String::as_str)
     }
 
-    /// What the metadata set for a broker, whatever its file says: first what is set for all, then what is set for it alone.
+    /// Returns a broker's dynamic configs: first those for all brokers, then its own.
     pub fn configs_of(&self, broker: BrokerId) -> impl Iterator<Item = (&String, &String)> {
         let named = [String::new(), broker.to_string()];
         named.into_iter().flat_map(|name| self.broker_configs.get(&name).into_iter().flatten())

@@ -1,5 +1,5 @@
-//! The cluster's metadata: the records of `__cluster_metadata` in Kafka's layout, and the image that
-//! replaying them yields. The controller writes them; brokers fetch and replay them. Same code for both.
+//! The cluster's metadata: the records of `__cluster_metadata` in Kafka's layout, and the image that replaying them
+//! yields. The controller writes the records, and brokers fetch them. Both replay them with this code.
 
 mod control;
 mod image;

@@ -101,7 +101,7 @@ impl PartitionChange {
 /// Frame version of every metadata record (`AbstractApiMessageSerde`).
 const FRAME_VERSION: u32 = 1;
 
-/// One record batch v2 that holds `records` (at least one), leader epoch stamped, offsets from `base_offset`.
+/// Encodes `records` as one batch of format v2, with offsets from `base_offset`. There must be at least one record.
 pub fn encode_records(records: &[MetadataRecord], base_offset: Offset, epoch: LeaderEpoch, timestamp_ms: i64) -> Bytes {
     assert!(!records.is_empty(), "a batch holds at least one record");
     let records: Vec<Record> = (0..)
@@ -150,11 +150,11 @@ pub fn decode_records(bytes: &Bytes) -> Result<Vec<(Offset, LeaderEpoch, Metadat
     Ok(decoded)
 }
 
-/// A record of somebody else's metadata log.
+/// A record of another program's metadata log.
 pub type ForeignRecord = (Offset, LeaderEpoch, Option<MetadataRecord>);
 
-/// Decodes the log of another program, and says how many bytes of whole batches there are. A record that is not modelled is
-/// `None`, and so is a control record.
+/// Decodes the log of another program, and says how many bytes of whole batches there are. A record that is not
+/// modelled is `None`, and so is a control record.
 pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usize), String> {
     let mut decoded = Vec::new();
     let length = for_each_record(bytes, |record| {
@@ -165,7 +165,7 @@ pub fn decode_foreign_records(bytes: &Bytes) -> Result<(Vec<ForeignRecord>, usiz
     Ok((decoded, length))
 }
 
-/// Goes through the records of every whole batch, and returns the length of these batches.
+/// Calls `take` with the records of every whole batch, and returns the length of these batches.
 fn for_each_record(bytes: &Bytes, mut take: impl FnMut(Record) -> Result<(), String>) -> Result<usize, String> {
     let mut rest = bytes.clone();
     while let Some(mut batch) = split_batch(&mut rest)? {

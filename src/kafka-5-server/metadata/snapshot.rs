@@ -6,14 +6,14 @@ use faultline_protocol::{LeaderEpoch, Offset, Voter};
 use super::control::ControlRecord;
 use super::records::{MetadataRecord, decode_records, encode_records};
 
-/// What a snapshot says.
+/// The content of a snapshot.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Snapshot {
-    /// When the last record was written that it stands for.
+    /// The timestamp of the last record that the snapshot covers.
     pub last_timestamp_ms: i64,
     /// `None` with `kraft.version` 0, where voters are configured.
     pub voters: Option<Vec<Voter>>,
-    /// What [`MetadataImage::records`](super::MetadataImage::records) returns.
+    /// The result of [`MetadataImage::records`](super::MetadataImage::records).
     pub records: Vec<MetadataRecord>,
 }
 
@@ -21,8 +21,8 @@ pub struct Snapshot {
 const BATCH_RECORDS_MAX: usize = 1024;
 
 impl Snapshot {
-    /// The content of a `.checkpoint` file (`RecordsSnapshotWriter`): a batch with the header, the records, and a batch with
-    /// the footer. Offsets count from 0.
+    /// The content of a `.checkpoint` file (`RecordsSnapshotWriter`): a batch with the header, the records, and a batch
+    /// with the footer. Offsets count from 0.
     pub fn encode(&self, epoch: LeaderEpoch, wall_clock_ms: i64) -> Bytes {
         let Snapshot { last_timestamp_ms, voters, records } = self;
         let mut header =
@@ -58,7 +58,7 @@ impl Snapshot {
         if has_header && has_footer { Ok(snapshot) } else { Err("the snapshot is not complete".to_owned()) }
     }
 
-    /// When the last record was written that a snapshot stands for, if `bytes` are its beginning.
+    /// Reads the timestamp of the last covered record from the beginning of a snapshot.
     pub fn read_timestamp(bytes: &Bytes) -> Option<i64> {
         match decode_records(bytes).ok()?.into_iter().next()? {
             (_, _, MetadataRecord::Control(ControlRecord::SnapshotHeader { last_timestamp_ms })) => {

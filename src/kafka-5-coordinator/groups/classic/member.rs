@@ -14,7 +14,7 @@ pub(crate) type Protocols = Vec<(StrBytes, Bytes)>;
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub id: StrBytes,
-    /// `group.instance.id`: a static member (KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance_id: Option<StrBytes>,
     pub client_id: StrBytes,
     pub client_host: StrBytes,
@@ -23,13 +23,13 @@ pub(crate) struct Member {
     pub protocol_type: StrBytes,
     pub protocols: Protocols,
     pub assignment: Bytes,
-    /// Assignments before this one, of which it may consume what is not in this one until it hears of another. Nothing is
-    /// decided by them, and they are not persisted.
+    /// Earlier assignments, which the member may still consume until it receives a new one. They affect no decision and
+    /// are not stored.
     pub withdrawn: Vec<Bytes>,
-    /// Its JoinGroup or SyncGroup that has not been answered.
+    /// The member's JoinGroup or SyncGroup that waits for a response.
     pub awaiting_join: Option<Ticket>,
     pub awaiting_sync: Option<Ticket>,
-    /// Its first JoinGroup has not been answered: it cannot send heartbeats.
+    /// The member's first JoinGroup has no response yet, so it cannot send heartbeats.
     pub is_new: bool,
 }
 
@@ -75,7 +75,7 @@ impl Member {
         }
     }
 
-    /// It joins again, perhaps with something else (`ClassicGroup.updateMember`).
+    /// Updates the member from another JoinGroup (`ClassicGroup.updateMember`).
     pub fn update(&mut self, request: &JoinGroupRequest, ticket: Ticket) {
         self.protocols = protocols_of(request);
         self.rebalance_timeout_ms = request.rebalance_timeout_ms;
@@ -87,19 +87,19 @@ impl Member {
         self.protocols.iter().any(|(name, _)| name == protocol)
     }
 
-    /// Its subscription under a protocol.
+    /// Returns the member's subscription under a protocol.
     pub fn metadata_of(&self, protocol: Option<&StrBytes>) -> Bytes {
         let metadata = self.protocols.iter().find(|(name, _)| Some(name) == protocol);
         metadata.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
     }
 
-    /// A member that waits for a rebalance need not send heartbeats; a new member has no id to send them with, and is given
-    /// up when its time is over.
+    /// A member that waits for a rebalance need not send heartbeats. A new member has no id to send them with, and is
+    /// removed when its timeout ends.
     pub fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
 
-    /// For DescribeGroups; the subscription is returned for a stable group only.
+    /// Describes the member for DescribeGroups. Only a stable group includes the subscription.
     pub fn describe(&self, protocol: Option<&StrBytes>) -> DescribedGroupMember {
         DescribedGroupMember::default()
             .with_member_id(self.id.clone())

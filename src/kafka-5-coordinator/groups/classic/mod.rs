@@ -1,5 +1,5 @@
 //! A group of the classic protocol (`ClassicGroup`): its members and its state, without timers and without I/O.
-//! What moves it from state to state is in [`membership`](super::membership).
+//! [`membership`](super::membership) changes the state.
 
 mod member;
 
@@ -19,10 +19,10 @@ use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 /// `ConsumerProtocol.PROTOCOL_TYPE`
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// `ClassicGroupState`. Kafka's fifth, Dead, is that of a coordinator which has been unloaded: here it is gone then.
+/// `ClassicGroupState`. Kafka's fifth state, Dead, marks the groups of an unloaded coordinator. We drop those.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ClassicGroupState {
-    /// No members. Offsets may be there.
+    /// The group has no members, but may have offsets.
     Empty,
     /// Members are asked to rejoin.
     PreparingRebalance,
@@ -42,7 +42,7 @@ impl ClassicGroupState {
     }
 }
 
-/// Up to when an initial rebalance may be put off, and by how much it was last (`tryCompleteInitialRebalanceElseSchedule`).
+/// The remaining and the last delay of an initial rebalance (`tryCompleteInitialRebalanceElseSchedule`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct InitialDelay {
     pub delay_ms: u64,
@@ -54,27 +54,27 @@ pub(super) struct ClassicGroup {
     pub id: StrBytes,
     pub state: ClassicGroupState,
     pub previous_state: Option<ClassicGroupState>,
-    /// By the wall clock; what offset retention counts from (KIP-211). `None` after loading an old record.
+    /// The wall-clock time from which offset retention counts (KIP-211). `None` after loading an old record.
     pub state_timestamp_ms: Option<i64>,
     pub protocol_type: Option<StrBytes>,
     /// The protocol (assignor) of the current generation.
     pub protocol_name: Option<StrBytes>,
     pub generation: i32,
     pub leader: Option<StrBytes>,
-    /// In the order in which they joined.
+    /// The members, in the order in which they joined.
     pub members: IndexMap<StrBytes, Member, FxBuildHasher>,
     /// Member id by `group.instance.id` (KIP-345).
     pub static_members: BTreeMap<StrBytes, StrBytes>,
-    /// Told their member id, not back with it (KIP-394).
+    /// The members that have received their id and have not rejoined with it yet (KIP-394).
     pub pending_join: BTreeSet<StrBytes>,
-    /// Joined in this generation, without SyncGroup so far.
+    /// The members that have joined this generation and have not sent SyncGroup yet.
     pub pending_sync: BTreeSet<StrBytes>,
-    /// What the members subscribe to; `None` where that cannot be known.
+    /// The topics that the members subscribe to, or `None` if they are unknown.
     pub subscribed_topics: Option<BTreeSet<StrBytes>>,
-    /// A member came while the initial rebalance was waiting for such.
+    /// A member joined during the delay of the initial rebalance.
     pub is_new_member_added: bool,
     pub initial_delay: Option<InitialDelay>,
-    /// Readers of committed state see it once this is committed.
+    /// Readers of committed state see the group once this offset is committed.
     pub visible_from: Offset,
 }
 
@@ -112,7 +112,7 @@ impl ClassicGroup {
         group
     }
 
-    /// The group that a record tells of.
+    /// Builds the group from its record.
     pub fn from_record(id: StrBytes, value: GroupMetadataValue, visible_from: Offset) -> ClassicGroup {
         let mut group = ClassicGroup::new(id, 0);
         group.state = if value.members.is_empty() { ClassicGroupState::Empty } else { ClassicGroupState::Stable };
@@ -228,7 +228,8 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Makes one who has rejoined the leader, if the leader has not. False if nobody has (`maybeElectNewJoinedLeader`).
+    /// Elects a member that has rejoined, if the leader has not. Returns false if none has
+    /// (`maybeElectNewJoinedLeader`).
     pub fn maybe_elect_new_joined_leader(&mut self) -> bool {
         let Some(leader) = &self.leader else { return false };
         if self.members.get(leader).is_some_and(|leader| leader.awaiting_join.is_some()) {
@@ -261,7 +262,7 @@ impl ClassicGroup {
         self.pending_join.is_empty() && self.members.values().all(|member| member.awaiting_join.is_some())
     }
 
-    /// Whether a rebalance waits for nobody any more. The first members of a group wait for others
+    /// Returns whether the rebalance has nobody left to wait for. The first members of a group wait for others
     /// (`group.initial.rebalance.delay.ms`).
     pub fn may_complete_join(&self) -> bool {
         self.state == ClassicGroupState::PreparingRebalance
@@ -273,7 +274,7 @@ impl ClassicGroup {
         self.members.values().filter(|member| member.awaiting_join.is_some()).count()
     }
 
-    /// The longest of its members'.
+    /// Returns the longest rebalance timeout of the members.
     pub fn rebalance_timeout_ms(&self) -> u64 {
         let longest = self.members.values().map(|member| member.rebalance_timeout_ms).max();
         u64::try_from(longest.unwrap_or(0)).unwrap_or(0)
@@ -291,7 +292,7 @@ impl ClassicGroup {
         if self.members.contains_key(member) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Whether a member with these protocols can be in the group: one of them is known to all members.
+    /// Returns whether a member with these protocols can join. All members must support one of them.
     pub fn supports_protocols(&self, protocol_type: &StrBytes, protocols: &Protocols) -> bool {
         if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -300,8 +301,8 @@ impl ClassicGroup {
             && protocols.iter().any(|(name, _)| self.members.values().all(|member| member.supports(name)))
     }
 
-    /// The protocol that most members prefer, of those that all support (`selectProtocol`). Kafka leaves a draw to
-    /// chance; here the one that was voted for first wins.
+    /// Selects the protocol that most members prefer, among those that all support (`selectProtocol`). Kafka breaks a
+    /// tie arbitrarily. Here the protocol that got the first vote wins.
     pub fn select_protocol(&self) -> StrBytes {
         let is_candidate = |name: &StrBytes| self.members.values().all(|member| member.supports(name));
         let mut votes: IndexMap<&StrBytes, usize, FxBuildHasher> = IndexMap::default();
@@ -314,7 +315,7 @@ impl ClassicGroup {
         name.clone()
     }
 
-    /// The next generation, of the members that are there (`initNextGeneration`).
+    /// Starts the next generation with the current members (`initNextGeneration`).
     pub fn init_next_generation(&mut self, wall_clock_ms: i64) {
         assert!(
             self.members.is_empty() || self.leader.as_ref().is_some_and(|leader| self.members.contains_key(leader))
@@ -328,7 +329,7 @@ impl ClassicGroup {
         self.pending_sync.clear();
     }
 
-    /// For the leader, who assigns.
+    /// Lists the members for the leader, which computes the assignment.
     pub fn join_response_members(&self) -> Vec<JoinGroupResponseMember> {
         let member = |member: &Member| {
             JoinGroupResponseMember::default()
@@ -356,7 +357,7 @@ impl ClassicGroup {
         let protocol = self.protocol_name.as_ref()?;
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
-            // Version 0 is the beginning of all later ones.
+            // Version 0 is a prefix of all later versions.
             let mut metadata = member.metadata_of(Some(protocol));
             if metadata.remaining() < 2 {
                 return None;

@@ -1,6 +1,7 @@
-//! The server-side assignors `uniform` and `range` (KIP-848; `UniformAssignor`, `RangeAssignor`): who is to consume what.
+//! The server-side assignors `uniform` and `range` (KIP-848; `UniformAssignor`, `RangeAssignor`).
 //!
-//! Kafka's go through hash maps where order matters; here members and topics come in the order of their ids.
+//! Kafka's assignors iterate over hash maps where order matters. Ours take members and topics in the order of their
+//! ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,21 +15,21 @@ use crate::groups::record::Partitions;
 pub(crate) struct Subscriber<'a> {
     pub id: &'a StrBytes,
     pub instance: Option<&'a StrBytes>,
-    /// Those that exist.
+    /// The subscribed topics that exist.
     pub topics: BTreeSet<Uuid>,
-    /// Its part of the target assignment so far.
+    /// The member's part of the current target assignment.
     pub assigned: &'a Partitions,
 }
 
 /// The target assignment, by member id: every subscriber is in it.
 pub(crate) type Assignment = BTreeMap<StrBytes, Partitions>;
 
-/// Members have more partitions than there are, as far as the coordinator knows (`PartitionAssignorException`): a group that
-/// was classic may have been shared out by a leader that knew of more.
+/// The members have more partitions than the coordinator knows of (`PartitionAssignorException`). The leader of a
+/// formerly classic group may have known more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LeftUnassigned;
 
-/// Shares the partitions of the topics out. `counts`: how many partitions each topic has. Member ids are unique.
+/// Assigns the partitions of the topics. `counts` has each topic's partition count. Member ids are unique.
 pub(crate) fn assign(
     assignor: ServerAssignor,
     subscribers: &[Subscriber<'_>],
@@ -48,8 +49,8 @@ fn count_of(counts: &BTreeMap<Uuid, i32>, topic: &Uuid) -> i32 {
     counts.get(topic).copied().unwrap_or(0)
 }
 
-/// `RangeAssignor`: neighbouring partitions of each topic, so that topics of one size are shared out alike. Static
-/// members come first, in the order of their instance ids.
+/// Assigns consecutive partitions of each topic, so that topics of equal size are assigned alike (`RangeAssignor`).
+/// Static members come first, in the order of their instance ids.
 fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Assignment {
     let mut members: Vec<&Subscriber<'_>> = subscribers.iter().collect();
     members.sort_by_key(|member| (member.instance.is_none(), member.instance, member.id));
@@ -71,8 +72,8 @@ fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Assign
     assignment
 }
 
-/// `UniformHomogeneousAssignmentBuilder`, for members with one subscription: shares that differ by one partition at most;
-/// a member keeps what it had, as far as its share goes.
+/// Assigns to members with the same subscription (`UniformHomogeneousAssignmentBuilder`). Their shares differ by at
+/// most one partition, and each member keeps its partitions up to its share.
 fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Result<Assignment, LeftUnassigned> {
     let Some(first) = subscribers.first() else { return Ok(Assignment::new()) };
     let taken: BTreeSet<(Uuid, i32)> = subscribers.iter().flat_map(|member| flat(member.assigned)).collect();
@@ -113,20 +114,20 @@ fn flat(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> + '_ {
     partitions.iter().flat_map(|(topic, of)| of.iter().map(move |index| (*topic, *index)))
 }
 
-/// `UniformHeterogeneousAssignmentBuilder`, for members with different subscriptions: everybody keeps what is still
-/// subscribed to, the rest goes to the member that has least, then partitions move from the most to the least loaded subscriber
-/// of a topic as long as that evens out.
+/// Assigns to members with different subscriptions (`UniformHeterogeneousAssignmentBuilder`). Each member keeps the
+/// partitions that it still subscribes to, and the rest go to the least loaded member. Then partitions move from the
+/// most to the least loaded subscriber of a topic while that improves the balance.
 struct Mixed<'a> {
     members: &'a [Subscriber<'a>],
     counts: &'a BTreeMap<Uuid, i32>,
-    /// Indexes of the members of a topic.
+    /// The indexes of each topic's subscribers.
     takers: BTreeMap<Uuid, Vec<usize>>,
     owner: BTreeMap<(Uuid, i32), usize>,
-    /// Partitions of each member.
+    /// The number of partitions of each member.
     load: Vec<usize>,
 }
 
-/// How often all topics are gone through at most (`MAX_ITERATION_COUNT`).
+/// The most passes over all topics (`MAX_ITERATION_COUNT`).
 const ROUNDS_MAX: usize = 16;
 
 impl<'a> Mixed<'a> {
@@ -158,7 +159,7 @@ impl<'a> Mixed<'a> {
         assignment
     }
 
-    /// Those with most partitions per subscriber first, then those with few subscribers.
+    /// Sorts the topics by most partitions per subscriber, and then by fewest subscribers.
     fn sorted_topics(&self) -> Vec<Uuid> {
         let mut topics: Vec<Uuid> = self.takers.keys().copied().collect();
         let count = |topic: &Uuid| i64::from(count_of(self.counts, topic));
@@ -190,7 +191,7 @@ impl<'a> Mixed<'a> {
         }
     }
 
-    /// Of several the first.
+    /// Returns the least loaded member, or the first of several.
     fn least_loaded(&self, takers: &[usize]) -> usize {
         takers.iter().copied().min_by_key(|at| self.load[*at]).expect("a topic has subscribers")
     }
@@ -210,10 +211,10 @@ impl<'a> Mixed<'a> {
         }
     }
 
-    /// True if a partition was moved.
+    /// Returns true if a partition was moved.
     fn balance_topic(&mut self, topic: &Uuid) -> bool {
         let takers = self.by_load(topic);
-        // What each may give; it gives the last one first.
+        // These are the partitions that each member may give up, last one first.
         let mut has: BTreeMap<usize, Vec<i32>> = BTreeMap::new();
         for partition in 0..count_of(self.counts, topic) {
             if let Some(at) = self.owner.get(&(*topic, partition)) {
@@ -330,10 +331,10 @@ mod tests {
     fn different_subscriptions_are_evened_out_as_far_as_they_allow() {
         let members: [(&'static str, &[Uuid]); 3] = [("m1", &[A]), ("m2", &[A, B]), ("m3", &[B])];
         let share = shares(ServerAssignor::Uniform, &members, &Assignment::new(), &[(A, 4), (B, 5)]);
-        // The subscribers of each topic differ by one; that m1 and m3 differ by more is Kafka's way too.
+        // The subscribers of each topic differ by one. Kafka also lets m1 and m3 differ by more.
         assert_eq!(sizes(&share), [4, 3, 2]);
         assert!(of(&share, "m1").keys().all(|topic| *topic == A) && of(&share, "m3").keys().all(|topic| *topic == B));
-        // Nothing to gain: nothing moves.
+        // No move improves the balance, so nothing moves.
         assert_eq!(shares(ServerAssignor::Uniform, &members, &share, &[(A, 4), (B, 5)]), share);
         // A member that had everything releases what others may take.
         let all = Partitions::from([(A, (0..4).collect()), (B, (0..5).collect())]);

@@ -1,4 +1,4 @@
-//! A consumer group as ConsumerGroupDescribe tells it (`asDescribedGroup`, `asConsumerGroupDescribeMember`).
+//! Describes a group for ConsumerGroupDescribe (`asDescribedGroup`, `asConsumerGroupDescribeMember`).
 
 use faultline_config::ServerAssignor;
 use kafka_protocol::messages::consumer_group_describe_response::{

@@ -1,5 +1,5 @@
-//! A consumer group of KIP-848 (`ConsumerGroup`, `ModernGroup`): its members, what they are to consume, and how far each
-//! has come. Replaying its records makes the state; what decides on records is in [`heartbeat`](super::heartbeat).
+//! A consumer group of KIP-848 (`ConsumerGroup`, `ModernGroup`): its members, their targets and their current
+//! assignments. The state comes only from replaying records, which [`heartbeat`](super::heartbeat) produces.
 
 mod assignor;
 mod describe;
@@ -29,17 +29,17 @@ pub(super) const LEAVE_EPOCH: i32 = -1;
 /// `LEAVE_GROUP_STATIC_MEMBER_EPOCH`: the member will be back under another member id.
 pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 
-/// How long the group believes what it knows of its topics (`consumerGroupMetadataRefreshIntervalMs`); changes of
-/// metadata make it look at once.
+/// The time for which a group caches its topics (`consumerGroupMetadataRefreshIntervalMs`). A metadata change forces an
+/// earlier refresh.
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// `ConsumerGroupState`. Kafka's fifth, Dead, is no state of a group that is in memory.
+/// `ConsumerGroupState`. A group in memory is never in Kafka's fifth state, Dead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum GroupState {
     Empty,
     /// The target assignment is of an older epoch than the group.
     Assigning,
-    /// Not all members have what they are to have.
+    /// Some members have not reached their target.
     Reconciling,
     Stable,
 }
@@ -79,11 +79,11 @@ impl Member {
 
 pub(super) struct ConsumerGroup {
     pub id: StrBytes,
-    /// Goes up with every change of members, subscriptions or topics.
+    /// Increases with every change of members, subscriptions or topics.
     pub epoch: i32,
-    /// The group epoch that `target` is of; -1: there is none.
+    /// The group epoch for which `target` was computed, or -1 if there is none.
     pub assignment_epoch: i32,
-    /// When `target` was made; 0: long ago.
+    /// The time at which `target` was computed. 0 means long ago.
     pub assignment_timestamp_ms: i64,
     pub members: BTreeMap<StrBytes, Member>,
     /// Member id by `group.instance.id` (KIP-345).
@@ -92,35 +92,35 @@ pub(super) struct ConsumerGroup {
     pub target: Assignment,
     /// The topics that members subscribe to, as the target assignment knows them.
     pub topics: BTreeMap<StrBytes, TopicMetadata>,
-    /// What the regular expressions of members stand for.
+    /// The topics that match each regular expression of the members.
     pub regexes: Regexes,
-    /// Until when `topics` is believed, and of which group epoch. Not persisted.
+    /// The time until which `topics` is valid, and its group epoch. Not persisted.
     metadata_deadline: Option<(Time, i32)>,
-    /// What each member said last that it consumes, to this coordinator. Nothing is decided by it: it tells whether what a
-    /// member does not name is what it has released, or what it has yet to take up. Not persisted.
-    pub said: BTreeMap<StrBytes, Partitions>,
+    /// The partitions that each member last reported as owned to this coordinator. They affect no decision, and only
+    /// show whether an unreported partition was released or never taken up. Not persisted.
+    pub reported: BTreeMap<StrBytes, Partitions>,
     /// The target assignment that the clock is behind, if this was noted. Not persisted.
     pub awaits_clock_after: Option<i32>,
-    /// Readers of committed state see it once this is committed.
+    /// Readers of committed state see the group once this offset is committed.
     pub visible_from: Offset,
 }
 
-/// The epoch of a group before its first member (`ModernGroup`): that one raises it.
+/// The epoch of a group before its first member joins and increases it (`ModernGroup`).
 const INITIAL_EPOCH: i32 = 1;
 
 impl ConsumerGroup {
-    /// The partitions, by the names of their topics, that one of the members `of` is to have and another one still has.
-    pub fn promised(&self, of: impl Fn(&StrBytes) -> bool) -> Vec<(StrBytes, i32)> {
-        let mut promised = Vec::new();
+    /// Returns the partitions, by topic name, in the target of a member selected by `of` that another member still has.
+    pub fn unreleased(&self, of: impl Fn(&StrBytes) -> bool) -> Vec<(StrBytes, i32)> {
+        let mut unreleased = Vec::new();
         for (name, TopicMetadata { id, .. }) in &self.topics {
             for (member, target) in self.target.iter().filter(|(member, _)| of(member)) {
                 let others = || self.members.values().filter(|other| other.id != *member && of(&other.id));
                 let indexes = target.get(id).into_iter().flatten();
                 let taken = indexes.filter(|index| others().any(|other| other.current.holds(id, **index)));
-                promised.extend(taken.map(|index| (name.clone(), *index)));
+                unreleased.extend(taken.map(|index| (name.clone(), *index)));
             }
         }
-        promised
+        unreleased
     }
 
     pub fn new(id: StrBytes) -> ConsumerGroup {
@@ -135,13 +135,13 @@ impl ConsumerGroup {
             topics: BTreeMap::new(),
             regexes: Regexes::new(),
             metadata_deadline: None,
-            said: BTreeMap::new(),
+            reported: BTreeMap::new(),
             awaits_clock_after: None,
             visible_from: Offset(i64::MAX),
         }
     }
 
-    /// Nobody has joined yet.
+    /// Returns whether no member has joined yet.
     pub fn is_new(&self) -> bool {
         self.epoch == INITIAL_EPOCH && self.members.is_empty()
     }
@@ -158,8 +158,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Takes in a record; a tombstone of the group itself is up to the caller. Tombstones of what is not there mean
-    /// nothing: compaction may have removed what they are about.
+    /// Applies a record. The caller handles a tombstone of the group itself. A tombstone of something unknown is
+    /// ignored, because compaction may have removed the earlier record.
     pub fn replay(&mut self, record: ConsumerRecord) {
         match record {
             ConsumerRecord::Group(epoch) => self.epoch = epoch.unwrap_or(INITIAL_EPOCH),
@@ -171,7 +171,7 @@ impl ConsumerGroup {
                 self.member_entry(member).metadata = value;
             }
             ConsumerRecord::Member { member, value: None } => {
-                self.said.remove(&member);
+                self.reported.remove(&member);
                 let removed = self.members.remove(&member);
                 if let Some(instance) = removed.and_then(|removed| removed.metadata.instance_id)
                     && self.static_members.get(&instance) == Some(&member)
@@ -223,7 +223,7 @@ impl ConsumerGroup {
         self.target.get(former.unwrap_or(&member.id))
     }
 
-    /// Whether a member has been assigned a partition, or has yet to give it up (`currentPartitionEpoch`).
+    /// Returns the partitions that some member is assigned or has yet to release (`currentPartitionEpoch`).
     pub fn owned_partitions(&self) -> BTreeSet<(Uuid, i32)> {
         let of = |partitions: &Partitions| -> Vec<(Uuid, i32)> {
             partitions.iter().flat_map(|(topic, of)| of.iter().map(move |index| (*topic, *index))).collect()
@@ -235,7 +235,7 @@ impl ConsumerGroup {
             .collect()
     }
 
-    /// The members as they will be with `updated` in place of whom it follows; all of them but `without`.
+    /// Returns the members with `updated` in place of the one it replaces, and without those in `without`.
     pub fn members_with<'a>(&'a self, updated: Option<&'a Member>, without: &[&StrBytes]) -> Vec<&'a Member> {
         let instance = updated.and_then(|updated| updated.metadata.instance_id.as_ref());
         let replaced = instance.and_then(|instance| self.static_members.get(instance));
@@ -255,7 +255,7 @@ impl ConsumerGroup {
         regexes::topics_of(member, &self.regexes)
     }
 
-    /// The topics of a set of members that exist.
+    /// Returns the existing topics that these members subscribe to.
     pub fn subscription_metadata(&self, members: &[&Member], moment: Moment<'_>) -> BTreeMap<StrBytes, TopicMetadata> {
         regexes::subscription_metadata(members.iter().copied(), &self.regexes, moment)
     }
@@ -264,17 +264,18 @@ impl ConsumerGroup {
         self.members.values().any(|member| self.topics_of(member).any(|of| of == topic))
     }
 
-    /// `OffsetCommit`; below version 9 it cannot tell a member that its epoch is stale. An earlier epoch of the member is good
-    /// enough for partitions that it has had since (KIP-1251).
+    /// Validates an OffsetCommit. Versions below 9 cannot tell a member that its epoch is stale. An earlier member
+    /// epoch is accepted for partitions that the member has had since that epoch (KIP-1251).
     pub fn validate_offset_commit(
         &self,
         api_version: i16,
-        (member, epoch): (&StrBytes, i32),
+        member: &StrBytes,
+        epoch: i32,
         partitions: impl IntoIterator<Item = (Uuid, i32)>,
     ) -> Result<(), ErrorCode> {
         /// The first version with member epochs.
         const KNOWS_MEMBER_EPOCH: i16 = 9;
-        // An administrator, or a consumer that is no member.
+        // The sender is an administrator, or a consumer that is not a member.
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
@@ -290,7 +291,7 @@ impl ConsumerGroup {
         validate_member_epoch(member, epoch)
     }
 
-    /// `OffsetFetch`; an administrator names no member.
+    /// Validates an OffsetFetch. An administrator names no member.
     pub fn validate_offset_fetch(&self, member: Option<&StrBytes>, epoch: i32) -> Result<(), ErrorCode> {
         if member.is_none() && epoch < 0 {
             return Ok(());
@@ -331,7 +332,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// The tombstones of a member. Their order matters: a member goes last.
+    /// Returns the tombstones of a member. Their order matters: the member's own record goes last.
     pub fn member_tombstones(&self, member: &StrBytes) -> [GroupRecord; 3] {
         [
             self.record(ConsumerRecord::CurrentAssignment { member: member.clone(), value: None }),
@@ -356,7 +357,7 @@ impl ConsumerGroup {
         records.into_iter().map(|record| self.record(record)).collect()
     }
 
-    /// The records of a group that was made from something else (`createConsumerGroupRecords`).
+    /// Returns the records of a group that was converted from a classic one (`createConsumerGroupRecords`).
     pub fn records(&self) -> Vec<GroupRecord> {
         let target = |id: &StrBytes| self.target.get(id).cloned().unwrap_or_default();
         let mut records: Vec<GroupRecord> = self.members.values().map(|member| self.member_record(member)).collect();
@@ -376,8 +377,8 @@ fn validate_member_epoch(member: &Member, epoch: i32) -> Result<(), ErrorCode> {
     Err(if member.uses_classic_protocol() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch })
 }
 
-/// The assignor that most members ask for (`computePreferredServerAssignor`); of several the first by name, where Kafka
-/// leaves it to a hash map.
+/// Returns the assignor that most members ask for (`computePreferredServerAssignor`). The first name wins a tie, which
+/// Kafka leaves to a hash map.
 pub(super) fn preferred_assignor<'a>(members: impl Iterator<Item = &'a Member>) -> Option<ServerAssignor> {
     let mut votes: BTreeMap<&StrBytes, usize> = BTreeMap::new();
     for assignor in members.filter_map(|member| member.metadata.server_assignor.as_ref()) {

@@ -1,5 +1,5 @@
-//! One step of a member from what it has to what it is to have (`CurrentAssignmentBuilder`): it releases first, and
-//! gets nothing that another member has not given up.
+//! Moves a member one step from its assignment towards its target (`CurrentAssignmentBuilder`). The member first
+//! releases its revoked partitions, and gets none that another member still holds.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +8,17 @@ use uuid::Uuid;
 
 use crate::groups::record::{CurrentAssignment, MemberState, Partitions};
 
-/// What a member is to have in the end.
+/// The target assignment of a member.
 #[derive(Clone, Copy)]
 pub(crate) struct Target<'a> {
     pub epoch: i32,
     pub partitions: &'a Partitions,
 }
 
-/// The member's next state; the same one if it cannot continue. `owned` is what it says that it consumes, if it says so.
-/// `is_taken`: whether any member, this one included, has been assigned a partition or has yet to give it up.
+/// Returns the member's next state, or the same one if it cannot continue. `owned` has the partitions that it reports,
+/// if any. `is_taken` says whether any member, including this one, is assigned a partition or has yet to release it.
 ///
-/// Errors: FENCED_MEMBER_EPOCH for a member in a state that we do not know, unless it owns nothing.
+/// Errors: FENCED_MEMBER_EPOCH for a member in an unknown state, unless it owns nothing.
 pub(crate) fn reconcile(
     current: &CurrentAssignment,
     target: Target<'_>,
@@ -27,7 +27,7 @@ pub(crate) fn reconcile(
 ) -> Result<CurrentAssignment, ErrorCode> {
     let epoch = current.member_epoch;
     let from = match current.state {
-        // It may have to release what it has unsubscribed from.
+        // The member may have to release topics that it has unsubscribed from.
         MemberState::Stable if epoch == target.epoch && is_part_of(&current.assigned, target.partitions) => {
             return Ok(current.clone());
         }
@@ -41,7 +41,7 @@ pub(crate) fn reconcile(
     Ok(next(current, from, target, owned, is_taken))
 }
 
-/// `ownsRevokedPartitions`: one that does not say what it owns may own everything.
+/// A member that does not report its partitions may own all of them (`ownsRevokedPartitions`).
 fn owns_any(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
     let Some(owned) = owned else { return true };
     owned.iter().any(|(topic, owned)| partitions.get(topic).is_some_and(|of_topic| !of_topic.is_disjoint(owned)))
@@ -66,9 +66,9 @@ fn next(
         put(&mut revoked, topic, assigned - wanted);
         let mut missing = wanted - assigned;
         let count = missing.len();
-        // What it has just released itself may come back.
-        let let_go = current.pending_revocation.get(topic).unwrap_or(&nothing);
-        missing.retain(|partition| let_go.contains(partition) || !is_taken(*topic, *partition));
+        // A partition that the member has just released may return to it.
+        let released = current.pending_revocation.get(topic).unwrap_or(&nothing);
+        missing.retain(|partition| released.contains(partition) || !is_taken(*topic, *partition));
         waits |= missing.len() < count;
         put(&mut free, topic, missing);
     }
@@ -76,7 +76,7 @@ fn next(
     let assigned_in = |partition| Some((partition, *current.assigned_in.get(&partition)?));
     let known = |partitions: &Partitions| each(partitions).filter_map(assigned_in).collect::<Vec<_>>().into_iter();
     if !revoked.is_empty() && owns_any(owned, &revoked) {
-        // It stays in its epoch until it has released its partitions.
+        // The member stays in its epoch until it has released its partitions.
         return CurrentAssignment {
             member_epoch: epoch,
             previous_member_epoch,
@@ -157,7 +157,7 @@ mod tests {
         let revoking = step(&stable(1, &[0, 1]), 2, &[0, 5], None, &[0, 1, 5]);
         assert_eq!((revoking.member_epoch, revoking.state), (1, MemberState::UnrevokedPartitions));
         assert_eq!((&revoking.assigned, &revoking.pending_revocation), (&of(&[0]), &of(&[1])));
-        // Not told what it owns, or that it owns the partition still.
+        // The member reports nothing, or reports that it still owns the partition.
         assert_eq!(step(&revoking, 3, &[0, 5], None, &[0, 1, 5]), revoking);
         assert_eq!(step(&revoking, 3, &[0, 5], Some(&[0, 1]), &[0, 1, 5]), revoking);
         let revoked = step(&revoking, 3, &[0, 5], Some(&[0]), &[0, 1]);

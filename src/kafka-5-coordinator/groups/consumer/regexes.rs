@@ -1,6 +1,6 @@
-//! Members that subscribe by regular expression (KIP-848, `SubscribedTopicRegex`): the coordinator resolves it, once for
-//! all members that have the same, and writes down which topics it stands for. What it resolves moves the group epoch, as
-//! another subscription would.
+//! Subscriptions by regular expression (KIP-848, `SubscribedTopicRegex`). The coordinator resolves each expression once
+//! for all its members, and stores the matching topics. A new result increases the group epoch, like any other change
+//! of subscription.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,27 +13,27 @@ use crate::groups::record::{ConsumerRecord, GroupRecord, ResolvedRegex, TopicMet
 use crate::groups::request::Refusal;
 use crate::groups::shard::Moment;
 
-/// `REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`: between two resolutions of a group.
+/// The shortest time between two resolutions for a group (`REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`).
 const REFRESH_MIN_INTERVAL_MS: i64 = 10_000;
 
-/// What a member's subscription by regular expression means for its group.
+/// The effect of a member's regular expression on its group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct RegexUpdate {
-    /// The expression is another one, and already resolved.
+    /// The expression has changed, and the new one is already resolved.
     pub has_changed: bool,
-    /// The expressions of the group are to be resolved.
+    /// The expressions of the group must be resolved.
     pub refreshes: bool,
 }
 
-/// The expression of a member that has one: an empty one is none.
+/// Returns the member's expression. An empty one counts as none.
 fn regex_of(member: &Member) -> Option<&StrBytes> {
     member.metadata.subscribed_regex.as_ref().filter(|regex| !regex.is_empty())
 }
 
-/// Syntax of RE2, as Kafka's RE2J.
+/// Compiles an expression in RE2 syntax, as Kafka's RE2J does.
 fn compile(regex: &str) -> Result<Regex, regex::Error> {
     Regex::new(regex)?;
-    // `Matcher.matches`: the whole name.
+    // The whole name must match (`Matcher.matches`).
     Regex::new(&format!("^(?:{regex})$"))
 }
 
@@ -50,7 +50,7 @@ fn validate(regex: &StrBytes) -> Result<(), Refusal> {
     }
 }
 
-/// What regular expressions stand for. One that was not resolved yet is not there.
+/// The topics that match each resolved expression.
 pub(crate) type Regexes = BTreeMap<StrBytes, ResolvedRegex>;
 
 /// The topics that a member subscribes to, as far as its expression is resolved.
@@ -59,7 +59,7 @@ pub(super) fn topics_of<'a>(member: &'a Member, regexes: &'a Regexes) -> impl It
     member.metadata.subscribed_topics.iter().chain(resolved.into_iter().flat_map(|resolved| &resolved.topics))
 }
 
-/// The topics of a set of members that exist (`computeSubscriptionMetadata`).
+/// Returns the existing topics that these members subscribe to (`computeSubscriptionMetadata`).
 pub(super) fn subscription_metadata<'a>(
     members: impl Iterator<Item = &'a Member>,
     regexes: &'a Regexes,
@@ -102,9 +102,8 @@ impl ConsumerGroup {
         Ok(update)
     }
 
-    /// The records of what the expressions of the members stand for now (`refreshRegularExpressions`,
-    /// `handleRegularExpressionsResult`), and with them the group epoch if that is something else. Internal topics are
-    /// topics like others.
+    /// Resolves the members' expressions and returns their records, with a new group epoch if a result changed
+    /// (`refreshRegularExpressions`, `handleRegularExpressionsResult`). Internal topics match like any other.
     pub fn resolve_regexes(&self, moment: Moment<'_>) -> Vec<GroupRecord> {
         let (version, timestamp_ms) = (moment.topics.version(), moment.wall_ms);
         let mut regexes = Regexes::new();
@@ -137,7 +136,7 @@ impl ConsumerGroup {
         records
     }
 
-    /// The tombstones of the expressions that nobody has any more once `members` are gone.
+    /// Returns the tombstones of the expressions that no member uses once `members` are gone.
     pub fn regex_tombstones_without(&self, members: &[&StrBytes]) -> Vec<GroupRecord> {
         let others = self.members_with(None, members);
         let of_others: BTreeSet<&StrBytes> = others.into_iter().filter_map(regex_of).collect();

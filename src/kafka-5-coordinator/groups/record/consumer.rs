@@ -25,7 +25,7 @@ const VERSION: i16 = 0;
 /// Partitions of topics, by topic id.
 pub type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
-/// What one record says of a consumer group; `None` is a tombstone.
+/// One record of a consumer group. `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConsumerRecord {
     /// The group epoch.
@@ -36,7 +36,7 @@ pub enum ConsumerRecord {
         member: StrBytes,
         value: Option<ConsumerMemberMetadata>,
     },
-    /// The group epoch that the target assignment is of.
+    /// The group epoch for which the target assignment was computed.
     TargetAssignmentEpoch(Option<TargetEpoch>),
     TargetAssignment {
         member: StrBytes,
@@ -147,13 +147,13 @@ impl Default for ConsumerMemberMetadata {
 /// `MemberState`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberState {
-    /// At the target assignment, as far as it knows.
+    /// The member has reached its target assignment.
     Stable,
-    /// It was asked to give partitions up and has not confirmed that.
+    /// The member was asked to release partitions and has not confirmed that.
     UnrevokedPartitions,
-    /// What it is to get others have yet to release.
+    /// Other members have yet to release partitions of this member's target.
     UnreleasedPartitions,
-    /// Written by a later version.
+    /// A later version of Kafka wrote this state.
     Unknown,
 }
 
@@ -177,22 +177,22 @@ impl MemberState {
     }
 }
 
-/// How far a member has come (`ConsumerGroupCurrentMemberAssignmentValue`).
+/// A member's progress towards its target (`ConsumerGroupCurrentMemberAssignmentValue`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CurrentAssignment {
-    /// What its next heartbeat has to name. -1: it has left; -2: a static member that is to come back.
+    /// The epoch that the next heartbeat must have. -1 means the member has left, and -2 that a static one will return.
     pub member_epoch: i32,
-    /// Named by a member that never got the response which told it the new one.
+    /// A member sends this epoch if it missed the response with the new one.
     pub previous_member_epoch: i32,
     pub state: MemberState,
     pub assigned: Partitions,
-    /// Not assigned any more, and perhaps still consumed.
+    /// The partitions that are revoked, but that the member may still consume.
     pub pending_revocation: Partitions,
-    /// The epoch in which each of these was assigned to it (KIP-1251).
+    /// The epoch in which each of these partitions was assigned to the member (KIP-1251).
     pub assigned_in: AssignmentEpochs,
 }
 
-/// By topic and partition.
+/// Epochs by topic and partition.
 pub type AssignmentEpochs = BTreeMap<(Uuid, i32), i32>;
 
 impl CurrentAssignment {
@@ -200,7 +200,7 @@ impl CurrentAssignment {
         contains(&self.assigned, topic, index)
     }
 
-    /// Whether it may be consuming it: assigned, or yet to be given up.
+    /// Returns whether the member may be consuming the partition, because it is assigned or not yet released.
     pub fn holds(&self, topic: &Uuid, index: i32) -> bool {
         self.is_assigned(topic, index) || contains(&self.pending_revocation, topic, index)
     }

@@ -1,9 +1,9 @@
 //! The records of `__consumer_offsets` in Kafka's layout (`GroupCoordinatorRecordSerde`; the schemas OffsetCommitKey,
 //! OffsetCommitValue, GroupMetadataKey and GroupMetadataValue).
 //!
-//! A key begins with its type (int16): 0 and 1 are offset commits, 2 is a classic group. A value begins with its version.
-//! We write what Kafka with current metadata versions writes, and read what any version wrote. Types 3 to 8 are those of
-//! consumer groups ([`consumer`]). Types that we do not know are skipped, as Kafka's loader does.
+//! A key begins with its type (int16): 0 and 1 are offset commits, 2 is a classic group, and 3 to 8 and 16 belong to
+//! consumer groups ([`consumer`]). A value begins with its version. We write the versions that current Kafka writes,
+//! and read all of them. Unknown types are skipped, as in Kafka's loader.
 
 mod consumer;
 
@@ -22,7 +22,7 @@ const OFFSET_COMMIT_KEYS: [i16; 2] = [0, 1];
 const OFFSET_COMMIT_KEY: i16 = 1;
 const GROUP_METADATA_KEY: i16 = 2;
 
-/// `OffsetCommitValue` without and with an expiry of its own, `GroupMetadataValue`: what is written.
+/// The versions that we write: `OffsetCommitValue` without and with an expiry, and `GroupMetadataValue`.
 const OFFSET_COMMIT_VALUE: i16 = 3;
 const OFFSET_COMMIT_VALUE_WITH_EXPIRY: i16 = 1;
 const GROUP_METADATA_VALUE: i16 = 3;
@@ -144,8 +144,8 @@ impl GroupRecord {
     }
 }
 
-/// A record that was read, if it is understood (`CoordinatorLoaderImpl`).
-pub(super) fn understood(offset: Offset, key: Bytes, value: Option<Bytes>) -> Option<GroupRecord> {
+/// Decodes a loaded record. Returns `None` if it is unknown or malformed (`CoordinatorLoaderImpl`).
+pub(super) fn decode_or_skip(offset: Offset, key: Bytes, value: Option<Bytes>) -> Option<GroupRecord> {
     let record = GroupRecord::decode(key, value);
     if let Err(error) = &record {
         tracing::warn!(%error, %offset, "a record of __consumer_offsets is not understood");
@@ -204,7 +204,7 @@ mod tests {
         let mut records = vec![offset_commit(None), offset_commit(Some(5)), group()];
         records.extend(tombstones);
         let decoded: Vec<GroupRecord> =
-            records.iter().filter_map(|record| understood(Offset::ZERO, record.key(), record.value())).collect();
+            records.iter().filter_map(|record| decode_or_skip(Offset::ZERO, record.key(), record.value())).collect();
         assert_eq!(decoded, records);
     }
 
