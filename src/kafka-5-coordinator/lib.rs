@@ -19,13 +19,13 @@ use faultline_protocol::{ErrorCode, Offset};
 use faultline_world::IoWait;
 
 pub use self::groups::{
-    GroupCoordinator, GroupMetadataValue, GroupNews, GroupRecord, GroupRequest, MemberMetadata, OffsetAndMetadata,
-    RequestContext, Response, TopicMetadata, by_partition, transactional_commit_failed,
+    GroupCoordinator, GroupMetadataValue, GroupObservation, GroupRecord, GroupRequest, MemberMetadata,
+    OffsetAndMetadata, RequestContext, Response, TopicMetadata, by_partition, transactional_commit_failed,
 };
 use self::records::{Stored, decode_records, encode_records};
 pub use self::runtime::Producer;
 pub use self::transactions::{
-    EndedBy, Markers, Moment as TransactionMoment, TopicAndPartition, TransactionCoordinator, TransactionNews,
+    EndedBy, Markers, Moment as TransactionMoment, TopicAndPartition, TransactionCoordinator, TransactionObservation,
     TransactionRequest, TransactionResponse, TransactionStep,
 };
 

@@ -18,7 +18,7 @@ use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, MemberState,
 use super::request::Refusal;
 use super::shard::{Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
-use super::{GroupNews, RequestContext, Response, Ticket};
+use super::{GroupObservation, RequestContext, Response, Ticket};
 
 /// From this version on a member generates its own id (KIP-1082).
 const MEMBER_MAKES_ITS_ID: i16 = 1;
@@ -55,7 +55,7 @@ impl Shard {
         let found =
             find_member(group, request, member_id, owned.as_ref(), self.config.defects).inspect_err(|refusal| {
                 if joins && refusal.error == ErrorCode::FencedMemberEpoch {
-                    self.news.push(GroupNews::RefusedJoin(group_id.clone()));
+                    self.observations.push(GroupObservation::RefusedJoin(group_id.clone()));
                 }
             })?;
         let update = Update { member: updated(&found.member, context, request), owned: owned.as_ref() };
@@ -96,10 +96,10 @@ impl Shard {
             && let Some(Group::Consumer(group)) = self.groups.get_mut(group_id)
             && group.awaits_clock_after.replace(group.assignment_epoch) != Some(group.assignment_epoch)
         {
-            self.news.push(GroupNews::AssignmentAwaitsClock(group_id.clone()));
+            self.observations.push(GroupObservation::AssignmentAwaitsClock(group_id.clone()));
         }
         for (topic, partition) in advance.unclaimed.iter().cloned() {
-            self.news.push(GroupNews::Unclaimed { group: group_id.clone(), topic, partition });
+            self.observations.push(GroupObservation::Unclaimed { group: group_id.clone(), topic, partition });
         }
         let member = &advance.member;
         if !advance.has_moved || member.uses_classic_protocol() {

@@ -23,7 +23,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::classic::{ClassicGroup, ClassicGroupState, InitialDelay, Member};
 use super::shard::{Assignments, Group, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
-use super::{GroupNews, RequestContext, Response, Ticket};
+use super::{GroupObservation, RequestContext, Response, Ticket};
 
 /// The longest wait of a new member in its first JoinGroup (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -52,7 +52,7 @@ impl Shard {
             Some(Group::Consumer(group)) => {
                 tombstones = group.tombstones();
                 self.groups.remove(group_id);
-                self.news.push(GroupNews::Deleted(group_id.clone()));
+                self.observations.push(GroupObservation::Deleted(group_id.clone()));
             }
             Some(Group::Classic(_)) | None => {}
         }
@@ -312,8 +312,8 @@ impl Shard {
 
     fn step<'a>(&'a mut self, moment: Moment<'a>, group: &StrBytes) -> Option<GroupUpdate<'a>> {
         let group = self.groups.get_mut(group)?.classic_mut()?;
-        let (timers, responses, news) = (&mut self.timers, &mut self.responses, &mut self.news);
-        Some(GroupUpdate { moment, group, timers, responses, config: &self.config, news })
+        let (timers, responses, observations) = (&mut self.timers, &mut self.responses, &mut self.observations);
+        Some(GroupUpdate { moment, group, timers, responses, config: &self.config, observations })
     }
 }
 
@@ -358,7 +358,7 @@ struct GroupUpdate<'a> {
     timers: &'a mut Timers,
     responses: &'a mut Vec<(Ticket, Response)>,
     config: &'a GroupCoordinatorConfig,
-    news: &'a mut Vec<GroupNews>,
+    observations: &'a mut Vec<GroupObservation>,
 }
 
 /// Checks the invariants of a group after every step.
@@ -655,7 +655,7 @@ impl GroupUpdate<'_> {
         let id = &request.member_id;
         let earlier = self.group.members.get_mut(id).expect("validated").awaiting_sync.replace(ticket);
         if earlier.is_none() && !self.group.pending_sync.contains(id) {
-            self.news.push(GroupNews::UnawaitedSync(self.group.id.clone()));
+            self.observations.push(GroupObservation::UnawaitedSync(self.group.id.clone()));
         }
         self.remove_pending_sync(id);
         if !self.group.is_leader(id) {

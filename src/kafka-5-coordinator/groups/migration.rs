@@ -26,7 +26,7 @@ use super::record::{ClassicMemberMetadata, CurrentAssignment, GroupRecord, Membe
 use super::request::Refusal;
 use super::shard::{Downgrade, Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
-use super::{GroupNews, RequestContext, Response, Ticket};
+use super::{GroupObservation, RequestContext, Response, Ticket};
 
 impl Shard {
     /// Creates the consumer group for a heartbeat, either empty or from a classic group
@@ -80,7 +80,7 @@ impl Shard {
             }
             sessions.push((member.id.clone(), duration_of(member.session_timeout_ms)));
             for (topic, partition) in held_unassigned(member, protocol.as_ref(), moment) {
-                self.news.push(GroupNews::Unclaimed { group: id.clone(), topic, partition });
+                self.observations.push(GroupObservation::Unclaimed { group: id.clone(), topic, partition });
             }
         }
         for (member, timeout) in sessions {

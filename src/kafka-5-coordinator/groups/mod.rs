@@ -44,7 +44,7 @@ use super::{CoordinatorLog, Ticket};
 
 /// An event in a group. Only observers need it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum GroupNews {
+pub enum GroupObservation {
     /// The group was deleted, or starts again.
     Deleted(StrBytes),
     /// A partition is reassigned before its old owner has confirmed giving it up. There are four cases:
@@ -253,8 +253,8 @@ impl GroupCoordinator {
     }
 
     /// Returns the observations since the last call.
-    pub fn take_news(&mut self) -> Vec<GroupNews> {
-        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.news)).collect()
+    pub fn take_observations(&mut self) -> Vec<GroupObservation> {
+        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.observations)).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::record::{self, ConsumerRecord, GroupRecord};
 use super::shard::{Downgrade, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
-use super::{GroupNews, GroupRequest, RequestContext, Response, Ticket};
+use super::{GroupObservation, GroupRequest, RequestContext, Response, Ticket};
 use crate::runtime::{Context, CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
 use crate::{CoordinatorLog, Stored, decode_records, encode_records, response_error};
 
@@ -108,15 +108,15 @@ impl CoordinatorShard for Shard {
         if let (Ok(end), Some(state_change)) = (appended, state_change) {
             if state_change.rebalances {
                 let (group, generation) = (state_change.group.id.clone(), state_change.group.generation);
-                self.news.push(GroupNews::Downgraded { group, generation });
+                self.observations.push(GroupObservation::Downgraded { group, generation });
             }
             self.replace_group(moment, state_change, end);
-            self.news.extend(unreleased);
+            self.observations.extend(unreleased);
         }
         for (id, generation) in removed {
             // A group that only changes its protocol keeps its generation.
             if self.groups.get(&id).is_none_or(|group| group.generation() < generation) {
-                self.news.push(GroupNews::Deleted(id));
+                self.observations.push(GroupObservation::Deleted(id));
             }
         }
         if let (Err(_), Then::GroupCreated { group, .. }) = (appended, then) {

@@ -24,7 +24,7 @@ use super::offsets::Offsets;
 use super::record::{ConsumerRecord, GroupRecord};
 use super::timers::{TimerKey, Timers};
 use super::topics::Topics;
-use super::{GroupNews, Response, Ticket};
+use super::{GroupObservation, Response, Ticket};
 use crate::runtime;
 
 /// The inputs of one step: the monotonic clock for deadlines, the wall clock for records, and the cluster's topics.
@@ -177,7 +177,7 @@ pub(super) struct Shard {
     pub timers: Timers,
     /// The responses that are ready to send.
     pub responses: Vec<(Ticket, Response)>,
-    pub news: Vec<GroupNews>,
+    pub observations: Vec<GroupObservation>,
     /// The earliest time at which each session may end, by group and member. It only checks the timers.
     pub alive_until: BTreeMap<(StrBytes, StrBytes), Time>,
 }
@@ -190,7 +190,7 @@ impl Shard {
             offsets: Offsets::new(),
             timers: Timers::default(),
             responses: Vec::new(),
-            news: Vec::new(),
+            observations: Vec::new(),
             alive_until: BTreeMap::new(),
         }
     }
@@ -252,10 +252,11 @@ impl Shard {
     }
 
     /// Returns the partitions that `classic` assigns to one member while another member still has them.
-    pub fn unreleased_in(&self, classic: &ClassicGroup) -> Vec<GroupNews> {
+    pub fn unreleased_in(&self, classic: &ClassicGroup) -> Vec<GroupObservation> {
         let Some(Group::Consumer(group)) = self.groups.get(&classic.id) else { return Vec::new() };
         let unreleased = group.unreleased(|member| classic.members.contains_key(member)).into_iter();
-        let unclaimed = |(topic, partition)| GroupNews::Unclaimed { group: classic.id.clone(), topic, partition };
+        let unclaimed =
+            |(topic, partition)| GroupObservation::Unclaimed { group: classic.id.clone(), topic, partition };
         unreleased.map(unclaimed).collect()
     }
 
@@ -320,7 +321,7 @@ impl Shard {
             && self.session_timeout(moment, group, member).is_some()
             && self.forget_heartbeats(group, member).is_some_and(|until| moment.now < until)
         {
-            self.news.push(GroupNews::ExpiredEarly(group.clone()));
+            self.observations.push(GroupObservation::ExpiredEarly(group.clone()));
         }
         match key {
             TimerKey::Expiration => {
@@ -369,7 +370,7 @@ impl Shard {
             let is_it = |(of, index, _): &(&StrBytes, i32, _)| *of == topic && index == partition;
             let Some((_, _, committed)) = of_group.find(is_it) else { continue };
             let is_rebalancing = self.groups.get(group).is_some_and(Group::is_rebalancing);
-            self.news.push(GroupNews::OffsetExpired {
+            self.observations.push(GroupObservation::OffsetExpired {
                 group: group.clone(),
                 topic: topic.clone(),
                 partition: *partition,

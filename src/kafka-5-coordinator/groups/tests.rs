@@ -199,7 +199,7 @@ impl Bench {
             command => panic!("unknown command {command:?}"),
         }
         self.deliver();
-        for news in self.coordinator.take_news() {
+        for news in self.coordinator.take_observations() {
             self.say(format_args!("{news:?}"));
         }
         let group = self.group();

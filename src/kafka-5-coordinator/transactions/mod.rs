@@ -73,7 +73,7 @@ pub struct Markers {
 
 /// A change to a transactional id. Only observers need it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct TransactionNews {
+pub struct TransactionObservation {
     pub transactional_id: StrBytes,
     pub step: TransactionStep,
 }
@@ -226,8 +226,7 @@ impl TransactionCoordinator {
         Ok(partitions.iter().map(response).collect())
     }
 
-    /// The leaders of `marked` have written the marker, or the partitions are gone. Returns true if the markers'
-    /// coordinator is no longer current.
+    /// The leaders of `marked` have written the marker, or the partitions are gone.
     pub fn on_marked(
         &mut self,
         moment: Moment<'_>,
@@ -276,8 +275,8 @@ impl TransactionCoordinator {
     }
 
     /// Returns the observations since the last call.
-    pub fn take_news(&mut self) -> Vec<TransactionNews> {
-        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.news)).collect()
+    pub fn take_observations(&mut self) -> Vec<TransactionObservation> {
+        self.runtime.all_mut().flat_map(|context| std::mem::take(&mut context.shard.observations)).collect()
     }
 
     /// `listTransactionStates`

@@ -14,7 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::record::TransactionRecord;
 use super::state::{TopicAndPartition, Transaction, TxnLogState, is_exhausted};
-use super::{EndedBy, Markers, TransactionNews, TransactionRequest, TransactionResponse, TransactionStep};
+use super::{EndedBy, Markers, TransactionObservation, TransactionRequest, TransactionResponse, TransactionStep};
 use crate::runtime::{self, CoordinatorShard};
 use crate::timers::Timers;
 use crate::{Stored, Ticket, decode_records, encode_records, response_error};
@@ -122,7 +122,7 @@ pub(super) struct Shard {
     pub responses: Vec<(Ticket, TransactionResponse)>,
     /// The markers that the partition leaders must write.
     pub markers: Vec<Markers>,
-    pub news: Vec<TransactionNews>,
+    pub observations: Vec<TransactionObservation>,
 }
 
 impl Entry {
@@ -143,7 +143,7 @@ impl Shard {
             last_timed_out: None,
             responses: Vec::new(),
             markers: Vec::new(),
-            news: Vec::new(),
+            observations: Vec::new(),
         }
     }
 
@@ -167,7 +167,7 @@ impl Shard {
     }
 
     fn observe(&mut self, id: &StrBytes, step: TransactionStep) {
-        self.news.push(TransactionNews { transactional_id: id.clone(), step });
+        self.observations.push(TransactionObservation { transactional_id: id.clone(), step });
     }
 
     fn record(&self, id: &StrBytes, value: Option<Transaction>) -> TransactionRecord {
@@ -401,7 +401,7 @@ impl Shard {
         let is_any_open = open.clone().next().is_some();
         for (id, Entry { transaction, .. }) in open.filter(|(_, entry)| entry.transaction.start_ms > moment.wall_ms) {
             let step = TransactionStep::AwaitsClock { partitions: transaction.partitions.iter().cloned().collect() };
-            self.news.push(TransactionNews { transactional_id: id.clone(), step });
+            self.observations.push(TransactionObservation { transactional_id: id.clone(), step });
         }
         // Each abort is a separate record, so they run one by one. A rejected one waits for the next check.
         let wait = if self.last_timed_out.is_some() { Duration::ZERO } else { self.config.timeout_interval };

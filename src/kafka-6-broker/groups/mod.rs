@@ -7,7 +7,7 @@ mod responses;
 
 use std::collections::BTreeSet;
 
-use faultline_coordinator::{GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata};
+use faultline_coordinator::{GroupCoordinator, GroupObservation, Response, Ticket, TopicMetadata};
 use faultline_log::EndMarker;
 use faultline_protocol::coordinators::partition_for;
 use faultline_protocol::observe::{GroupEvent, Observation};
@@ -135,27 +135,33 @@ impl Broker {
         if let Some((key, error)) = logs.failed {
             self.storage_failed(now, key, error);
         }
-        for news in self.groups.coordinator.take_news() {
+        for news in self.groups.coordinator.take_observations() {
             let observation = match news {
-                GroupNews::Deleted(group) => Observation::Group(group.to_string(), GroupEvent::Deleted),
-                GroupNews::UnawaitedSync(group) => Observation::Group(group.to_string(), GroupEvent::UnawaitedSync),
-                GroupNews::RefusedJoin(group) => Observation::Group(group.to_string(), GroupEvent::RefusedJoin),
-                GroupNews::ExpiredEarly(group) => Observation::Group(group.to_string(), GroupEvent::ExpiredEarly),
-                GroupNews::AssignmentAwaitsClock(group) => {
+                GroupObservation::Deleted(group) => Observation::Group(group.to_string(), GroupEvent::Deleted),
+                GroupObservation::UnawaitedSync(group) => {
+                    Observation::Group(group.to_string(), GroupEvent::UnawaitedSync)
+                }
+                GroupObservation::RefusedJoin(group) => Observation::Group(group.to_string(), GroupEvent::RefusedJoin),
+                GroupObservation::ExpiredEarly(group) => {
+                    Observation::Group(group.to_string(), GroupEvent::ExpiredEarly)
+                }
+                GroupObservation::AssignmentAwaitsClock(group) => {
                     Observation::Group(group.to_string(), GroupEvent::AssignmentAwaitsClock)
                 }
-                GroupNews::Downgraded { group, generation } => {
+                GroupObservation::Downgraded { group, generation } => {
                     Observation::Group(group.to_string(), GroupEvent::Downgraded { generation })
                 }
-                GroupNews::OffsetExpired { group, topic, partition, offset, is_rebalancing } => Observation::Group(
-                    group.to_string(),
-                    GroupEvent::OffsetExpired {
-                        partition: TopicPartition::new(topic.as_str(), partition),
-                        offset: Offset(offset),
-                        is_rebalancing,
-                    },
-                ),
-                GroupNews::Unclaimed { group, topic, partition } => Observation::Group(
+                GroupObservation::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
+                    Observation::Group(
+                        group.to_string(),
+                        GroupEvent::OffsetExpired {
+                            partition: TopicPartition::new(topic.as_str(), partition),
+                            offset: Offset(offset),
+                            is_rebalancing,
+                        },
+                    )
+                }
+                GroupObservation::Unclaimed { group, topic, partition } => Observation::Group(
                     group.to_string(),
                     GroupEvent::Unclaimed { partition: TopicPartition::new(topic.as_str(), partition) },
                 ),

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use faultline_config::features::TRANSACTION_VERSION;
 use faultline_coordinator::{
-    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionNews, TransactionStep,
+    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation, TransactionStep,
 };
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::observe::{EndedBy, Observation, TransactionEvent};
@@ -165,7 +165,9 @@ impl Broker {
         if let Some((key, error)) = failed {
             self.storage_failed(now, key, error);
         }
-        for TransactionNews { transactional_id, step } in self.background.transactions.coordinator.take_news() {
+        for TransactionObservation { transactional_id, step } in
+            self.background.transactions.coordinator.take_observations()
+        {
             self.env.observe(now, Observation::Transaction(transactional_id.to_string(), event_of(step)));
         }
         done
