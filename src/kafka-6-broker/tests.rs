@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_controller::{Controller, ControllerConfig};
-use faultline_protocol::observe::{BrokerEvent, LogEvent, ReplicaEvent, ResponseEvent};
+use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{ErrorCode, Offset, wire};
 use faultline_testkit::log::batch_of;
 use faultline_world::sim::{SimConfig, Simulation};

@@ -529,7 +529,7 @@ async fn open_broker(
     let (id, clients) = (options.id, ledger.clone());
     let mut broker = Broker::open(world, options, observer(move |observation| ledger.note(Some(id), observation)))
         .with_context(|| format!("{}: the broker does not start", dir.display()))?;
-    broker.client_observer = Some(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
+    broker.observe_clients(Box::new(move |client_id, activity| clients.note_client(client_id, activity)));
     broker.image_observer = Some(Box::new(move |image| readiness.note(id, image)));
     Ok((broker, net))
 }

@@ -7,36 +7,34 @@ mod responses;
 
 use std::collections::BTreeSet;
 
-use faultline_coordinator::{GroupCoordinator, GroupObservation, Response, Ticket, TopicMetadata};
-use faultline_log::EndMarker;
-use faultline_protocol::coordinators::partition_for;
+use faultline_coordinator::{GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata};
+use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_protocol::observe::{GroupEvent, Observation};
-use faultline_protocol::wire::{RequestFrame, message_of};
-use faultline_protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
+use faultline_protocol::wire::RequestFrame;
+use faultline_protocol::{Offset, TopicPartition};
 use faultline_server::ReplyTo;
-use faultline_server::metadata::{BrokerRegistration, ImageChanges};
-use faultline_world::{Disk, Endpoint, Time, World};
-use kafka_protocol::messages::find_coordinator_response::Coordinator;
-use kafka_protocol::messages::{
-    ApiKey, FindCoordinatorRequest, FindCoordinatorResponse, TopicName, TxnOffsetCommitRequest,
-};
+use faultline_server::metadata::ImageChanges;
+use faultline_world::{Disk, Time, World};
+use kafka_protocol::messages::{ApiKey, TopicName, TxnOffsetCommitRequest};
 use kafka_protocol::protocol::StrBytes;
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
 
-use super::coordinator_log::Logs;
-use super::{Broker, BrokerOptions, Key};
+use self::responses::{respond_gathered, respond_group};
+use crate::context::{Context, Host};
+use crate::replica_manager::{Logs, ReplicaManager};
+use crate::{BrokerOptions, Key};
 
 /// acks=1: the group coordinator waits for the high watermark itself, so too few in-sync replicas delay what it writes, but
 /// never refuse it (`CoordinatorPartitionWriter.append`).
 const ACKS_LEADER: i16 = 1;
 
-pub(super) struct Groups {
+pub(crate) struct Groups {
     coordinator: GroupCoordinator,
     /// The id of `__consumer_offsets`, once it exists.
     topic: Option<Uuid>,
     /// The coordinator was asked or told something: it may have responses.
-    has_news: bool,
+    has_output: bool,
     last_ticket: u64,
     waiting: FxHashMap<Ticket, Waiting>,
     /// Requests whose parts different partitions answer.
@@ -55,7 +53,7 @@ enum Waiting {
 type Refused = Vec<(TopicName, Vec<i32>)>;
 
 /// A TxnOffsetCommit request that waits for the transaction's coordinator.
-pub(super) struct TransactionalCommit {
+pub(crate) struct TransactionalCommit {
     pub to: ReplyTo,
     pub request: TxnOffsetCommitRequest,
     frame: RequestFrame,
@@ -76,7 +74,7 @@ impl Groups {
         Groups {
             coordinator: GroupCoordinator::new(options.config.groups.clone(), world.rng("group-coordinator")),
             topic: None,
-            has_news: false,
+            has_output: false,
             last_ticket: 0,
             waiting: FxHashMap::default(),
             gathering: FxHashMap::default(),
@@ -94,13 +92,12 @@ impl Groups {
         self.coordinator.loading().filter_map(|wait| disk.over_at(wait)).min()
     }
 
-    pub fn has_news(&self) -> bool {
-        self.has_news
+    pub fn has_output(&self) -> bool {
+        self.has_output
     }
 
-    /// Whether `key` is a partition of `__consumer_offsets`.
-    pub fn is_of_topic(&self, key: Key) -> bool {
-        self.topic == Some(key.0)
+    pub fn topic(&self) -> Option<Uuid> {
+        self.topic
     }
 
     fn ticket(&mut self, waiting: Waiting) -> Ticket {
@@ -109,239 +106,128 @@ impl Groups {
         self.waiting.insert(ticket, waiting);
         ticket
     }
-}
 
-impl Broker {
     /// Lets the coordinator do something, and carries out what it wants done. `settle` sends the responses.
-    fn coordinate<T>(
+    pub fn coordinate<T>(
         &mut self,
-        now: Time,
+        cx: &Context,
+        replicas: &mut ReplicaManager,
         act: impl FnOnce(&mut GroupCoordinator, (Time, i64), &mut Logs<'_>) -> T,
     ) -> T {
-        let wall_ms = self.world.wall_clock_ms();
-        self.groups.has_news = true;
-        let mut logs = Logs {
-            now,
-            wall_ms,
-            topic: (faultline_protocol::coordinators::OFFSETS_TOPIC, self.groups.topic),
-            required_acks: ACKS_LEADER,
-            partitions: &mut self.partitions,
-            env: &self.env,
-            touched: &mut self.touched,
-            disk: self.connections.disk(),
-            failed: None,
-        };
-        let done = act(&mut self.groups.coordinator, (now, wall_ms), &mut logs);
-        if let Some((key, error)) = logs.failed {
-            self.storage_failed(now, key, error);
-        }
-        for news in self.groups.coordinator.take_observations() {
-            let observation = match news {
-                GroupObservation::Deleted(group) => Observation::Group(group.to_string(), GroupEvent::Deleted),
-                GroupObservation::UnawaitedSync(group) => {
-                    Observation::Group(group.to_string(), GroupEvent::UnawaitedSync)
-                }
-                GroupObservation::RefusedJoin(group) => Observation::Group(group.to_string(), GroupEvent::RefusedJoin),
-                GroupObservation::ExpiredEarly(group) => {
-                    Observation::Group(group.to_string(), GroupEvent::ExpiredEarly)
-                }
-                GroupObservation::AssignmentAwaitsClock(group) => {
-                    Observation::Group(group.to_string(), GroupEvent::AssignmentAwaitsClock)
-                }
-                GroupObservation::Downgraded { group, generation } => {
-                    Observation::Group(group.to_string(), GroupEvent::Downgraded { generation })
-                }
-                GroupObservation::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
-                    Observation::Group(
-                        group.to_string(),
-                        GroupEvent::OffsetExpired {
-                            partition: TopicPartition::new(topic.as_str(), partition),
-                            offset: Offset(offset),
-                            is_rebalancing,
-                        },
-                    )
-                }
-                GroupObservation::Unclaimed { group, topic, partition } => Observation::Group(
-                    group.to_string(),
-                    GroupEvent::Unclaimed { partition: TopicPartition::new(topic.as_str(), partition) },
-                ),
-            };
-            self.env.observe(now, observation);
+        self.has_output = true;
+        let done = replicas.with_logs(cx, OFFSETS_TOPIC, self.topic, ACKS_LEADER, |logs| {
+            act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
+        });
+        for event in self.coordinator.take_news() {
+            let (group, event) = event_of(event);
+            cx.observe(Observation::Group(group.to_string(), event));
         }
         done
     }
 
-    /// Writes the marker that ends a producer's transaction in a partition of `__consumer_offsets`; returns the log end.
-    pub(super) fn end_group_transaction(
-        &mut self,
-        now: Time,
-        partition: i32,
-        producer: (i64, i16),
-        marker: (EndMarker, i16),
-    ) -> Result<Offset, ErrorCode> {
-        self.coordinate(now, |groups, at, logs| groups.end_transaction(at, partition, producer, marker, logs))
-    }
-
-    /// Sends what the coordinator has answered.
-    pub(super) fn send_group_responses(&mut self, net: &mut Endpoint) {
-        self.groups.has_news = false;
-        for (ticket, response) in self.groups.coordinator.take_responses() {
-            match self.groups.waiting.remove(&ticket) {
-                None => {}
-                Some(Waiting::Whole(to, refused)) => self.respond_group(to, response, refused, net),
-                Some(Waiting::Part(id)) => self.gather(id, ticket, response, net),
-            }
-        }
-    }
-
-    fn gather(&mut self, id: u64, ticket: Ticket, response: Response, net: &mut Endpoint) {
-        let Some(gathering) = self.groups.gathering.get_mut(&id) else { return };
-        if let Some((_, part)) = gathering.parts.iter_mut().find(|(of, _)| *of == ticket) {
-            *part = Some(response);
-        }
-        if gathering.parts.iter().all(|(_, part)| part.is_some()) {
-            let Gathering { to, key, asks_operations, parts } =
-                self.groups.gathering.remove(&id).expect("looked up above");
-            let parts = parts.into_iter().filter_map(|(_, part)| part).collect();
-            self.respond_gathered(to, (key, asks_operations), parts, net);
-        }
-    }
-
     /// The high watermark or the leadership of a partition of `__consumer_offsets` has changed.
-    pub(super) fn on_offsets_partition_touched(&mut self, now: Time, key: Key) {
-        let Some(hosted) = self.partitions.get(&key) else { return };
-        let high_watermark = hosted.partition.log().high_watermark();
-        self.coordinate(now, |groups, clock, logs| groups.on_high_watermark(clock, key.1, high_watermark, logs));
+    pub fn on_partition_touched(&mut self, cx: &Context, replicas: &mut ReplicaManager, key: Key) {
+        let Some(high_watermark) = replicas.high_watermark(key) else { return };
+        self.coordinate(cx, replicas, |groups, clock, logs| {
+            groups.on_high_watermark(clock, key.1, high_watermark, logs)
+        });
     }
 
-    pub(super) fn on_groups_timer(&mut self, now: Time) {
-        if self.groups.coordinator.is_loading() {
-            let disk = self.connections.disk().clone();
-            self.coordinate(now, |groups, clock, logs| {
-                groups.finish_loading(clock, logs, |wait| disk.is_over(now, wait));
+    pub fn on_timer(&mut self, cx: &Context, replicas: &mut ReplicaManager) {
+        if self.coordinator.is_loading() {
+            let disk = cx.connections.disk();
+            self.coordinate(cx, replicas, |groups, clock, logs| {
+                groups.finish_loading(clock, logs, |wait| disk.is_over(cx.now, wait));
             });
         }
-        if self.groups.coordinator.deadline().is_some_and(|at| at <= now) {
-            self.coordinate(now, |groups, clock, logs| groups.on_timer(clock, logs));
+        if self.coordinator.deadline().is_some_and(|at| at <= cx.now) {
+            self.coordinate(cx, replicas, |groups, clock, logs| groups.on_timer(clock, logs));
         }
     }
 
     /// What new metadata means for the groups: elections, resignations, and deleted topics
     /// (`BrokerMetadataPublisher.updateCoordinator`).
-    pub(super) fn publish_to_groups(&mut self, now: Time, changes: &ImageChanges) {
+    pub fn on_metadata(&mut self, cx: &Context, replicas: &mut ReplicaManager, changes: &ImageChanges) {
         if changes.group_configs {
-            let configs = self.env.image.group_configs.iter();
+            let configs = cx.env.image.group_configs.iter();
             let configs =
-                configs.map(|(group, own)| (StrBytes::from_string(group.clone()), self.file_config.of_group(own)));
-            self.groups.coordinator.on_configs(configs.collect());
+                configs.map(|(group, own)| (StrBytes::from_string(group.clone()), cx.file_config.of_group(own)));
+            self.coordinator.on_configs(configs.collect());
         }
-        let topic = self.env.image.topic_ids.get(faultline_protocol::coordinators::OFFSETS_TOPIC).copied();
-        if topic != self.groups.topic {
+        let topic = cx.env.image.topic_ids.get(OFFSETS_TOPIC).copied();
+        if topic != self.topic {
             // The topic was made, or deleted and perhaps made again.
-            for partition in self.groups.coordinator.partitions().collect::<Vec<_>>() {
-                self.coordinate(now, |groups, clock, _| groups.on_resignation(clock, partition));
+            for partition in self.coordinator.partitions().collect::<Vec<_>>() {
+                self.coordinate(cx, replicas, |groups, clock, _| groups.on_resignation(clock, partition));
             }
-            self.groups.topic = topic;
+            self.topic = topic;
         }
         for &key in changes.partitions.iter().filter(|key| Some(key.0) == topic) {
-            self.lead_groups_of(now, key);
+            let Some((leads, epoch)) = replicas.leadership(cx, key) else { continue };
+            self.coordinate(cx, replicas, |groups, clock, logs| match leads {
+                true => groups.on_election(clock, key.1, epoch, logs),
+                false => groups.on_resignation(clock, key.1),
+            });
         }
         let deleted = changes.removed_topics.iter();
         let deleted: Vec<_> = deleted.map(|(id, name)| (*id, StrBytes::from_string(name.clone()))).collect();
         if !deleted.is_empty() {
-            self.coordinate(now, |groups, clock, logs| groups.on_topics_deleted(clock, &deleted, logs));
+            self.coordinate(cx, replicas, |groups, clock, logs| groups.on_topics_deleted(clock, &deleted, logs));
         }
         let changed: BTreeSet<Uuid> = changes.partitions.iter().map(|key| key.0).collect();
-        let changed = changed.into_iter().filter_map(|id| self.env.image.topics.get(&id));
-        self.groups.coordinator.on_topics(changed.map(|topic| {
+        let changed = changed.into_iter().filter_map(|id| cx.env.image.topics.get(&id));
+        self.coordinator.on_topics(changed.map(|topic| {
             let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
             (StrBytes::from_string(topic.name.clone()), TopicMetadata { id: topic.id, partitions })
         }));
     }
 
-    fn lead_groups_of(&mut self, now: Time, key: Key) {
-        let Some((leads, epoch)) = self.leadership(key) else { return };
-        self.coordinate(now, |groups, clock, logs| match leads {
-            true => groups.on_election(clock, key.1, epoch, logs),
-            false => groups.on_resignation(clock, key.1),
-        });
-    }
-
     /// How many partitions `__consumer_offsets` has, or will have.
-    pub(super) fn offsets_partitions(&self) -> i32 {
-        let existing = self.partition_count(self.groups.topic);
-        existing.unwrap_or(self.groups.coordinator.config().offsets_topic_num_partitions)
+    pub fn offsets_partitions(&self, cx: &Context) -> i32 {
+        let existing = cx.partition_count(self.topic);
+        existing.unwrap_or(self.coordinator.config().offsets_topic_num_partitions)
     }
 
-    pub(super) fn handle_find_coordinator(
-        &mut self,
-        now: Time,
-        to: ReplyTo,
-        request: &FindCoordinatorRequest,
-        net: &mut Endpoint,
-    ) {
-        /// From this version on a request may ask for several (KIP-699).
-        const SEVERAL: i16 = 4;
-        let mut response = FindCoordinatorResponse::default();
-        if to.api_version < SEVERAL {
-            match self.find_coordinator(now, request.key_type, &request.key, net) {
-                Ok(broker) => {
-                    response.error_message = Some(StrBytes::from_static_str("NONE"));
-                    response.node_id = broker.id.0.into();
-                    response.host = StrBytes::from_string(broker.endpoint.host);
-                    response.port = i32::from(broker.endpoint.port);
-                }
-                Err(error) => {
-                    response.error_code = error.code();
-                    response.error_message = Some(StrBytes::from_string(message_of(error)));
-                    response.node_id = BrokerId::NONE.0.into();
-                    response.port = -1;
-                }
-            }
-        } else {
-            for key in &request.coordinator_keys {
-                let found = Coordinator::default().with_key(key.clone());
-                response.coordinators.push(match self.find_coordinator(now, request.key_type, key, net) {
-                    Ok(broker) => found
-                        .with_node_id(broker.id.0.into())
-                        .with_host(StrBytes::from_string(broker.endpoint.host))
-                        .with_port(i32::from(broker.endpoint.port)),
-                    Err(error) => {
-                        let message = Some(message_of(error)).filter(|_| error == ErrorCode::InvalidRequest);
-                        found
-                            .with_error_code(error.code())
-                            .with_error_message(Some(StrBytes::from_string(message.unwrap_or_default())))
-                            .with_node_id(BrokerId::NONE.0.into())
-                            .with_port(-1)
-                    }
-                });
+    /// Sends what the coordinator has answered.
+    pub fn send_responses(&mut self, host: &mut Host<'_>) {
+        self.has_output = false;
+        for (ticket, response) in self.coordinator.take_responses() {
+            match self.waiting.remove(&ticket) {
+                None => {}
+                Some(Waiting::Whole(to, refused)) => respond_group(host, to, response, refused),
+                Some(Waiting::Part(id)) => self.gather(host, id, ticket, response),
             }
         }
-        self.connections.respond::<FindCoordinatorRequest>(to, &response, net);
     }
 
-    /// The leader of the key's partition of the coordinators' topic, which is made on the first request.
-    fn find_coordinator(
-        &mut self,
-        now: Time,
-        key_type: i8,
-        key: &str,
-        net: &mut Endpoint,
-    ) -> Result<BrokerRegistration, ErrorCode> {
-        const GROUP: i8 = 0;
-        const TRANSACTION: i8 = 1;
-        let topic = match key_type {
-            GROUP => faultline_protocol::coordinators::OFFSETS_TOPIC,
-            TRANSACTION => faultline_protocol::coordinators::TRANSACTION_TOPIC,
-            _ => return Err(ErrorCode::InvalidRequest),
-        };
-        let Some(topic) = self.env.image.topic(topic) else {
-            self.auto_create(now, vec![TopicName(StrBytes::from_static_str(topic))], net);
-            return Err(ErrorCode::CoordinatorNotAvailable);
-        };
-        let partition = partition_for(key, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
-        let leader = topic.partitions.get(&partition).map(|state| state.leader);
-        let broker = leader.and_then(|leader| self.env.image.brokers.get(&leader)).filter(|broker| !broker.fenced);
-        broker.cloned().ok_or(ErrorCode::CoordinatorNotAvailable)
+    fn gather(&mut self, host: &mut Host<'_>, id: u64, ticket: Ticket, response: Response) {
+        let Some(gathering) = self.gathering.get_mut(&id) else { return };
+        if let Some((_, part)) = gathering.parts.iter_mut().find(|(of, _)| *of == ticket) {
+            *part = Some(response);
+        }
+        if gathering.parts.iter().all(|(_, part)| part.is_some()) {
+            let Gathering { to, key, asks_operations, parts } = self.gathering.remove(&id).expect("looked up above");
+            let parts = parts.into_iter().filter_map(|(_, part)| part).collect();
+            respond_gathered(host, to, key, asks_operations, parts);
+        }
+    }
+}
+
+/// Translates an event of the coordinator into the group's id and an event of the trace.
+fn event_of(event: GroupNews) -> (StrBytes, GroupEvent) {
+    match event {
+        GroupNews::Deleted(group) => (group, GroupEvent::Deleted),
+        GroupNews::UnawaitedSync(group) => (group, GroupEvent::UnawaitedSync),
+        GroupNews::RefusedJoin(group) => (group, GroupEvent::RefusedJoin),
+        GroupNews::ExpiredEarly(group) => (group, GroupEvent::ExpiredEarly),
+        GroupNews::AssignmentAwaitsClock(group) => (group, GroupEvent::AssignmentAwaitsClock),
+        GroupNews::Downgraded { group, generation } => (group, GroupEvent::Downgraded { generation }),
+        GroupNews::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
+            let partition = TopicPartition::new(&topic, partition);
+            (group, GroupEvent::OffsetExpired { partition, offset: Offset(offset), is_rebalancing })
+        }
+        GroupNews::Unclaimed { group, topic, partition } => {
+            (group, GroupEvent::Unclaimed { partition: TopicPartition::new(&topic, partition) })
+        }
     }
 }

@@ -5,7 +5,6 @@ use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN
 use faultline_protocol::wire::error_message;
 use faultline_protocol::{ErrorCode, newer};
 use faultline_server::ReplyTo;
-use faultline_world::Endpoint;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
 };
@@ -19,8 +18,8 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::Refused;
-use crate::Broker;
-use crate::security::GROUP_OPERATIONS;
+use crate::apis::security::GROUP_OPERATIONS;
+use crate::context::Host;
 
 /// From this version on the protocol of a JoinGroup response may be null.
 const JOIN_PROTOCOL_IS_NULLABLE: i16 = 7;
@@ -61,143 +60,141 @@ fn is_unknown(topic: &TopicName) -> bool {
     topic.as_str().starts_with(UNKNOWN_ID)
 }
 
-impl Broker {
-    /// The id that a response gives instead of a topic's name.
-    fn id_of(&self, topic: &TopicName) -> Uuid {
-        match topic.as_str().strip_prefix(UNKNOWN_ID) {
-            Some(id) => id.parse().unwrap_or_default(),
-            None => self.env.image.topic_ids.get(topic.as_str()).copied().unwrap_or_default(),
+/// The id that a response gives instead of a topic's name.
+fn id_of(host: &Host<'_>, topic: &TopicName) -> Uuid {
+    match topic.as_str().strip_prefix(UNKNOWN_ID) {
+        Some(id) => id.parse().unwrap_or_default(),
+        None => host.cx.env.image.topic_ids.get(topic.as_str()).copied().unwrap_or_default(),
+    }
+}
+
+pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response, refused: Refused) {
+    match response {
+        Response::Join(response) => {
+            let response = join_in_version(response, to.api_version);
+            host.respond::<JoinGroupRequest>(to, &response);
+        }
+        Response::Sync(response) => host.respond::<SyncGroupRequest>(to, &response),
+        Response::Heartbeat(response) => host.respond::<HeartbeatRequest>(to, &response),
+        Response::ConsumerHeartbeat(response) => {
+            host.respond::<ConsumerGroupHeartbeatRequest>(to, &response);
+        }
+        Response::Leave(response) => {
+            let response = leave_in_version(response, to.api_version);
+            host.respond::<LeaveGroupRequest>(to, &response);
+        }
+        Response::Commit(mut response) => {
+            add_refused!(response, refused, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
+            if to.api_version < OFFSET_COMMIT_HAS_IDS {
+                return host.respond::<OffsetCommitRequest>(to, &response);
+            }
+            for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
+                topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+            }
+            let id = |name: &TopicName| id_of(host, name);
+            let frame = newer::offset_commit_response(&response, to.correlation_id, id);
+            host.cx.connections.respond_with(to, frame.into(), host.net);
+        }
+        Response::TransactionalCommit(mut response) => {
+            add_refused!(response, refused, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
+            if to.api_version < COMMIT_KNOWS_LOADING {
+                let loading = ErrorCode::CoordinatorLoadInProgress.code();
+                let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                for partition in partitions.filter(|partition| partition.error_code == loading) {
+                    partition.error_code = ErrorCode::CoordinatorNotAvailable.code();
+                }
+            }
+            if to.api_version < TXN_OFFSET_COMMIT_HAS_IDS {
+                return host.respond::<TxnOffsetCommitRequest>(to, &response);
+            }
+            for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
+                topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+            }
+            let id = |name: &TopicName| id_of(host, name);
+            let frame = newer::txn_offset_commit_response(&response, to.correlation_id, id);
+            host.cx.connections.respond_with(to, frame.into(), host.net);
+        }
+        Response::OffsetDelete(mut response) => {
+            if response.error_code == 0 {
+                add_refused!(response, refused, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
+            }
+            host.respond::<OffsetDeleteRequest>(to, &response);
+        }
+        Response::Fetch(_) | Response::Describe(_) | Response::ConsumerDescribe(_) | Response::Delete(_) => {
+            unreachable!("these are gathered")
         }
     }
+}
 
-    pub(super) fn respond_group(&mut self, to: ReplyTo, response: Response, refused: Refused, net: &mut Endpoint) {
-        match response {
-            Response::Join(response) => {
-                let response = join_in_version(response, to.api_version);
-                self.connections.respond::<JoinGroupRequest>(to, &response, net);
-            }
-            Response::Sync(response) => self.connections.respond::<SyncGroupRequest>(to, &response, net),
-            Response::Heartbeat(response) => self.connections.respond::<HeartbeatRequest>(to, &response, net),
-            Response::ConsumerHeartbeat(response) => {
-                self.connections.respond::<ConsumerGroupHeartbeatRequest>(to, &response, net);
-            }
-            Response::Leave(response) => {
-                let response = leave_in_version(response, to.api_version);
-                self.connections.respond::<LeaveGroupRequest>(to, &response, net);
-            }
-            Response::Commit(mut response) => {
-                add_refused!(response, refused, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
-                if to.api_version < OFFSET_COMMIT_HAS_IDS {
-                    return self.connections.respond::<OffsetCommitRequest>(to, &response, net);
-                }
-                for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
-                    topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
-                }
-                let id = |name: &TopicName| self.id_of(name);
-                let frame = newer::offset_commit_response(&response, to.correlation_id, id);
-                self.connections.respond_with(to, frame.into(), net);
-            }
-            Response::TransactionalCommit(mut response) => {
-                add_refused!(response, refused, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
-                if to.api_version < COMMIT_KNOWS_LOADING {
-                    let loading = ErrorCode::CoordinatorLoadInProgress.code();
-                    let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-                    for partition in partitions.filter(|partition| partition.error_code == loading) {
-                        partition.error_code = ErrorCode::CoordinatorNotAvailable.code();
-                    }
-                }
-                if to.api_version < TXN_OFFSET_COMMIT_HAS_IDS {
-                    return self.connections.respond::<TxnOffsetCommitRequest>(to, &response, net);
-                }
-                for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
-                    topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
-                }
-                let id = |name: &TopicName| self.id_of(name);
-                let frame = newer::txn_offset_commit_response(&response, to.correlation_id, id);
-                self.connections.respond_with(to, frame.into(), net);
-            }
-            Response::OffsetDelete(mut response) => {
-                if response.error_code == 0 {
-                    add_refused!(response, refused, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
-                }
-                self.connections.respond::<OffsetDeleteRequest>(to, &response, net);
-            }
-            Response::Fetch(_) | Response::Describe(_) | Response::ConsumerDescribe(_) | Response::Delete(_) => {
-                unreachable!("these are gathered")
-            }
+/// The response to a request of `api_key` whose parts are all there.
+pub(super) fn respond_gathered(
+    host: &mut Host<'_>,
+    to: ReplyTo,
+    api_key: ApiKey,
+    asks_operations: bool,
+    parts: Vec<Response>,
+) {
+    let (mut fetched, mut described, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut described_consumer = Vec::new();
+    for part in parts {
+        match part {
+            Response::Fetch(group) => fetched.push(group),
+            Response::Describe(groups) => described.extend(groups),
+            Response::ConsumerDescribe(groups) => described_consumer.extend(groups),
+            Response::Delete(results) => deleted.extend(results),
+            Response::Join(_)
+            | Response::Sync(_)
+            | Response::Heartbeat(_)
+            | Response::ConsumerHeartbeat(_)
+            | Response::Leave(_)
+            | Response::Commit(_)
+            | Response::TransactionalCommit(_)
+            | Response::OffsetDelete(_) => unreachable!("these concern one partition"),
         }
     }
-
-    /// The response to a request of `api_key` whose parts are all there.
-    pub(super) fn respond_gathered(
-        &mut self,
-        to: ReplyTo,
-        (api_key, asks_operations): (ApiKey, bool),
-        parts: Vec<Response>,
-        net: &mut Endpoint,
-    ) {
-        let (mut fetched, mut described, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
-        let mut described_consumer = Vec::new();
-        for part in parts {
-            match part {
-                Response::Fetch(group) => fetched.push(group),
-                Response::Describe(groups) => described.extend(groups),
-                Response::ConsumerDescribe(groups) => described_consumer.extend(groups),
-                Response::Delete(results) => deleted.extend(results),
-                Response::Join(_)
-                | Response::Sync(_)
-                | Response::Heartbeat(_)
-                | Response::ConsumerHeartbeat(_)
-                | Response::Leave(_)
-                | Response::Commit(_)
-                | Response::TransactionalCommit(_)
-                | Response::OffsetDelete(_) => unreachable!("these concern one partition"),
+    match api_key {
+        ApiKey::OffsetFetch => {
+            let mut response = fetch_in_version(fetched, to.api_version);
+            if to.api_version < OFFSET_FETCH_HAS_IDS {
+                return host.respond::<OffsetFetchRequest>(to, &response);
             }
+            for topic in response.groups.iter_mut().flat_map(|group| &mut group.topics) {
+                let errors = topic.partitions.iter_mut().filter(|_| is_unknown(&topic.name));
+                errors.for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+            }
+            let id = |name: &TopicName| id_of(host, name);
+            let frame = newer::offset_fetch_response(&response, to.correlation_id, id);
+            host.cx.connections.respond_with(to, frame.into(), host.net);
         }
-        match api_key {
-            ApiKey::OffsetFetch => {
-                let mut response = fetch_in_version(fetched, to.api_version);
-                if to.api_version < OFFSET_FETCH_HAS_IDS {
-                    return self.connections.respond::<OffsetFetchRequest>(to, &response, net);
-                }
-                for topic in response.groups.iter_mut().flat_map(|group| &mut group.topics) {
-                    let errors = topic.partitions.iter_mut().filter(|_| is_unknown(&topic.name));
-                    errors.for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
-                }
-                let id = |name: &TopicName| self.id_of(name);
-                let frame = newer::offset_fetch_response(&response, to.correlation_id, id);
-                self.connections.respond_with(to, frame.into(), net);
-            }
-            ApiKey::DescribeGroups => {
-                for group in &mut described {
-                    if to.api_version >= DESCRIBE_KNOWS_NOT_FOUND && group.group_state.as_str() == "Dead" {
-                        group.error_code = ErrorCode::GroupIdNotFound.code();
-                        let message = format!("Group {} not found.", group.group_id.as_str());
-                        group.error_message = Some(error_message(message));
-                    } else if asks_operations && group.error_code == 0 {
-                        group.authorized_operations = GROUP_OPERATIONS;
-                    }
-                }
-                let response = DescribeGroupsResponse::default().with_groups(described);
-                self.connections.respond::<DescribeGroupsRequest>(to, &response, net);
-            }
-            ApiKey::ConsumerGroupDescribe => {
-                for group in described_consumer.iter_mut().filter(|group| asks_operations && group.error_code == 0) {
+        ApiKey::DescribeGroups => {
+            for group in &mut described {
+                if to.api_version >= DESCRIBE_KNOWS_NOT_FOUND && group.group_state.as_str() == "Dead" {
+                    group.error_code = ErrorCode::GroupIdNotFound.code();
+                    let message = format!("Group {} not found.", group.group_id.as_str());
+                    group.error_message = Some(error_message(message));
+                } else if asks_operations && group.error_code == 0 {
                     group.authorized_operations = GROUP_OPERATIONS;
                 }
-                let response = ConsumerGroupDescribeResponse::default().with_groups(described_consumer);
-                self.connections.respond::<ConsumerGroupDescribeRequest>(to, &response, net);
             }
-            ApiKey::DeleteGroups => {
-                let response = DeleteGroupsResponse::default().with_results(deleted);
-                if to.api_version < DELETION_HAS_REASONS {
-                    return self.connections.respond::<DeleteGroupsRequest>(to, &response, net);
-                }
-                let frame = newer::delete_groups_response(&response, to.correlation_id);
-                self.connections.respond_with(to, frame.into(), net);
-            }
-            _ => unreachable!("no other request is gathered"),
+            let response = DescribeGroupsResponse::default().with_groups(described);
+            host.respond::<DescribeGroupsRequest>(to, &response);
         }
+        ApiKey::ConsumerGroupDescribe => {
+            for group in described_consumer.iter_mut().filter(|group| asks_operations && group.error_code == 0) {
+                group.authorized_operations = GROUP_OPERATIONS;
+            }
+            let response = ConsumerGroupDescribeResponse::default().with_groups(described_consumer);
+            host.respond::<ConsumerGroupDescribeRequest>(to, &response);
+        }
+        ApiKey::DeleteGroups => {
+            let response = DeleteGroupsResponse::default().with_results(deleted);
+            if to.api_version < DELETION_HAS_REASONS {
+                return host.respond::<DeleteGroupsRequest>(to, &response);
+            }
+            let frame = newer::delete_groups_response(&response, to.correlation_id);
+            host.cx.connections.respond_with(to, frame.into(), host.net);
+        }
+        _ => unreachable!("no other request is gathered"),
     }
 }
 

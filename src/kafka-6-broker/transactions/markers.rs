@@ -7,13 +7,16 @@ use std::time::Duration;
 use faultline_coordinator::{Markers, TopicAndPartition};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::markers::{Marker, WriteMarkers};
-use faultline_protocol::rpc::{Completion, RpcClient};
+use faultline_protocol::rpc::RpcClient;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch};
-use faultline_world::{Endpoint, Time, World};
+use faultline_world::{Time, World};
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::{Broker, BrokerOptions, rpc_config};
+use super::Transactions;
+use crate::BrokerOptions;
+use crate::channels::{Wakeup, rpc_config};
+use crate::context::Host;
 
 /// Until a marker is sent again that has no leader, or was not written. Kafka sends it again at once.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -30,8 +33,8 @@ struct Pending {
     partition: TopicAndPartition,
 }
 
-pub(crate) struct MarkerSender {
-    pub rpc: RpcClient<u64>,
+pub(super) struct MarkerSender {
+    rpc: RpcClient<u64>,
     request_timeout: Duration,
     waiting: Vec<Pending>,
     in_flight: BTreeMap<u64, Vec<Pending>>,
@@ -80,78 +83,68 @@ impl MarkerSender {
     }
 }
 
-impl Broker {
-    fn destination(&self, (topic, index): &TopicAndPartition) -> Destination {
-        let state = self.env.image.topic(topic.as_str()).and_then(|topic| topic.partitions.get(index));
-        match state {
-            None => Destination::Gone,
-            Some(state) if self.env.image.is_active(state.leader) => Destination::Leader(state.leader),
-            Some(_) => Destination::Nowhere,
-        }
-    }
-
+impl Transactions {
     /// Sends every marker that waits, unless it is too early for another try.
-    pub(super) fn send_markers(&mut self, now: Time, net: &mut Endpoint) {
-        let sender = &self.background.transactions.markers;
-        if sender.waiting.is_empty() || sender.retry_at.is_some_and(|at| at > now) {
+    pub(super) fn send_markers(&mut self, host: &mut Host<'_>) {
+        let sender = &mut self.markers;
+        if sender.waiting.is_empty() || sender.retry_at.is_some_and(|at| at > host.cx.now) {
             return;
         }
-        let sender = &mut self.background.transactions.markers;
         sender.retry_at = None;
         let waiting = std::mem::take(&mut sender.waiting);
         let mut by_leader: BTreeMap<BrokerId, Vec<Pending>> = BTreeMap::new();
-        let (mut homeless, mut gone) = (Vec::new(), Vec::new());
+        let (mut leaderless, mut gone) = (Vec::new(), Vec::new());
         for pending in waiting {
-            if !self.background.transactions.coordinator.is_current(pending.coordinator) {
+            if !self.coordinator.is_current(pending.coordinator) {
                 // Another coordinator writes them.
                 continue;
             }
-            match self.destination(&pending.partition) {
+            match destination(host, &pending.partition) {
                 Destination::Leader(leader) => by_leader.entry(leader).or_default().push(pending),
-                Destination::Nowhere => homeless.push(pending),
+                Destination::Nowhere => leaderless.push(pending),
                 Destination::Gone => gone.push(pending),
             }
         }
-        self.put_off_markers(now, homeless);
+        self.retry_markers_later(host, leaderless);
         for (leader, markers) in by_leader {
-            let address = self.env.image.brokers[&leader].endpoint.clone();
-            let sender = &mut self.background.transactions.markers;
+            let address = host.cx.env.image.brokers[&leader].endpoint.clone();
+            let sender = &mut self.markers;
             sender.last_request += 1;
             let (request, peer) = (request_of(&markers), sender.rpc.peer(&address));
             sender.in_flight.insert(sender.last_request, markers);
             let (timeout, tag) = (sender.request_timeout, sender.last_request);
-            sender.rpc.send(now, peer, VERSION, &request, timeout, tag, net);
+            sender.rpc.send(host.cx.now, peer, VERSION, &request, timeout, tag, host.net);
         }
-        self.on_marked(now, &gone, net);
+        self.on_marked(host, &gone);
     }
 
-    fn put_off_markers(&mut self, now: Time, mut markers: Vec<Pending>) {
+    fn retry_markers_later(&mut self, host: &mut Host<'_>, mut markers: Vec<Pending>) {
         if !markers.is_empty() {
-            let sender = &mut self.background.transactions.markers;
+            let sender = &mut self.markers;
             sender.waiting.append(&mut markers);
-            sender.retry_at = Some(now + RETRY_BACKOFF);
+            sender.retry_at = Some(host.cx.now + RETRY_BACKOFF);
         }
     }
 
-    fn on_marked(&mut self, now: Time, marked: &[Pending], net: &mut Endpoint) {
+    fn on_marked(&mut self, host: &mut Host<'_>, marked: &[Pending]) {
         for of_transaction in marked.chunk_by(|a, b| a.transactional_id == b.transactional_id) {
             let first = &of_transaction[0];
             let partitions: Vec<_> = of_transaction.iter().map(|pending| pending.partition.clone()).collect();
-            self.coordinate_transactions(now, net, |coordinator, moment, logs| {
+            self.coordinate(host, |coordinator, moment, logs| {
                 coordinator.on_marked(moment, first.coordinator, &first.transactional_id, &partitions, logs);
             });
         }
     }
 
     /// `TransactionMarkerRequestCompletionHandler`
-    pub(crate) fn on_marker_replies(&mut self, now: Time, replies: Vec<Completion<u64>>, net: &mut Endpoint) {
-        for reply in replies {
-            let Some(sent) = self.background.transactions.markers.in_flight.remove(&reply.tag) else { continue };
+    pub fn poll_markers(&mut self, host: &mut Host<'_>, wakeup: &mut Wakeup<'_>) {
+        for reply in wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net) {
+            let Some(sent) = self.markers.in_flight.remove(&reply.tag) else { continue };
             let Some(response) = reply.result.ok().and_then(|reply| reply.decode_markers().ok()) else {
-                self.put_off_markers(now, sent);
+                self.retry_markers_later(host, sent);
                 continue;
             };
-            let defects = self.options.config.defects;
+            let defects = host.cx.options.config.defects;
             let (mut marked, mut again) = (Vec::new(), Vec::new());
             for pending in sent {
                 match error_of(&response, &pending) {
@@ -167,9 +160,18 @@ impl Broker {
                     Some(_) => again.push(pending),
                 }
             }
-            self.put_off_markers(now, again);
-            self.on_marked(now, &marked, net);
+            self.retry_markers_later(host, again);
+            self.on_marked(host, &marked);
         }
+    }
+}
+
+fn destination(host: &Host<'_>, (topic, index): &TopicAndPartition) -> Destination {
+    let state = host.cx.env.image.topic(topic.as_str()).and_then(|topic| topic.partitions.get(index));
+    match state {
+        None => Destination::Gone,
+        Some(state) if host.cx.env.image.is_active(state.leader) => Destination::Leader(state.leader),
+        Some(_) => Destination::Nowhere,
     }
 }
 

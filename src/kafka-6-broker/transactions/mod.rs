@@ -6,46 +6,48 @@
 mod markers;
 mod requests;
 mod verification;
-mod write_markers;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use faultline_config::features::TRANSACTION_VERSION;
 use faultline_coordinator::{
-    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation, TransactionStep,
+    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionNews, TransactionStep,
 };
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::observe::{EndedBy, Observation, TransactionEvent};
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_server::ReplyTo;
 use faultline_server::metadata::ImageChanges;
-use faultline_world::{Disk, Endpoint, Time, World};
+use faultline_world::{Disk, Time, World};
 use kafka_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
 use uuid::Uuid;
 
 use self::markers::MarkerSender;
 use self::verification::Verifications;
-pub(super) use self::verification::Verified;
-pub(super) use self::write_markers::DelayedMarkers;
-use super::coordinator_log::Logs;
-use super::{Broker, BrokerOptions, Key};
+use crate::context::Host;
+use crate::deadline::HasDeadline;
+use crate::groups::Groups;
+use crate::replica_manager::Logs;
+use crate::{BrokerOptions, Key};
+
+pub(crate) use self::verification::Verified;
 
 /// acks=all (`TransactionLog.EnforcedRequiredAcks`)
 const ACKS_ALL: i16 = -1;
 
-pub(super) struct Transactions {
+pub(crate) struct Transactions {
     coordinator: TransactionCoordinator,
     /// The id of `__transaction_state`, once it exists.
     topic: Option<Uuid>,
     /// The coordinator was asked or told something: it may have responses and markers.
-    has_news: bool,
+    has_output: bool,
     last_ticket: u64,
     waiting: BTreeMap<Ticket, Waiting>,
     /// AddPartitionsToTxn requests of several transactions.
     adding: BTreeMap<u64, Adding>,
-    pub markers: MarkerSender,
-    pub verifications: Verifications,
+    markers: MarkerSender,
+    verifications: Verifications,
     disk: Disk,
 }
 
@@ -64,12 +66,19 @@ struct Adding {
     outstanding: usize,
 }
 
+impl HasDeadline for Transactions {
+    fn next_deadline(&self) -> Option<Time> {
+        let loaded = self.coordinator.loading().filter_map(|wait| self.disk.over_at(wait)).min();
+        Time::earliest([self.coordinator.deadline(), loaded, self.markers.deadline(), self.verifications.deadline()])
+    }
+}
+
 impl Transactions {
     pub fn new(world: &World, options: &BrokerOptions) -> Transactions {
         Transactions {
             coordinator: TransactionCoordinator::new(options.config.transactions.clone()),
             topic: None,
-            has_news: false,
+            has_output: false,
             last_ticket: 0,
             waiting: BTreeMap::new(),
             adding: BTreeMap::new(),
@@ -79,18 +88,12 @@ impl Transactions {
         }
     }
 
-    pub fn deadline(&self) -> Option<Time> {
-        let loaded = self.coordinator.loading().filter_map(|wait| self.disk.over_at(wait)).min();
-        Time::earliest([self.coordinator.deadline(), loaded, self.markers.deadline(), self.verifications.deadline()])
+    pub fn has_output(&self) -> bool {
+        self.has_output
     }
 
-    pub fn has_news(&self) -> bool {
-        self.has_news
-    }
-
-    /// Whether `key` is a partition of `__transaction_state`.
-    pub fn is_of_topic(&self, key: Key) -> bool {
-        self.topic == Some(key.0)
+    pub fn topic(&self) -> Option<Uuid> {
+        self.topic
     }
 
     fn ticket(&mut self, waiting: Waiting) -> Ticket {
@@ -98,6 +101,99 @@ impl Transactions {
         let ticket = Ticket(self.last_ticket);
         self.waiting.insert(ticket, waiting);
         ticket
+    }
+
+    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends responses and markers.
+    fn coordinate<T>(
+        &mut self,
+        host: &mut Host<'_>,
+        act: impl FnOnce(&mut TransactionCoordinator, TransactionMoment<'_>, &mut Logs<'_>) -> T,
+    ) -> T {
+        self.has_output = true;
+        let (cx, forwarding) = (&*host.cx, &mut host.controller.forwarding);
+        let done = host.replicas.with_logs(cx, TRANSACTION_TOPIC, self.topic, ACKS_ALL, |logs| {
+            let (ids, wants_block) = (RefCell::new(&mut forwarding.producer_ids), Cell::new(false));
+            let new_producer_id = || {
+                let (id, wants) = ids.borrow_mut().generate(cx.now);
+                wants_block.set(wants_block.get() || wants);
+                id.ok_or(ErrorCode::CoordinatorLoadInProgress)
+            };
+            let moment = TransactionMoment { now: cx.now, wall_ms: logs.wall_ms, new_producer_id: &new_producer_id };
+            let done = act(&mut self.coordinator, moment, logs);
+            if wants_block.get() {
+                forwarding.allocate_producer_ids(cx, host.net);
+            }
+            done
+        });
+        for TransactionNews { transactional_id, step } in self.coordinator.take_news() {
+            host.cx.observe(Observation::Transaction(transactional_id.to_string(), event_of(step)));
+        }
+        done
+    }
+
+    /// Sends what the coordinator has answered, and the markers that it wants written.
+    pub fn send_output(&mut self, host: &mut Host<'_>) {
+        self.has_output = false;
+        let responses = self.coordinator.take_responses();
+        for markers in self.coordinator.take_markers() {
+            self.markers.add(markers);
+        }
+        for (ticket, response) in responses {
+            if let Some(waiting) = self.waiting.remove(&ticket) {
+                self.respond(host, waiting, response);
+            }
+        }
+        self.send_markers(host);
+    }
+
+    /// The high watermark or the leadership of a partition of `__transaction_state` has changed.
+    pub fn on_partition_touched(&mut self, host: &mut Host<'_>, key: Key) {
+        let Some(high_watermark) = host.replicas.high_watermark(key) else { return };
+        self.coordinate(host, |coordinator, moment, logs| {
+            coordinator.on_high_watermark(moment, key.1, high_watermark, logs);
+        });
+    }
+
+    pub fn on_timer(&mut self, host: &mut Host<'_>, groups: &mut Groups) {
+        if self.coordinator.is_loading() {
+            let (now, disk) = (host.cx.now, host.cx.connections.disk().clone());
+            self.coordinate(host, |coordinator, moment, logs| {
+                coordinator.finish_loading(moment, logs, |wait| disk.is_over(now, wait));
+            });
+        }
+        if self.coordinator.deadline().is_some_and(|at| at <= host.cx.now) {
+            self.coordinate(host, |coordinator, moment, logs| coordinator.on_timer(moment, logs));
+        }
+        self.retry_verifications(host, groups);
+        self.send_markers(host);
+    }
+
+    /// What new metadata means for the coordinator: its feature's level, elections and resignations.
+    pub fn on_metadata(&mut self, host: &mut Host<'_>, changes: &ImageChanges) {
+        let level = host.cx.env.image.level_of(TRANSACTION_VERSION, &host.cx.file_config);
+        self.coordinator.set_transaction_version(level);
+        let topic = host.cx.env.image.topic_ids.get(TRANSACTION_TOPIC).copied();
+        if topic != self.topic {
+            for partition in self.coordinator.partitions().collect::<Vec<_>>() {
+                self.coordinate(host, |coordinator, moment, _| {
+                    coordinator.on_resignation(moment, partition);
+                });
+            }
+            self.topic = topic;
+        }
+        for &key in changes.partitions.iter().filter(|key| Some(key.0) == topic) {
+            let Some((leads, epoch)) = host.replicas.leadership(host.cx, key) else { continue };
+            self.coordinate(host, |coordinator, moment, logs| match leads {
+                true => coordinator.on_election(moment, key.1, epoch, logs),
+                false => coordinator.on_resignation(moment, key.1),
+            });
+        }
+    }
+
+    /// How many partitions `__transaction_state` has, or will have.
+    fn transaction_partitions(&self, host: &Host<'_>) -> i32 {
+        let existing = host.cx.partition_count(self.topic);
+        existing.unwrap_or(self.coordinator.config().topic_num_partitions)
     }
 }
 
@@ -123,121 +219,5 @@ fn event_of(step: TransactionStep) -> TransactionEvent {
         }
         TransactionStep::Marked { partitions } => TransactionEvent::Marked { partitions: named(partitions) },
         TransactionStep::Completed => TransactionEvent::Completed,
-    }
-}
-
-impl Broker {
-    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends responses and markers.
-    fn coordinate_transactions<T>(
-        &mut self,
-        now: Time,
-        net: &mut Endpoint,
-        act: impl FnOnce(&mut TransactionCoordinator, TransactionMoment<'_>, &mut Logs<'_>) -> T,
-    ) -> T {
-        let wall_ms = self.world.wall_clock_ms();
-        let transactions = &mut self.background.transactions;
-        transactions.has_news = true;
-        let mut logs = Logs {
-            now,
-            wall_ms,
-            topic: (TRANSACTION_TOPIC, transactions.topic),
-            required_acks: ACKS_ALL,
-            partitions: &mut self.partitions,
-            env: &self.env,
-            touched: &mut self.touched,
-            disk: self.connections.disk(),
-            failed: None,
-        };
-        // The producer ids, and whether a new block is to be asked for.
-        let ids = RefCell::new((&mut self.producer_ids, false));
-        let new_producer_id = || {
-            let (ids, wants_block) = &mut *ids.borrow_mut();
-            let (id, wants) = ids.generate(now);
-            *wants_block |= wants;
-            id.ok_or(ErrorCode::CoordinatorLoadInProgress)
-        };
-        let moment = TransactionMoment { now, wall_ms, new_producer_id: &new_producer_id };
-        let done = act(&mut transactions.coordinator, moment, &mut logs);
-        let failed = logs.failed;
-        if ids.into_inner().1 {
-            self.ask_for_producer_ids(now, net);
-        }
-        if let Some((key, error)) = failed {
-            self.storage_failed(now, key, error);
-        }
-        for TransactionObservation { transactional_id, step } in
-            self.background.transactions.coordinator.take_observations()
-        {
-            self.env.observe(now, Observation::Transaction(transactional_id.to_string(), event_of(step)));
-        }
-        done
-    }
-
-    /// Sends what the coordinator has answered, and the markers that it wants written.
-    pub(super) fn settle_transactions(&mut self, now: Time, net: &mut Endpoint) {
-        let transactions = &mut self.background.transactions;
-        transactions.has_news = false;
-        let responses = transactions.coordinator.take_responses();
-        for markers in transactions.coordinator.take_markers() {
-            transactions.markers.add(markers);
-        }
-        for (ticket, response) in responses {
-            if let Some(waiting) = self.background.transactions.waiting.remove(&ticket) {
-                self.respond_transaction(waiting, response, net);
-            }
-        }
-        self.send_markers(now, net);
-    }
-
-    /// The high watermark or the leadership of a partition of `__transaction_state` has changed.
-    pub(super) fn on_transaction_partition_touched(&mut self, now: Time, key: Key, net: &mut Endpoint) {
-        let Some(hosted) = self.partitions.get(&key) else { return };
-        let high_watermark = hosted.partition.log().high_watermark();
-        self.coordinate_transactions(now, net, |coordinator, moment, logs| {
-            coordinator.on_high_watermark(moment, key.1, high_watermark, logs);
-        });
-    }
-
-    pub(super) fn on_transactions_timer(&mut self, now: Time, net: &mut Endpoint) {
-        if self.background.transactions.coordinator.is_loading() {
-            let disk = self.connections.disk().clone();
-            self.coordinate_transactions(now, net, |coordinator, moment, logs| {
-                coordinator.finish_loading(moment, logs, |wait| disk.is_over(now, wait));
-            });
-        }
-        if self.background.transactions.coordinator.deadline().is_some_and(|at| at <= now) {
-            self.coordinate_transactions(now, net, |coordinator, moment, logs| coordinator.on_timer(moment, logs));
-        }
-        self.retry_verifications(now, net);
-        self.send_markers(now, net);
-    }
-
-    /// What new metadata means for the coordinator: its feature's level, elections and resignations.
-    pub(super) fn publish_to_transactions(&mut self, now: Time, changes: &ImageChanges, net: &mut Endpoint) {
-        let level = self.env.image.level_of(TRANSACTION_VERSION, &self.file_config);
-        self.background.transactions.coordinator.set_transaction_version(level);
-        let topic = self.env.image.topic_ids.get(TRANSACTION_TOPIC).copied();
-        if topic != self.background.transactions.topic {
-            for partition in self.background.transactions.coordinator.partitions().collect::<Vec<_>>() {
-                self.coordinate_transactions(now, net, |coordinator, moment, _| {
-                    coordinator.on_resignation(moment, partition);
-                });
-            }
-            self.background.transactions.topic = topic;
-        }
-        for &key in changes.partitions.iter().filter(|key| Some(key.0) == topic) {
-            let Some((leads, epoch)) = self.leadership(key) else { continue };
-            self.coordinate_transactions(now, net, |coordinator, moment, logs| match leads {
-                true => coordinator.on_election(moment, key.1, epoch, logs),
-                false => coordinator.on_resignation(moment, key.1),
-            });
-        }
-    }
-
-    /// How many partitions `__transaction_state` has, or will have.
-    fn transaction_partitions(&self) -> i32 {
-        let transactions = &self.background.transactions;
-        let existing = self.partition_count(transactions.topic);
-        existing.unwrap_or(transactions.coordinator.config().topic_num_partitions)
     }
 }

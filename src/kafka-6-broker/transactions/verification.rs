@@ -11,15 +11,18 @@ use faultline_log::batch::Header;
 use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::{TRANSACTION_TOPIC, partition_for};
 use faultline_protocol::produce::ProduceRequest;
-use faultline_protocol::rpc::{Completion, Reply, RpcClient};
+use faultline_protocol::rpc::{Reply, RpcClient};
 use faultline_server::ReplyTo;
-use faultline_world::{Endpoint, HostPort, Time, World};
+use faultline_world::{HostPort, Time, World};
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::groups::TransactionalCommit;
-use crate::{Broker, BrokerOptions, Key, rpc_config};
+use super::Transactions;
+use crate::channels::{Wakeup, rpc_config};
+use crate::context::Host;
+use crate::groups::{Groups, TransactionalCommit};
+use crate::{BrokerOptions, Key};
 
 const VERSION: i16 = 5;
 
@@ -65,8 +68,8 @@ struct Verifying {
     verified: Verified,
 }
 
-pub(crate) struct Verifications {
-    pub rpc: RpcClient<u64>,
+pub(super) struct Verifications {
+    rpc: RpcClient<u64>,
     request_timeout: Duration,
     retry_backoff: Duration,
     retry_backoff_max: Duration,
@@ -96,21 +99,21 @@ impl Verifications {
     }
 }
 
-impl Broker {
+impl Transactions {
     /// Asks about the transactional batches of a Produce request. False: it has none.
-    pub(crate) fn verify_produce(
+    pub fn verify_produce(
         &mut self,
-        now: Time,
+        host: &mut Host<'_>,
+        groups: &mut Groups,
         to: ReplyTo,
         request: &ProduceRequest,
-        net: &mut Endpoint,
     ) -> bool {
         const ADDS_PARTITIONS: i16 = 12;
         const KNOWS_ABORTABLE: i16 = 11;
         let Some(transactional_id) = request.transactional_id.clone() else { return false };
         let (mut partitions, mut producer) = (Vec::new(), None);
         for topic in &request.topics {
-            let id = self.env.image.topic_ids.get(topic.topic.as_str()).copied();
+            let id = host.cx.env.image.topic_ids.get(topic.topic.as_str()).copied();
             for data in &topic.partitions {
                 let header = data.records.as_ref().and_then(|records| Header::parse(records).ok());
                 let header = header.filter(|header| header.is_transactional() && header.producer_id >= 0);
@@ -131,15 +134,15 @@ impl Broker {
             adds: to.api_version >= ADDS_PARTITIONS,
             knows_abortable: to.api_version >= KNOWS_ABORTABLE,
             partitions,
-            since: now,
+            since: host.cx.now,
             verified: Verified::default(),
         };
-        self.verify(now, verifying, net);
+        self.verify(host, groups, verifying);
         true
     }
 
     /// Asks about the partition of `__consumer_offsets` that a transactional commit goes to.
-    pub(crate) fn verify_commit(&mut self, now: Time, key: Key, commit: TransactionalCommit, net: &mut Endpoint) {
+    pub fn verify_commit(&mut self, host: &mut Host<'_>, groups: &mut Groups, key: Key, commit: TransactionalCommit) {
         const ADDS_PARTITIONS: i16 = 5;
         const KNOWS_ABORTABLE: i16 = 4;
         let (api_version, request) = (commit.to.api_version, &commit.request);
@@ -149,33 +152,24 @@ impl Broker {
             adds: api_version >= ADDS_PARTITIONS,
             knows_abortable: api_version >= KNOWS_ABORTABLE,
             partitions: vec![(key, -1)],
-            since: now,
+            since: host.cx.now,
             verified: Verified::default(),
             subject: Subject::Commit(Box::new(commit)),
         };
-        self.verify(now, verifying, net);
+        self.verify(host, groups, verifying);
     }
 
-    fn verify(&mut self, now: Time, mut verifying: Verifying, net: &mut Endpoint) {
+    fn verify(&mut self, host: &mut Host<'_>, groups: &mut Groups, mut verifying: Verifying) {
         verifying.verified = Verified::default();
-        if !verifying.adds && !self.options.config.log.transaction_verification {
-            return self.on_verified(now, verifying, net);
+        if !verifying.adds && !host.cx.options.config.log.transaction_verification {
+            return on_verified(host, groups, verifying);
         }
-        let wall_ms = self.world.wall_clock_ms();
         let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
         for &(key, sequence) in &verifying.partitions {
-            let guard = match self.partitions.get_mut(&key) {
-                None => Err(self.why_not_here(key)),
-                Some(hosted) if !hosted.partition.is_leader() => Err(ErrorCode::NotLeaderOrFollower),
-                Some(hosted) => {
-                    let producers = hosted.partition.log_mut().producers_mut();
-                    let guard = producers.verify(verifying.producer, sequence, verifying.adds, wall_ms);
-                    guard.map_err(|error| error.error_code())
-                }
-            };
+            let guard = host.replicas.start_verification(host.cx, key, verifying.producer, sequence, verifying.adds);
             verifying.verified.partitions.push((key, guard));
             if let Ok(Some(_)) = guard {
-                let name = TopicName(StrBytes::from_string(self.env.image.topics[&key.0].name.clone()));
+                let name = TopicName(StrBytes::from_string(host.cx.env.image.topics[&key.0].name.clone()));
                 match topics.iter_mut().find(|topic| topic.name == name) {
                     Some(topic) => topic.partitions.push(key.1),
                     None => {
@@ -185,11 +179,11 @@ impl Broker {
             }
         }
         if topics.is_empty() {
-            return self.on_verified(now, verifying, net);
+            return on_verified(host, groups, verifying);
         }
-        let Some(address) = self.transaction_coordinator(&verifying.transactional_id) else {
+        let Some(address) = self.transaction_coordinator(host, &verifying.transactional_id) else {
             verifying.verified.note(|_| Some(ErrorCode::CoordinatorNotAvailable));
-            return self.on_verified(now, verifying, net);
+            return on_verified(host, groups, verifying);
         };
         let transaction = AddPartitionsToTxnTransaction::default()
             .with_transactional_id(verifying.transactional_id.clone().into())
@@ -198,99 +192,99 @@ impl Broker {
             .with_verify_only(!verifying.adds)
             .with_topics(topics);
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-        let verifications = &mut self.background.transactions.verifications;
+        let verifications = &mut self.verifications;
         verifications.last_request += 1;
         let (tag, peer) = (verifications.last_request, verifications.rpc.peer(&address));
         verifications.in_flight.insert(tag, verifying);
-        verifications.rpc.send(now, peer, VERSION, &request, verifications.request_timeout, tag, net);
+        verifications.rpc.send(host.cx.now, peer, VERSION, &request, verifications.request_timeout, tag, host.net);
     }
 
     /// Where the coordinator of a transactional id is, as far as we know.
-    fn transaction_coordinator(&self, transactional_id: &str) -> Option<HostPort> {
-        let topic = self.env.image.topic(TRANSACTION_TOPIC)?;
-        let partition = topic.partitions.get(&partition_for(transactional_id, self.transaction_partitions()))?;
-        let leader = Some(partition.leader).filter(|leader| self.env.image.is_active(*leader))?;
-        Some(self.env.image.brokers.get(&leader)?.endpoint.clone())
+    fn transaction_coordinator(&self, host: &Host<'_>, transactional_id: &str) -> Option<HostPort> {
+        let topic = host.cx.env.image.topic(TRANSACTION_TOPIC)?;
+        let partition = topic.partitions.get(&partition_for(transactional_id, self.transaction_partitions(host)))?;
+        let leader = Some(partition.leader).filter(|leader| host.cx.env.image.is_active(*leader))?;
+        Some(host.cx.env.image.brokers.get(&leader)?.endpoint.clone())
     }
 
-    pub(crate) fn on_verification_replies(&mut self, now: Time, replies: Vec<Completion<u64>>, net: &mut Endpoint) {
-        for reply in replies {
-            let Some(mut verifying) = self.background.transactions.verifications.in_flight.remove(&reply.tag) else {
+    pub fn poll_verifications(&mut self, host: &mut Host<'_>, groups: &mut Groups, wakeup: &mut Wakeup<'_>) {
+        for reply in wakeup.poll(host.cx.now, &mut self.verifications.rpc, host.net) {
+            let Some(mut verifying) = self.verifications.in_flight.remove(&reply.tag) else {
                 continue;
             };
-            self.note_verified(&mut verifying, reply.result.ok());
-            let verifications = &mut self.background.transactions.verifications;
+            note_verified(host, &mut verifying, reply.result.ok());
+            let verifications = &mut self.verifications;
             // The producer's last transaction is still ending. It would only ask again.
             let is_busy = |(_, verified): &(Key, _)| matches!(verified, Err(ErrorCode::ConcurrentTransactions));
             let may_retry = verifying.adds
                 && matches!(verifying.subject, Subject::Produce(..))
-                && now.since(verifying.since) < verifications.retry_backoff_max;
+                && host.cx.now.since(verifying.since) < verifications.retry_backoff_max;
             if may_retry && verifying.verified.partitions.iter().any(is_busy) {
-                verifications.retries.push((now + verifications.retry_backoff, verifying));
+                verifications.retries.push((host.cx.now + verifications.retry_backoff, verifying));
             } else {
-                self.on_verified(now, verifying, net);
+                on_verified(host, groups, verifying);
             }
         }
     }
 
-    fn note_verified(&self, verifying: &mut Verifying, reply: Option<Reply>) {
-        let response = reply.and_then(|reply| reply.decode::<AddPartitionsToTxnRequest>().ok());
-        let Some(response) = response else {
-            return verifying.verified.note(|_| Some(ErrorCode::NetworkException));
-        };
-        if let Some(error) = ErrorCode::try_from_code(response.error_code) {
-            return verifying.verified.note(|_| Some(error));
-        }
-        let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
-        let topics: Vec<_> = topics.collect();
-        let knows_abortable = verifying.knows_abortable;
-        verifying.verified.note(|(id, index)| {
-            let name = self.env.image.topics.get(&id).map(|topic| topic.name.as_str());
-            let topic = topics.iter().find(|topic| Some(topic.name.as_str()) == name);
-            let results = topic.map(|topic| &topic.results_by_partition)?;
-            let result = results.iter().find(|result| result.partition_index == index)?;
-            match ErrorCode::try_from_code(result.partition_error_code) {
-                Some(ErrorCode::ProducerFenced) => Some(ErrorCode::InvalidProducerEpoch),
-                Some(ErrorCode::TransactionAbortable) if !knows_abortable => Some(ErrorCode::InvalidTxnState),
-                error => error,
-            }
-        });
-    }
-
-    pub(super) fn retry_verifications(&mut self, now: Time, net: &mut Endpoint) {
-        if self.background.transactions.verifications.retries.first().is_some_and(|(at, _)| *at <= now) {
-            let retries = &mut self.background.transactions.verifications.retries;
-            let due = retries.partition_point(|(at, _)| *at <= now);
+    pub(super) fn retry_verifications(&mut self, host: &mut Host<'_>, groups: &mut Groups) {
+        if self.verifications.retries.first().is_some_and(|(at, _)| *at <= host.cx.now) {
+            let retries = &mut self.verifications.retries;
+            let due = retries.partition_point(|(at, _)| *at <= host.cx.now);
             for (_, verifying) in retries.drain(..due).collect::<Vec<_>>() {
-                self.verify(now, verifying, net);
+                self.verify(host, groups, verifying);
             }
         }
     }
+}
 
-    fn on_verified(&mut self, now: Time, verifying: Verifying, net: &mut Endpoint) {
-        let Verifying { subject, adds, partitions, mut verified, .. } = verifying;
-        match subject {
-            Subject::Produce(to, request) => {
-                for (_, verified) in &mut verified.partitions {
-                    *verified = verified.map_err(|error| match error {
-                        // Errors of the coordinator that producers do not expect here; this one they retry.
-                        ErrorCode::NetworkException
-                        | ErrorCode::CoordinatorLoadInProgress
-                        | ErrorCode::CoordinatorNotAvailable
-                        | ErrorCode::NotCoordinator => ErrorCode::NotEnoughReplicas,
-                        ErrorCode::ConcurrentTransactions if !adds => ErrorCode::NotEnoughReplicas,
-                        error => error,
-                    });
-                }
-                self.produce(now, to, &request, &verified, net);
-            }
-            Subject::Commit(commit) => {
-                let verified = verified.of(partitions[0].0).map_err(|error| match error {
-                    ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
+fn note_verified(host: &Host<'_>, verifying: &mut Verifying, reply: Option<Reply>) {
+    let response = reply.and_then(|reply| reply.decode::<AddPartitionsToTxnRequest>().ok());
+    let Some(response) = response else {
+        return verifying.verified.note(|_| Some(ErrorCode::NetworkException));
+    };
+    if let Some(error) = ErrorCode::try_from_code(response.error_code) {
+        return verifying.verified.note(|_| Some(error));
+    }
+    let topics = response.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+    let topics: Vec<_> = topics.collect();
+    let knows_abortable = verifying.knows_abortable;
+    verifying.verified.note(|(id, index)| {
+        let name = host.cx.env.image.topics.get(&id).map(|topic| topic.name.as_str());
+        let topic = topics.iter().find(|topic| Some(topic.name.as_str()) == name);
+        let results = topic.map(|topic| &topic.results_by_partition)?;
+        let result = results.iter().find(|result| result.partition_index == index)?;
+        match ErrorCode::try_from_code(result.partition_error_code) {
+            Some(ErrorCode::ProducerFenced) => Some(ErrorCode::InvalidProducerEpoch),
+            Some(ErrorCode::TransactionAbortable) if !knows_abortable => Some(ErrorCode::InvalidTxnState),
+            error => error,
+        }
+    });
+}
+
+fn on_verified(host: &mut Host<'_>, groups: &mut Groups, verifying: Verifying) {
+    let Verifying { subject, adds, partitions, mut verified, .. } = verifying;
+    match subject {
+        Subject::Produce(to, request) => {
+            for (_, verified) in &mut verified.partitions {
+                *verified = verified.map_err(|error| match error {
+                    // Errors of the coordinator that producers do not expect here; this one they retry.
+                    ErrorCode::NetworkException
+                    | ErrorCode::CoordinatorLoadInProgress
+                    | ErrorCode::CoordinatorNotAvailable
+                    | ErrorCode::NotCoordinator => ErrorCode::NotEnoughReplicas,
+                    ErrorCode::ConcurrentTransactions if !adds => ErrorCode::NotEnoughReplicas,
                     error => error,
                 });
-                self.commit_in_transaction(now, *commit, verified, net);
             }
+            host.replicas.produce(host.cx, to, &request, &verified, host.net);
+        }
+        Subject::Commit(commit) => {
+            let verified = verified.of(partitions[0].0).map_err(|error| match error {
+                ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
+                error => error,
+            });
+            groups.commit_in_transaction(host, *commit, verified);
         }
     }
 }

@@ -14,19 +14,18 @@ use faultline_protocol::produce::{
 use faultline_protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
 use faultline_world::{Endpoint, Time};
-use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::produce_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
 
-use super::delayed::{Delayed, note_waiting};
 use super::log_dirs::not_here;
-use super::quotas::Limited;
-use super::transactions::Verified;
-use super::{Broker, Key, Partitions, Touched};
+use super::purgatory::Delayed;
+use super::{Partitions, ReplicaManager, Touched};
+use crate::Key;
+use crate::apis::PRODUCE_HAS_IDS;
+use crate::apis::quotas::Limited;
+use crate::context::Context;
 use crate::replica::{Acknowledgement, Environment, ReplicaError};
-
-/// From this version on Produce has the ids of topics instead of their names (KIP-516).
-const NAMES_NO_TOPICS: i16 = 13;
+use crate::transactions::Verified;
 
 /// An acks=all request whose records wait for their replicas.
 pub(super) struct DelayedProduce {
@@ -119,65 +118,44 @@ impl AppendedPartition {
     }
 }
 
-impl Broker {
-    pub(super) fn handle_produce(&mut self, now: Time, to: ReplyTo, mut request: ProduceRequest, net: &mut Endpoint) {
-        if to.api_version >= NAMES_NO_TOPICS {
-            for TopicData { topic, id, .. } in &mut request.topics {
-                let known = self.env.image.topics.get(id);
-                *topic = TopicName(known.map_or_else(StrBytes::default, |of| StrBytes::from_string(of.name.clone())));
-            }
-        }
-        let request = &request;
-        if request.transactional_id.is_none() || !self.verify_produce(now, to, request, net) {
-            self.produce(now, to, request, &Verified::default(), net);
-        }
-    }
-
+impl ReplicaManager {
     /// Appends the records, and responds as soon as `acks` allows. `verified`: the result of asking the transaction's
     /// coordinator.
-    pub(super) fn produce(
+    pub fn produce(
         &mut self,
-        now: Time,
+        cx: &mut Context,
         to: ReplyTo,
         request: &ProduceRequest,
         verified: &Verified,
         net: &mut Endpoint,
     ) {
-        self.connections.work_for(Some(to.conn));
-        let (mut response, appended) = self.append_to_logs(now, to.api_version, request, verified);
-        self.connections.work_for(None);
-        if self.is_finished {
+        cx.connections.work_for(Some(to.conn));
+        let (mut response, appended) = self.append_to_logs(cx, to.api_version, request, verified);
+        cx.connections.work_for(None);
+        if self.is_closed {
             return;
         }
-        let responds_at_once = self.options.config.defects.has(Defect::AckAfterLeader);
+        let responds_at_once = cx.options.config.defects.has(Defect::AckAfterLeader);
         if request.acks != -1 || appended.is_empty() || responds_at_once {
-            appended.iter().for_each(|one| self.env.observe(now, one.observation(request.acks, Ok(()))));
-            return self.respond_to_produce(to, request.acks, (&mut response, &appended), net);
+            appended.iter().for_each(|one| cx.observe(one.observation(request.acks, Ok(()))));
+            return self.respond_to_produce(cx, to, request.acks, &mut response, &appended, net);
         }
         for appended in &appended {
             // What remains if the request expires.
             response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
         }
-        let deadline = now + duration_of(request.timeout_ms);
+        let deadline = cx.now + duration_of(request.timeout_ms);
         let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline });
-        if delayed.is_complete(now, &self.partitions, &self.offline, &self.env) {
-            return self.finish_produce(now, delayed, net);
+        if delayed.is_complete(cx.now, &self.partitions, &self.offline, &cx.env) {
+            return self.finish_produce(cx, delayed, net);
         }
-        let id = self.purgatory.next_id();
-        for key in delayed.keys() {
-            // Another partition of the request may have taken its directory offline since.
-            match self.partitions.get_mut(&key) {
-                Some(hosted) => note_waiting(&mut hosted.waiting_produce, id),
-                None => self.purgatory.orphan([id].into_iter()),
-            }
-        }
-        self.purgatory.add(id, Delayed::Produce(delayed));
+        self.delay(Delayed::Produce(delayed));
     }
 
     /// Appends every partition's records. The response is complete for acks 0 and 1.
     fn append_to_logs(
         &mut self,
-        now: Time,
+        cx: &Context,
         api_version: i16,
         request: &ProduceRequest,
         verified: &Verified,
@@ -186,8 +164,8 @@ impl Broker {
         let mut rejections = Vec::new();
         let mut topics = Few::with_capacity(request.topics.len());
         for TopicData { topic, id, partitions: data } in &request.topics {
-            let topic_id = self.env.image.topic_ids.get(topic.as_str()).copied();
-            let has_no_name = topic_id.is_none() && api_version >= NAMES_NO_TOPICS;
+            let topic_id = cx.env.image.topic_ids.get(topic.as_str()).copied();
+            let has_no_name = topic_id.is_none() && api_version >= PRODUCE_HAS_IDS;
             let mut partitions = Few::with_capacity(data.len());
             for data in data {
                 let at = (topics.len(), partitions.len());
@@ -200,7 +178,7 @@ impl Broker {
                     log_start: Offset(-1),
                     current_leader: None,
                 };
-                match self.append_one(now, api_version, request.acks, (key, verified), data.records.as_ref()) {
+                match self.append_one(cx, api_version, request.acks, key, verified, data.records.as_ref()) {
                     Ok(partition) => {
                         let log = self.partitions.get(&partition.key).map(|hosted| hosted.partition.log());
                         response.log_start = log.map_or(Offset(-1), Log::log_start);
@@ -215,10 +193,10 @@ impl Broker {
                             rejections.push(Rejection { at, message: rejection_message(error, &records), records });
                         }
                         let partition = TopicPartition::new(topic, data.index);
-                        self.env.observe(
-                            now,
-                            Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }),
-                        );
+                        cx.observe(Observation::Response(
+                            partition,
+                            ResponseEvent::Refused { error_code: error.code() },
+                        ));
                     }
                 }
                 partitions.push(response);
@@ -230,16 +208,17 @@ impl Broker {
 
     fn append_one(
         &mut self,
-        now: Time,
+        cx: &Context,
         api_version: i16,
         acks: i16,
-        (key, verified): (Option<Key>, &Verified),
+        key: Option<Key>,
+        verified: &Verified,
         records: Option<&Bytes>,
     ) -> Result<AppendedPartition, Refusal> {
         if !(-1..=1).contains(&acks) {
             return Err(ErrorCode::InvalidRequiredAcks.into());
         }
-        let key = self.known_partition(key)?;
+        let key = self.known_partition(cx, key)?;
         // Kafka lets its admin clients do it.
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException.into());
@@ -251,8 +230,8 @@ impl Broker {
         }
         let appender = Appender { guard: verified.of(key)?, ..Appender::CLIENT };
         let hosted = &mut self.partitions[&key];
-        let wall_clock_ms = self.world.wall_clock_ms();
-        match hosted.partition.append_as_leader(now, &self.env, records, (appender, acks), wall_clock_ms) {
+        let wall_clock_ms = cx.world.wall_clock_ms();
+        match hosted.partition.append_as_leader(cx.now, &cx.env, records, (appender, acks), wall_clock_ms) {
             Ok(append) => {
                 let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
                 self.touched.push((key, touched));
@@ -271,7 +250,7 @@ impl Broker {
                     && let Ok(Header { crc, .. }) = Header::parse(records)
                 {
                     let partition = *hosted.partition.topic_partition();
-                    self.env.observe(now, Observation::Response(partition, ResponseEvent::OutOfSequence { crc }));
+                    cx.observe(Observation::Response(partition, ResponseEvent::OutOfSequence { crc }));
                 }
                 let is_known = !matches!(
                     error,
@@ -282,95 +261,95 @@ impl Broker {
                 );
                 let log_start = if is_known { hosted.partition.log().log_start() } else { Offset(-1) };
                 let partition = *hosted.partition.topic_partition();
-                let bad = bad_records(records, &partition, hosted.partition.log().config(), (error, wall_clock_ms));
+                let bad = bad_records(records, &partition, hosted.partition.log().config(), error, wall_clock_ms);
                 Err(Refusal { error, log_start, records: bad })
             }
-            Err(ReplicaError::Io(error)) => Err(self.storage_failed(now, key, error).into()),
+            Err(ReplicaError::Io(error)) => Err(self.storage_failed(cx, key, error).into()),
         }
     }
 
     /// Whether a coordinator keeps its state there.
     pub(super) fn is_of_coordinator(&self, key: Key) -> bool {
-        self.groups.is_of_topic(key) || self.background.transactions.is_of_topic(key)
+        self.coordinator_topics.contains(&Some(key.0))
     }
 
     /// The partition if the metadata has it, whether or not we host it.
-    pub(super) fn known_partition(&self, key: Option<Key>) -> Result<Key, ErrorCode> {
-        let is_in_image =
-            |(id, index): &Key| self.env.image.topics.get(id).is_some_and(|t| t.partitions.contains_key(index));
+    pub(super) fn known_partition(&self, cx: &Context, key: Option<Key>) -> Result<Key, ErrorCode> {
         // Mostly it is one of ours, which is found faster.
-        key.filter(|key| self.partitions.contains_key(key) || is_in_image(key))
+        key.filter(|key| self.partitions.contains_key(key) || cx.partition_state(*key).is_some())
             .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
-    pub(super) fn finish_produce(&mut self, now: Time, mut produce: Box<DelayedProduce>, net: &mut Endpoint) {
+    pub(super) fn finish_produce(&mut self, cx: &mut Context, mut produce: Box<DelayedProduce>, net: &mut Endpoint) {
         for expired in produce.appended.iter().filter(|one| one.is_pending) {
-            self.env.observe(now, expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
+            cx.observe(expired.observation(-1, Err(ErrorCode::RequestTimedOut)));
         }
-        self.respond_to_produce(produce.to, -1, (&mut produce.response, &produce.appended), net);
+        self.respond_to_produce(cx, produce.to, -1, &mut produce.response, &produce.appended, net);
     }
 
     fn respond_to_produce(
         &mut self,
+        cx: &mut Context,
         to: ReplyTo,
         acks: i16,
-        (response, appended): (&mut ProduceResponse, &[AppendedPartition]),
+        response: &mut ProduceResponse,
+        appended: &[AppendedPartition],
         net: &mut Endpoint,
     ) {
-        if self.has_quotas() {
-            let (_, bytes) = self.connections.client(to.conn);
-            response.throttle_ms = self.throttle(to, Limited::Produced, bytes);
+        if cx.has_quotas() {
+            let (_, bytes) = cx.connections.client(to.conn);
+            response.throttle_ms = self.quotas.throttle(cx, to, Limited::Produced, bytes);
         }
         if acks == 0 {
             // No response is expected: only a closed connection can tell the producer of an error.
             let mut partitions = response.topics.iter().flat_map(|t| &t.partitions);
             if partitions.any(|p| p.error.is_some()) {
-                self.connections.close(to.conn, net);
+                cx.connections.close(to.conn, net);
             } else {
-                self.connections.finish_silently(to.conn, net);
+                cx.connections.finish_silently(to.conn, net);
             }
             return;
         }
-        if let Some(observe) = &self.client_observer {
+        if let Some(observe) = &cx.client_observer {
             let acknowledged =
                 appended.iter().filter(|one| response.topics[one.at.0].partitions[one.at.1].error.is_none());
             let batches = acknowledged.map(|one| (one.partition, one.base_offset..one.last_offset + 1)).collect();
-            let (client_id, _) = self.connections.client(to.conn);
-            observe(&client_id, ClientActivity::Acknowledged { broker: self.env.id, conn: to.conn, batches });
+            let (client_id, _) = cx.connections.client(to.conn);
+            observe(&client_id, ClientActivity::Acknowledged { broker: cx.env.id, conn: to.conn, batches });
         }
         if to.api_version >= 10 {
-            self.add_leader_hints(response);
+            add_leader_hints(cx, response);
         }
-        self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id).into(), net);
+        cx.connections.respond_with(to, response.encode(to.api_version, to.correlation_id).into(), net);
     }
+}
 
-    /// Tells a producer that came to the wrong broker where the leader is (KIP-951).
-    fn add_leader_hints(&self, response: &mut ProduceResponse) {
-        let mut leaders = Vec::new();
-        for TopicResponse { topic, partitions, .. } in &mut response.topics {
-            for partition in partitions {
-                if partition.error != Some(ErrorCode::NotLeaderOrFollower) {
-                    continue;
-                }
-                let state = self.env.image.topic(topic.as_str()).and_then(|t| t.partitions.get(&partition.index));
-                if let Some(state) = state {
-                    leaders.push(state.leader);
-                    partition.current_leader = Some((state.leader, state.leader_epoch));
-                }
+/// Tells a producer that came to the wrong broker where the leader is (KIP-951).
+fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
+    let mut leaders = Vec::new();
+    for TopicResponse { topic, partitions, .. } in &mut response.topics {
+        for partition in partitions {
+            if partition.error != Some(ErrorCode::NotLeaderOrFollower) {
+                continue;
+            }
+            let state = cx.env.image.topic(topic.as_str()).and_then(|t| t.partitions.get(&partition.index));
+            if let Some(state) = state {
+                leaders.push(state.leader);
+                partition.current_leader = Some((state.leader, state.leader_epoch));
             }
         }
-        leaders.sort();
-        leaders.dedup();
-        let registered = leaders.iter().filter_map(|id| self.env.image.brokers.get(id));
-        response.node_endpoints = registered
-            .map(|broker| {
-                NodeEndpoint::default()
-                    .with_node_id(broker.id.0.into())
-                    .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
-                    .with_port(i32::from(broker.endpoint.port))
-            })
-            .collect();
     }
+    leaders.sort();
+    leaders.dedup();
+    let registered = leaders.iter().filter_map(|id| cx.env.image.brokers.get(id));
+    response.node_endpoints = registered
+        .map(|broker| {
+            NodeEndpoint::default()
+                .with_node_id(broker.id.0.into())
+                .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
+                .with_port(i32::from(broker.endpoint.port))
+        })
+        .collect();
 }
 
 /// What is wrong with each record of a batch that a log refused with this error (`LogValidator.validateRecord`).
@@ -378,7 +357,8 @@ fn bad_records(
     records: &Bytes,
     partition: &TopicPartition,
     config: &LogConfig,
-    (error, wall_clock_ms): (ErrorCode, i64),
+    error: ErrorCode,
+    wall_clock_ms: i64,
 ) -> Vec<(i32, String)> {
     let checks_keys = error == ErrorCode::InvalidRecord && config.cleanup_policy.compacts();
     if !checks_keys && error != ErrorCode::InvalidTimestamp {

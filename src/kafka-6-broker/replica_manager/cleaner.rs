@@ -3,37 +3,38 @@
 //! simulated time.
 
 use faultline_log::{CleanError, Dirt};
-use faultline_world::Time;
 
+use super::ReplicaManager;
 use super::log_dirs::{DirFailure, InDir};
-use super::{Broker, Key};
+use crate::Key;
+use crate::context::Context;
 
-impl Broker {
+impl ReplicaManager {
     /// Compacts what is worth it.
-    pub(super) fn clean_logs(&mut self, now: Time) {
-        let wall_clock_ms = self.world.wall_clock_ms();
+    pub(super) fn clean_logs(&mut self, cx: &Context) {
+        let wall_clock_ms = cx.world.wall_clock_ms();
         // Another task of this moment may have lost the last log directory.
-        while !self.is_finished {
+        while !self.is_closed {
             let cleaned = match self.filthiest_log(wall_clock_ms) {
                 Ok(None) => return,
-                Ok(Some((key, dirt))) => self.clean_log(now, wall_clock_ms, key, &dirt),
+                Ok(Some((key, dirt))) => self.clean_log(cx, wall_clock_ms, key, &dirt),
                 Err(failure) => Err(failure),
             };
-            self.or_fail(now, cleaned);
+            self.or_fail(cx, cleaned);
         }
     }
 
-    fn clean_log(&mut self, now: Time, wall_clock_ms: i64, key: Key, dirt: &Dirt) -> Result<(), DirFailure> {
+    fn clean_log(&mut self, cx: &Context, wall_clock_ms: i64, key: Key, dirt: &Dirt) -> Result<(), DirFailure> {
         let hosted = self.partitions.get_mut(&key).expect("it was found among them");
         let (dir, partition) = (hosted.dir, *hosted.partition.topic_partition());
-        match hosted.partition.clean(now, &self.env, dirt, wall_clock_ms) {
+        match hosted.partition.clean(cx.now, &cx.env, dirt, wall_clock_ms) {
             Ok(end) => {
                 let directory = self.log_dirs.get_mut(dir).expect("hosted partitions are in directories online");
                 directory.checkpoint_cleaned(partition, end).in_dir(dir)
             }
             Err(CleanError::Io(error)) => Err(DirFailure { dir, error }),
             Err(error @ CleanError::Corrupt { .. }) => {
-                tracing::warn!(broker = self.env.id.0, %partition, %error, "the log is not compacted any more");
+                tracing::warn!(broker = cx.env.id.0, %partition, %error, "the log is not compacted any more");
                 self.uncleanable.insert(partition);
                 Ok(())
             }

@@ -4,22 +4,15 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
-use faultline_protocol::ErrorCode;
-use faultline_server::ReplyTo;
-use faultline_world::{Endpoint, Time};
-use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse, InitProducerIdRequest, InitProducerIdResponse,
-};
-
-use super::Broker;
+use faultline_world::Time;
+use kafka_protocol::messages::AllocateProducerIdsResponse;
 
 /// `ProducerIdManager.RetryBackoffMs`: after the controller refused a block.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The ids at hand. They end with the process: who starts again asks for a new block.
 #[derive(Default)]
-pub(super) struct ProducerIds {
+pub(crate) struct ProducerIdManager {
     current: Range<i64>,
     /// Once this one is given out the next block is asked for: nine tenths into the current one.
     prefetch_at: i64,
@@ -28,7 +21,7 @@ pub(super) struct ProducerIds {
     retry_at: Option<Time>,
 }
 
-impl ProducerIds {
+impl ProducerIdManager {
     /// The next id, if there is one. The flag says whether a block should be asked for now.
     pub fn generate(&mut self, now: Time) -> (Option<i64>, bool) {
         if self.current.is_empty()
@@ -49,7 +42,7 @@ impl ProducerIds {
     }
 
     /// The controller's response; `None`: there was none in time.
-    fn on_block(&mut self, now: Time, response: Option<&AllocateProducerIdsResponse>) {
+    pub fn on_block(&mut self, now: Time, response: Option<&AllocateProducerIdsResponse>) {
         let Some(response) = response else {
             self.is_in_flight = false;
             return;
@@ -69,55 +62,10 @@ impl ProducerIds {
     }
 }
 
-impl Broker {
-    /// A producer without a transactional id gets a new id, whatever it had before. COORDINATOR_LOAD_IN_PROGRESS while
-    /// the broker waits for a block: the first one is asked for by the first producer.
-    pub(super) fn handle_init_producer_id(
-        &mut self,
-        now: Time,
-        to: ReplyTo,
-        request: &InitProducerIdRequest,
-        net: &mut Endpoint,
-    ) {
-        let had_id = request.producer_id.0 != NO_PRODUCER_ID;
-        let had_epoch = request.producer_epoch != NO_PRODUCER_EPOCH;
-        let id = if had_id != had_epoch {
-            Err(ErrorCode::InvalidRequest)
-        } else if request.transactional_id.is_some() {
-            let expected = had_id.then_some((request.producer_id.0, request.producer_epoch));
-            return self.begin_transactional_producer(now, to, request, expected, net);
-        } else {
-            let (id, wants_block) = self.producer_ids.generate(now);
-            if wants_block {
-                self.ask_for_producer_ids(now, net);
-            }
-            id.ok_or(ErrorCode::CoordinatorLoadInProgress)
-        };
-        let response = match id {
-            Ok(id) => InitProducerIdResponse::default().with_producer_id(id.into()).with_producer_epoch(0),
-            Err(error) => InitProducerIdResponse::default()
-                .with_error_code(error.code())
-                .with_producer_id(NO_PRODUCER_ID.into())
-                .with_producer_epoch(NO_PRODUCER_EPOCH),
-        };
-        self.connections.respond::<InitProducerIdRequest>(to, &response, net);
-    }
-
-    /// Asks the controller for the next block.
-    pub(super) fn ask_for_producer_ids(&mut self, now: Time, net: &mut Endpoint) {
-        let request = AllocateProducerIdsRequest::default()
-            .with_broker_id(self.env.id.0.into())
-            .with_broker_epoch(self.env.broker_epoch.0);
-        self.background.forwarding.allocate_producer_ids(now, request, net);
-    }
-
-    pub(super) fn on_producer_ids(&mut self, now: Time, response: Option<&AllocateProducerIdsResponse>) {
-        self.producer_ids.on_block(now, response);
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use faultline_protocol::ErrorCode;
+
     use super::*;
 
     fn block(start: i64, length: i32) -> AllocateProducerIdsResponse {
@@ -126,7 +74,7 @@ mod tests {
 
     #[test]
     fn the_next_block_is_asked_for_when_nine_tenths_are_given_out() {
-        let mut ids = ProducerIds::default();
+        let mut ids = ProducerIdManager::default();
         assert_eq!(ids.generate(Time::ZERO), (None, true));
         assert_eq!(ids.generate(Time::ZERO), (None, false), "one request at a time");
         ids.on_block(Time::ZERO, Some(&block(1_000, 10)));
@@ -140,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_refusal_is_followed_by_a_backoff_and_a_timeout_is_not() {
-        let mut ids = ProducerIds::default();
+        let mut ids = ProducerIdManager::default();
         let stale = AllocateProducerIdsResponse::default().with_error_code(ErrorCode::StaleBrokerEpoch.code());
         assert_eq!(ids.generate(Time::ZERO), (None, true));
         ids.on_block(Time::ZERO, Some(&stale));
@@ -152,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_block_that_goes_back_is_not_taken() {
-        let mut ids = ProducerIds::default();
+        let mut ids = ProducerIdManager::default();
         ids.on_block(Time::ZERO, Some(&block(1_000, 1)));
         assert_eq!(ids.generate(Time::ZERO).0, Some(1_000));
         ids.on_block(Time::ZERO, Some(&block(0, 1_000)));

@@ -2,16 +2,18 @@
 //! leader moves its log start offset at once and answers when all live replicas have followed.
 
 use faultline_protocol::{ErrorCode, Offset, duration_of};
-use faultline_server::ReplyTo;
+use faultline_server::{Connections, ReplyTo};
 use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 
-use super::delayed::Delayed;
 use super::log_dirs::not_here;
-use super::{Broker, Key, Partitions, Touched};
+use super::purgatory::Delayed;
+use super::{Partitions, ReplicaManager, Touched};
+use crate::Key;
+use crate::context::Context;
 use crate::replica::{Environment, ReplicaError};
 
 /// `DeleteRecordsResponse.INVALID_LOW_WATERMARK`
@@ -61,12 +63,16 @@ impl DelayedDeleteRecords {
         }
         self.pending.iter().all(|p| p.is_done)
     }
+
+    pub fn respond(&self, connections: &mut Connections, net: &mut Endpoint) {
+        connections.respond::<DeleteRecordsRequest>(self.to, &self.response, net);
+    }
 }
 
-impl Broker {
-    pub(super) fn handle_delete_records(
+impl ReplicaManager {
+    pub fn handle_delete_records(
         &mut self,
-        now: Time,
+        cx: &mut Context,
         to: ReplyTo,
         request: &DeleteRecordsRequest,
         net: &mut Endpoint,
@@ -74,13 +80,13 @@ impl Broker {
         let mut pending = Vec::new();
         let mut response = DeleteRecordsResponse::default();
         for topic in &request.topics {
-            let id = self.env.image.topic_ids.get(topic.name.as_str()).copied();
+            let id = cx.env.image.topic_ids.get(topic.name.as_str()).copied();
             let mut results = Vec::with_capacity(topic.partitions.len());
             for asked in &topic.partitions {
                 let mut result = DeleteRecordsPartitionResult::default()
                     .with_partition_index(asked.partition_index)
                     .with_low_watermark(INVALID_LOW_WATERMARK);
-                match self.delete_on_leader(now, id.map(|id| (id, asked.partition_index)), Offset(asked.offset)) {
+                match self.delete_on_leader(cx, id.map(|id| (id, asked.partition_index)), Offset(asked.offset)) {
                     Ok((key, required)) => {
                         // What remains if the request expires.
                         result.error_code = ErrorCode::RequestTimedOut.code();
@@ -94,27 +100,19 @@ impl Broker {
             let result = DeleteRecordsTopicResult::default().with_name(topic.name.clone()).with_partitions(results);
             response.topics.push(result);
         }
-        if self.is_finished {
+        if self.is_closed {
             return;
         }
         let timeout = duration_of(request.timeout_ms);
-        let mut delayed = Box::new(DelayedDeleteRecords { to, response, pending, deadline: now + timeout });
-        if delayed.is_complete(&self.partitions, &self.env) {
-            return self.finish_delete_records(&delayed, net);
+        let mut delayed = Box::new(DelayedDeleteRecords { to, response, pending, deadline: cx.now + timeout });
+        if delayed.is_complete(&self.partitions, &cx.env) {
+            return delayed.respond(&mut cx.connections, net);
         }
-        let id = self.purgatory.next_id();
-        for key in delayed.keys() {
-            // Another partition of the request may have taken its directory offline since.
-            match self.partitions.get_mut(&key) {
-                Some(hosted) => hosted.waiting_delete.push(id),
-                None => self.purgatory.orphan([id].into_iter()),
-            }
-        }
-        self.purgatory.add(id, Delayed::DeleteRecords(delayed));
+        self.delay(Delayed::DeleteRecords(delayed));
     }
 
-    fn delete_on_leader(&mut self, now: Time, key: Option<Key>, up_to: Offset) -> Result<(Key, Offset), ErrorCode> {
-        let key = self.known_partition(key)?;
+    fn delete_on_leader(&mut self, cx: &Context, key: Option<Key>, up_to: Offset) -> Result<(Key, Offset), ErrorCode> {
+        let key = self.known_partition(cx, key)?;
         // Nobody deletes records of an internal topic (`ReplicaManager.deleteRecordsOnLocalLog`).
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException);
@@ -123,17 +121,13 @@ impl Broker {
             .partitions
             .get_mut(&key)
             .ok_or_else(|| not_here(&self.offline, key, ErrorCode::NotLeaderOrFollower))?;
-        match hosted.partition.delete_records(now, &self.env, up_to) {
+        match hosted.partition.delete_records(cx.now, &cx.env, up_to) {
             Ok(required) => {
                 self.touched.push((key, Touched::LowWatermark));
                 Ok((key, required))
             }
             Err(ReplicaError::Refused(error)) => Err(error),
-            Err(ReplicaError::Io(error)) => Err(self.storage_failed(now, key, error)),
+            Err(ReplicaError::Io(error)) => Err(self.storage_failed(cx, key, error)),
         }
-    }
-
-    pub(super) fn finish_delete_records(&mut self, delayed: &DelayedDeleteRecords, net: &mut Endpoint) {
-        self.connections.respond::<DeleteRecordsRequest>(delayed.to, &delayed.response, net);
     }
 }

@@ -5,10 +5,10 @@
 use faultline_config::ThrottledReplicas;
 use faultline_protocol::BrokerId;
 use faultline_protocol::fetch::{FetchResponse, FetchedTopic};
-use faultline_world::Time;
 
-use super::quotas::Rate;
-use super::{Broker, Hosted};
+use super::{Hosted, ReplicaManager};
+use crate::apis::quotas::Rate;
+use crate::context::Context;
 use crate::replica::Reader;
 
 /// Whether this broker's replica of a partition is throttled, in each role.
@@ -40,20 +40,20 @@ impl Hosted {
     }
 }
 
-impl Broker {
+impl ReplicaManager {
     /// Whether throttled replicas were sent more than `leader.replication.throttled.rate`.
-    pub(super) fn sends_too_much(&self, now: Time) -> bool {
-        self.replication_rates.sent.exceeds(now, self.options.config.leader_replication_throttled_rate)
+    pub(super) fn sends_too_much(&self, cx: &Context) -> bool {
+        self.replication_rates.sent.exceeds(cx.now, cx.options.config.leader_replication_throttled_rate)
     }
 
     /// Whether our throttled replicas fetched more than `follower.replication.throttled.rate`.
-    pub(super) fn fetches_too_much(&self, now: Time) -> bool {
-        self.replication_rates.fetched.exceeds(now, self.options.config.follower_replication_throttled_rate)
+    pub(super) fn fetches_too_much(&self, cx: &Context) -> bool {
+        self.replication_rates.fetched.exceeds(cx.now, cx.options.config.follower_replication_throttled_rate)
     }
 
     /// Counts what a response has for throttled replicas, those in the ISR too (`KafkaApis.sizeOfThrottledPartitions`).
     /// Kafka's fetch sessions leave out partitions without records. If those counted, waiting followers could use up the rate.
-    pub(super) fn count_replicated(&mut self, now: Time, api_version: i16, response: &FetchResponse) {
+    pub(super) fn count_replicated(&mut self, cx: &Context, api_version: i16, response: &FetchResponse) {
         let mut partitions = response.partitions.iter();
         let mut throttled = FetchResponse::default();
         for topic in &response.topics {
@@ -71,7 +71,7 @@ impl Broker {
         }
         if !throttled.partitions.is_empty() {
             let bytes = throttled.encode(api_version, 0).len();
-            self.replication_rates.sent.record(now, bytes as f64);
+            self.replication_rates.sent.record(cx.now, bytes as f64);
         }
     }
 }

@@ -13,12 +13,12 @@ use kafka_protocol::messages::describe_client_quotas_response::{EntityData, Entr
 use kafka_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::Broker;
 use super::security::ANONYMOUS;
+use crate::context::Context;
 
 /// What is limited, by the key of its quota: bytes in a second.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Limited {
+pub(crate) enum Limited {
     Produced,
     Fetched,
 }
@@ -38,7 +38,7 @@ const WINDOW: Duration = Duration::from_secs(1);
 
 /// Bytes by window (`Rate`).
 #[derive(Default)]
-pub(super) struct Rate {
+pub(crate) struct Rate {
     windows: VecDeque<(Time, f64)>,
 }
 
@@ -85,34 +85,30 @@ impl Rate {
 }
 
 #[derive(Default)]
-pub(super) struct ClientQuotas {
+pub(crate) struct ClientQuotas {
     rates: BTreeMap<(Limited, QuotaEntity), Rate>,
 }
 
-impl Broker {
+impl ClientQuotas {
     /// Counts bytes of a client against its quota. Returns the milliseconds that it has to pause; its connection is silent
     /// for as long.
-    pub(super) fn throttle(&mut self, to: ReplyTo, limited: Limited, bytes: usize) -> i32 {
-        let now = self.world.now();
-        let (client_id, _) = self.connections.client(to.conn);
-        let found = quota_of(&self.env.image.client_quotas, limited.key(), &client_id);
+    pub fn throttle(&mut self, cx: &mut Context, to: ReplyTo, limited: Limited, bytes: usize) -> i32 {
+        let now = cx.world.now();
+        let (client_id, _) = cx.connections.client(to.conn);
+        let found = quota_of(&cx.env.image.client_quotas, limited.key(), &client_id);
         let Some((entity, bound)) = found else { return 0 };
-        let rate = self.quotas.rates.entry((limited, entity)).or_default();
+        let rate = self.rates.entry((limited, entity)).or_default();
         rate.record(now, bytes as f64);
         let pause = rate.pause(now, bound);
         let pause_ms = i32::try_from(pause.as_millis()).unwrap_or(i32::MAX);
         if pause_ms > 0 {
-            self.connections.throttle(to.conn, now + pause);
+            cx.connections.throttle(to.conn, now + pause);
             if limited == Limited::Fetched {
                 // The records are not sent: the client fetches them again.
                 rate.record(now, -(bytes as f64));
             }
         }
         pause_ms
-    }
-
-    pub(super) fn has_quotas(&self) -> bool {
-        !self.env.image.client_quotas.is_empty()
     }
 }
 
@@ -139,7 +135,7 @@ fn quota_of(
 }
 
 /// DescribeClientQuotas
-pub(super) fn describe(
+pub(crate) fn describe(
     quotas: &BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {

@@ -26,8 +26,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::lifecycle::random_uuid;
-use super::{Broker, BrokerOptions, Hosted, Key, Partitions};
+use super::{Hosted, Partitions, ReplicaManager};
+use crate::context::Context;
+use crate::controller::lifecycle::random_uuid;
+use crate::{BrokerOptions, Key};
 
 /// Which of the broker's log directories, in the order of `log.dirs`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -39,7 +41,7 @@ const METADATA_LOG_DIR: DirIndex = DirIndex(0);
 /// From this version on DescribeLogDirs says whether a directory is cordoned.
 const DESCRIPTION_SAYS_CORDONED: i16 = 5;
 
-pub(super) struct LogDirs {
+pub(crate) struct LogDirs {
     dirs: Vec<Dir>,
 }
 
@@ -71,7 +73,7 @@ impl<T> InDir<T> for io::Result<T> {
 impl LogDirs {
     /// Opens every directory and loads what is in it. One that cannot be read is offline from the start; an error if
     /// none is left, or the metadata log's is gone.
-    pub fn open(world: &World, options: &BrokerOptions) -> io::Result<(LogDirs, Vec<(DirIndex, LoadedLog)>)> {
+    pub(super) fn open(world: &World, options: &BrokerOptions) -> io::Result<(LogDirs, Vec<(DirIndex, LoadedLog)>)> {
         let mut ids = world.rng("directory-id");
         let (mut dirs, mut loaded) = (Vec::new(), Vec::new());
         for (index, path) in options.log_dirs.iter().enumerate() {
@@ -98,7 +100,7 @@ impl LogDirs {
         Ok((LogDirs { dirs }, loaded))
     }
 
-    pub fn get_mut(&mut self, dir: DirIndex) -> Option<&mut LogDirectory> {
+    pub(super) fn get_mut(&mut self, dir: DirIndex) -> Option<&mut LogDirectory> {
         self.dirs[dir.0].online.as_mut()
     }
 
@@ -109,7 +111,7 @@ impl LogDirs {
         ids
     }
 
-    pub fn id(&self, dir: DirIndex) -> Option<Uuid> {
+    pub(super) fn id(&self, dir: DirIndex) -> Option<Uuid> {
         self.dirs[dir.0].online.as_ref().map(LogDirectory::directory_id)
     }
 
@@ -118,7 +120,7 @@ impl LogDirs {
         dirs.filter_map(|(index, dir)| Some((DirIndex(index), dir.online.as_ref()?)))
     }
 
-    pub fn indexes(&self) -> impl Iterator<Item = DirIndex> + use<> {
+    pub(super) fn indexes(&self) -> impl Iterator<Item = DirIndex> + use<> {
         (0..self.dirs.len()).map(DirIndex)
     }
 
@@ -159,10 +161,24 @@ impl Hosted {
     }
 }
 
-impl Broker {
+impl ReplicaManager {
+    pub fn log_dirs(&self) -> &LogDirs {
+        &self.log_dirs
+    }
+
+    pub fn has_failed_dirs(&self) -> bool {
+        !self.failed_dirs.is_empty()
+    }
+
+    /// Takes the directories that have failed since the last call, each with the time by which the controller must know.
+    pub fn take_failed_dirs(&mut self) -> Vec<(Uuid, Time)> {
+        std::mem::take(&mut self.failed_dirs)
+    }
+
     /// What is in each log directory (`ReplicaManager.describeLogDirs`).
-    pub(super) fn handle_describe_log_dirs(
+    pub fn handle_describe_log_dirs(
         &mut self,
+        cx: &mut Context,
         to: ReplyTo,
         request: &DescribeLogDirsRequest,
         net: &mut Endpoint,
@@ -174,7 +190,7 @@ impl Broker {
             request.topics.as_ref().is_none_or(|topics| topics.iter().any(of))
         };
         let of_dir = |(index, dir): (usize, &Dir)| {
-            let volume = self.world.disk().volume(&dir.path);
+            let volume = cx.world.disk().volume(&dir.path);
             let result = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(volume.path));
             if dir.online.is_none() {
                 return result.with_error_code(ErrorCode::KafkaStorageError.code());
@@ -212,34 +228,34 @@ impl Broker {
         let results = self.log_dirs.dirs.iter().enumerate().map(of_dir).collect();
         let response = DescribeLogDirsResponse::default().with_results(results);
         if to.api_version < DESCRIPTION_SAYS_CORDONED {
-            return self.connections.respond::<DescribeLogDirsRequest>(to, &response, net);
+            return cx.connections.respond::<DescribeLogDirsRequest>(to, &response, net);
         }
         let frame = newer::describe_log_dirs_response(&response, to.correlation_id);
-        self.connections.respond_with(to, frame.into(), net);
+        cx.connections.respond_with(to, frame.into(), net);
     }
 
     /// Replicas shall move to other directories. One that is not here yet is made there when it comes
     /// (`ReplicaManager.alterReplicaLogDirs`).
-    pub(super) fn handle_alter_replica_log_dirs(
+    pub fn handle_alter_replica_log_dirs(
         &mut self,
+        cx: &mut Context,
         to: ReplyTo,
         request: &AlterReplicaLogDirsRequest,
         net: &mut Endpoint,
     ) {
-        let now = self.world.now();
         let mut topics: BTreeMap<TopicName, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
         for wanted in &request.dirs {
-            let is_wanted = |dir: &Dir| self.world.disk().volume(&dir.path).path == wanted.path.as_str();
+            let is_wanted = |dir: &Dir| cx.world.disk().volume(&dir.path).path == wanted.path.as_str();
             let dir = self.log_dirs.dirs.iter().position(is_wanted).map(DirIndex);
             for topic in &wanted.topics {
-                let id = self.env.image.topic_ids.get(topic.name.as_str()).copied();
+                let id = cx.env.image.topic_ids.get(topic.name.as_str()).copied();
                 for index in &topic.partitions {
                     let here = id.map(|id| (id, *index));
                     let here = here.filter(|key| self.partitions.contains_key(key) || self.offline.contains(key));
                     let moved = match (dir, here) {
                         (None, _) => Err(ErrorCode::LogDirNotFound),
                         (Some(dir), _) if self.log_dirs.id(dir).is_none() => Err(ErrorCode::KafkaStorageError),
-                        (Some(dir), Some(key)) => self.move_replica(now, key, dir),
+                        (Some(dir), Some(key)) => self.move_replica(cx, key, dir),
                         (Some(dir), None) => {
                             let partition = TopicPartition::new(topic.name.as_str(), *index);
                             self.background.moves.preferred.insert(partition, dir);
@@ -258,7 +274,7 @@ impl Broker {
             AlterReplicaLogDirTopicResult::default().with_topic_name(name).with_partitions(partitions)
         });
         let response = AlterReplicaLogDirsResponse::default().with_results(results.collect());
-        self.connections.respond::<AlterReplicaLogDirsRequest>(to, &response, net);
+        cx.connections.respond::<AlterReplicaLogDirsRequest>(to, &response, net);
     }
 
     /// The error of a request for a partition that is not here.
@@ -268,45 +284,45 @@ impl Broker {
 
     /// An error of a partition's log: its directory goes offline, unless it is only what the log says that is wrong
     /// (Kafka's CorruptRecordException, which leaves the directory alone).
-    pub(super) fn storage_failed(&mut self, now: Time, key: Key, error: io::Error) -> ErrorCode {
+    pub(super) fn storage_failed(&mut self, cx: &Context, key: Key, error: io::Error) -> ErrorCode {
         if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
-            tracing::warn!(broker = self.env.id.0, %error, "a log cannot be read");
+            tracing::warn!(broker = cx.env.id.0, %error, "a log cannot be read");
             return ErrorCode::CorruptMessage;
         }
         if let Some(hosted) = self.partitions.get(&key) {
-            self.fail_log_dir(now, DirFailure { dir: hosted.dir, error });
+            self.fail_log_dir(cx, DirFailure { dir: hosted.dir, error });
         }
         ErrorCode::KafkaStorageError
     }
 
-    pub(super) fn or_fail(&mut self, now: Time, result: Result<(), DirFailure>) {
+    pub(super) fn or_fail(&mut self, cx: &Context, result: Result<(), DirFailure>) {
         if let Err(failure) = result {
-            self.fail_log_dir(now, failure);
+            self.fail_log_dir(cx, failure);
         }
     }
 
     /// Takes a directory and its partitions offline. No-op if it is.
     #[cold]
-    pub(super) fn fail_log_dir(&mut self, now: Time, DirFailure { dir, error }: DirFailure) {
+    pub(super) fn fail_log_dir(&mut self, cx: &Context, DirFailure { dir, error }: DirFailure) {
         let Dir { path, online } = &mut self.log_dirs.dirs[dir.0];
         let Some(directory) = online.take() else { return };
-        tracing::error!(broker = self.env.id.0, %error, path, "a log directory failed");
-        self.env.observe(now, Observation::Broker(BrokerEvent::LogDirFailed { log_dir: path.clone() }));
+        tracing::error!(broker = cx.env.id.0, %error, path, "a log directory failed");
+        cx.observe(Observation::Broker(BrokerEvent::LogDirFailed { log_dir: path.clone() }));
         if dir == METADATA_LOG_DIR || self.log_dirs.online().next().is_none() {
-            self.is_finished = true;
+            self.is_closed = true;
             return;
         }
         let failed: Vec<Key> = self.partitions.iter().filter(|(_, h)| h.dir == dir).map(|(key, _)| *key).collect();
         for key in failed {
             self.fetchers.remove(key);
             let hosted = self.partitions.swap_remove(&key).expect("listed above");
-            self.purgatory.orphan(hosted.into_waiting());
+            self.purgatory.orphan(hosted.waiting);
             self.offline.insert(key);
         }
         self.background.moves.forget_dir(dir, |key| self.offline.contains(key));
         self.unclaimed.retain(|_, (of, _)| *of != dir);
-        let timeout = self.options.config.log_dir_failure_timeout;
-        self.background.lifecycle.propagate_directory_failure(now, directory.directory_id(), now + timeout);
+        let timeout = cx.options.config.log_dir_failure_timeout;
+        self.failed_dirs.push((directory.directory_id(), cx.now + timeout));
     }
 
     /// Which directory holds or shall hold the log of `key`; None if its directory is one of those that are offline: a

@@ -6,7 +6,7 @@ use faultline_config::Isolation;
 use faultline_protocol::observe::{Observation, ResponseEvent};
 use faultline_protocol::{ErrorCode, LeaderEpoch, TopicPartition};
 use faultline_server::ReplyTo;
-use faultline_world::{Endpoint, Time};
+use faultline_world::Endpoint;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -16,8 +16,9 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 };
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest, TopicName};
 
-use super::Broker;
-use crate::replica::{OffsetAndTimestamp, Partition, ReplicaError};
+use super::ReplicaManager;
+use crate::context::Context;
+use crate::replica::{OffsetAndTimestamp, ReplicaError};
 
 /// Timestamps of ListOffsets that mean something else, and the first version that knows them.
 const LATEST: i64 = -1;
@@ -34,10 +35,10 @@ fn epoch(epoch: i32) -> Option<LeaderEpoch> {
     (epoch >= 0).then_some(LeaderEpoch(epoch))
 }
 
-impl Broker {
-    pub(super) fn handle_list_offsets(
+impl ReplicaManager {
+    pub fn handle_list_offsets(
         &mut self,
-        now: Time,
+        cx: &mut Context,
         to: ReplyTo,
         request: &ListOffsetsRequest,
         net: &mut Endpoint,
@@ -58,7 +59,7 @@ impl Broker {
                 let result = if duplicates.contains(&(&topic.name, partition.partition_index)) {
                     Err(ReplicaError::Refused(ErrorCode::InvalidRequest))
                 } else {
-                    self.list_offset(to.api_version, request, &topic.name, partition)
+                    self.list_offset(cx, to.api_version, request, &topic.name, partition)
                 };
                 (partition.partition_index, result)
             };
@@ -69,38 +70,22 @@ impl Broker {
             // With read_committed it is the last stable offset, which others may be ahead of.
             let is_uncommitted = request.isolation_level == Isolation::ReadUncommitted.level();
             if request.replica_id.0 == CONSUMER_REPLICA_ID && is_uncommitted {
-                self.observe_latest(now, topic, &responses);
+                observe_latest(cx, topic, &responses);
             }
             let mut partitions = Vec::with_capacity(responses.len());
             for (index, result) in responses {
-                let result = result.map_err(|error| self.code_of(&topic.name, index, error));
+                let result = result.map_err(|error| self.code_of(cx, &topic.name, index, error));
                 partitions.push(offset_response(to.api_version, index, result));
             }
             topics.push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
         }
         let response = ListOffsetsResponse::default().with_topics(topics);
-        self.connections.respond::<ListOffsetsRequest>(to, &response, net);
-    }
-
-    fn observe_latest(
-        &self,
-        now: Time,
-        topic: &ListOffsetsTopic,
-        responses: &[(i32, Result<Option<OffsetAndTimestamp>, ReplicaError>)],
-    ) {
-        for (asked, (index, response)) in topic.partitions.iter().zip(responses) {
-            if let (LATEST, Ok(Some(found))) = (asked.timestamp, response) {
-                let partition = TopicPartition::new(&topic.name, *index);
-                self.env.observe(
-                    now,
-                    Observation::Response(partition, ResponseEvent::LatestOffset { offset: found.offset }),
-                );
-            }
-        }
+        cx.connections.respond::<ListOffsetsRequest>(to, &response, net);
     }
 
     fn list_offset(
         &self,
+        cx: &Context,
         api_version: i16,
         request: &ListOffsetsRequest,
         topic: &TopicName,
@@ -110,7 +95,7 @@ impl Broker {
         let replica = request.replica_id.0;
         let isolation = (replica == CONSUMER_REPLICA_ID).then(|| Isolation::of_level(request.isolation_level));
         let requires_leader = replica != DEBUGGING_REPLICA_ID;
-        let partition = self.partition_by_name(topic, asked.partition_index).map_err(ReplicaError::Refused)?;
+        let partition = self.partition_by_name(cx, topic, asked.partition_index).map_err(ReplicaError::Refused)?;
         match asked.timestamp {
             LATEST => partition.latest_offset(current, isolation, requires_leader).map(Some),
             EARLIEST => partition.earliest_offset(current, requires_leader).map(Some),
@@ -127,25 +112,17 @@ impl Broker {
         }
     }
 
-    fn partition_by_name(&self, topic: &TopicName, index: i32) -> Result<&Partition, ErrorCode> {
-        let id = self.env.image.topic_ids.get(topic.as_str());
-        let key = self.known_partition(id.map(|id| (*id, index)))?;
-        self.partitions.get(&key).map(|h| &h.partition).ok_or_else(|| self.why_not_here(key))
-    }
-
-    fn code_of(&mut self, topic: &TopicName, index: i32, error: ReplicaError) -> ErrorCode {
-        match (error, self.env.image.topic_ids.get(topic.as_str())) {
+    fn code_of(&mut self, cx: &Context, topic: &TopicName, index: i32, error: ReplicaError) -> ErrorCode {
+        match (error, cx.env.image.topic_ids.get(topic.as_str())) {
             (ReplicaError::Refused(code), _) => code,
-            (ReplicaError::Io(error), Some(id)) => {
-                let (now, key) = (self.world.now(), (*id, index));
-                self.storage_failed(now, key, error)
-            }
+            (ReplicaError::Io(error), Some(id)) => self.storage_failed(cx, (*id, index), error),
             (ReplicaError::Io(_), None) => ErrorCode::UnknownTopicOrPartition,
         }
     }
 
-    pub(super) fn handle_offset_for_leader_epoch(
+    pub fn handle_offset_for_leader_epoch(
         &mut self,
+        cx: &mut Context,
         to: ReplyTo,
         request: &OffsetForLeaderEpochRequest,
         net: &mut Endpoint,
@@ -155,12 +132,12 @@ impl Broker {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for asked in &topic.partitions {
                 let result = self
-                    .partition_by_name(&topic.topic, asked.partition)
+                    .partition_by_name(cx, &topic.topic, asked.partition)
                     .map_err(ReplicaError::Refused)
                     .and_then(|p| {
                         p.offset_for_leader_epoch(epoch(asked.current_leader_epoch), LeaderEpoch(asked.leader_epoch))
                     })
-                    .map_err(|error| self.code_of(&topic.topic, asked.partition, error));
+                    .map_err(|error| self.code_of(cx, &topic.topic, asked.partition, error));
                 let of_partition = EpochEndOffset::default().with_partition(asked.partition);
                 partitions.push(match result {
                     Ok(Some((epoch, end))) => of_partition.with_leader_epoch(epoch.0).with_end_offset(end.0),
@@ -173,7 +150,20 @@ impl Broker {
             );
         }
         let response = OffsetForLeaderEpochResponse::default().with_topics(topics);
-        self.connections.respond::<OffsetForLeaderEpochRequest>(to, &response, net);
+        cx.connections.respond::<OffsetForLeaderEpochRequest>(to, &response, net);
+    }
+}
+
+fn observe_latest(
+    cx: &Context,
+    topic: &ListOffsetsTopic,
+    responses: &[(i32, Result<Option<OffsetAndTimestamp>, ReplicaError>)],
+) {
+    for (asked, (index, response)) in topic.partitions.iter().zip(responses) {
+        if let (LATEST, Ok(Some(found))) = (asked.timestamp, response) {
+            let partition = TopicPartition::new(&topic.name, *index);
+            cx.observe(Observation::Response(partition, ResponseEvent::LatestOffset { offset: found.offset }));
+        }
     }
 }
 

@@ -8,24 +8,28 @@ use faultline_log::{Appender, EndMarker};
 use faultline_protocol::markers::{Marker, WriteMarkers};
 use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_protocol::{ErrorCode, Offset};
-use faultline_server::ReplyTo;
+use faultline_server::{Connections, ReplyTo};
 use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
-use super::ACKS_ALL;
-use crate::delayed::Delayed;
-use crate::log_dirs::not_here;
+use super::log_dirs::not_here;
+use super::purgatory::Delayed;
+use super::{Partitions, ReplicaManager, Touched};
+use crate::Key;
+use crate::context::Context;
+use crate::groups::Groups;
 use crate::replica::{Acknowledgement, ReplicaError};
-use crate::{Broker, Key, Partitions, Touched};
 
 /// `request.timeout.ms` of the broker.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Markers need acks=all (`TransactionLog.EnforcedRequiredAcks`).
+const ACKS_ALL: i16 = -1;
 
 /// A request whose markers wait for their replicas.
-pub(crate) struct DelayedMarkers {
+pub(super) struct DelayedMarkers {
     to: ReplyTo,
     written: Vec<Written>,
     pub deadline: Time,
@@ -70,7 +74,7 @@ impl DelayedMarkers {
         self.written.iter().all(|written| matches!(written.state, MarkerState::Done(_)))
     }
 
-    fn response(self) -> WriteTxnMarkersResponse {
+    pub fn respond(self, connections: &mut Connections, net: &mut Endpoint) {
         let mut response = WriteTxnMarkersResponse::default();
         for Written { producer_id, topic, index, state } in self.written {
             let error = match state {
@@ -90,18 +94,26 @@ impl DelayedMarkers {
             }
             topics.last_mut().expect("there is one now").partitions.push(partition);
         }
-        response
+        // Version 2 has the same response as version 1.
+        connections.respond::<WriteTxnMarkersRequest>(ReplyTo { api_version: 1, ..self.to }, &response, net);
     }
 }
 
-impl Broker {
-    pub(crate) fn handle_write_markers(&mut self, now: Time, to: ReplyTo, request: &WriteMarkers, net: &mut Endpoint) {
+impl ReplicaManager {
+    pub fn handle_write_markers(
+        &mut self,
+        cx: &mut Context,
+        groups: &mut Groups,
+        to: ReplyTo,
+        request: &WriteMarkers,
+        net: &mut Endpoint,
+    ) {
         let mut written = Vec::new();
         for marker in &request.markers {
             for (topic, partitions) in &marker.topics {
                 for &index in partitions {
-                    let id = self.env.image.topic_ids.get(topic.as_str()).copied();
-                    let state = match self.write_marker(now, marker, id.map(|id| (id, index))) {
+                    let id = cx.env.image.topic_ids.get(topic.as_str()).copied();
+                    let state = match self.write_marker(cx, groups, marker, id.map(|id| (id, index))) {
                         Ok((key, end)) => MarkerState::Waits(key, end),
                         Err(error) => MarkerState::Done(Some(error)),
                     };
@@ -109,32 +121,33 @@ impl Broker {
                 }
             }
         }
-        if self.is_finished {
+        if self.is_closed {
             return;
         }
-        let mut delayed = DelayedMarkers { to, written, deadline: now + TIMEOUT };
+        let mut delayed = DelayedMarkers { to, written, deadline: cx.now + TIMEOUT };
         if delayed.is_complete(&self.partitions, &self.offline) {
-            return self.finish_markers(delayed, net);
+            return delayed.respond(&mut cx.connections, net);
         }
-        let id = self.purgatory.next_id();
-        for key in delayed.keys() {
-            match self.partitions.get_mut(&key) {
-                Some(hosted) => hosted.waiting_produce.push(id),
-                None => self.purgatory.orphan([id].into_iter()),
-            }
-        }
-        self.purgatory.add(id, Delayed::Markers(Box::new(delayed)));
+        self.delay(Delayed::Markers(Box::new(delayed)));
     }
 
     /// Appends a marker; returns where the log ends then. In `__consumer_offsets` the group coordinator does it, for which
     /// committed offsets count from there on.
-    fn write_marker(&mut self, now: Time, marker: &Marker, key: Option<Key>) -> Result<(Key, Offset), ErrorCode> {
+    fn write_marker(
+        &mut self,
+        cx: &Context,
+        groups: &mut Groups,
+        marker: &Marker,
+        key: Option<Key>,
+    ) -> Result<(Key, Offset), ErrorCode> {
         let key = key.filter(|key| self.partitions.contains_key(key)).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let end = EndMarker { is_commit: marker.is_commit, coordinator_epoch: marker.coordinator_epoch.0 };
         let producer = (marker.producer_id, marker.producer_epoch);
         let transaction_version = i16::from(marker.transaction_version);
-        let end = if self.groups.is_of_topic(key) {
-            let end = self.end_group_transaction(now, key.1, producer, (end, transaction_version));
+        let end = if groups.topic() == Some(key.0) {
+            let end = groups.coordinate(cx, self, |coordinator, clock, logs| {
+                coordinator.end_transaction(clock, key.1, producer, (end, transaction_version), logs)
+            });
             end.map_err(|error| match error {
                 ErrorCode::CoordinatorNotAvailable
                 | ErrorCode::CoordinatorLoadInProgress
@@ -142,31 +155,24 @@ impl Broker {
                 error => error,
             })?
         } else {
-            let wall_ms = self.world.wall_clock_ms();
+            let wall_ms = cx.world.wall_clock_ms();
             let batch = end.batch(producer.0, producer.1, wall_ms);
             let appender = Appender { transaction_version, ..Appender::COORDINATOR };
             let partition = &mut self.partitions[&key].partition;
-            match partition.append_as_leader(now, &self.env, &batch, (appender, ACKS_ALL), wall_ms) {
+            match partition.append_as_leader(cx.now, &cx.env, &batch, (appender, ACKS_ALL), wall_ms) {
                 Ok(append) => {
                     let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
                     self.touched.push((key, touched));
                     append.appended.last_offset + 1
                 }
                 Err(ReplicaError::Refused(error)) => return Err(error),
-                Err(ReplicaError::Io(error)) => return Err(self.storage_failed(now, key, error)),
+                Err(ReplicaError::Io(error)) => return Err(self.storage_failed(cx, key, error)),
             }
         };
         let (offset, (producer_id, _), is_commit) = (end + -1, producer, marker.is_commit);
         let partition = *self.partitions[&key].partition.topic_partition();
         let ended = LogEvent::TransactionEnded { offset, producer_id, is_commit };
-        self.env.observe(now, Observation::Log(partition, ended));
+        cx.observe(Observation::Log(partition, ended));
         Ok((key, end))
-    }
-
-    pub(crate) fn finish_markers(&mut self, delayed: DelayedMarkers, net: &mut Endpoint) {
-        /// The response did not change with version 2.
-        const VERSION: i16 = 1;
-        let to = ReplyTo { api_version: VERSION, ..delayed.to };
-        self.connections.respond::<WriteTxnMarkersRequest>(to, &delayed.response(), net);
     }
 }

@@ -12,9 +12,11 @@ use faultline_log::{AppendError, Log, ReadError};
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_world::Time;
 
+use super::ReplicaManager;
 use super::log_dirs::{DirFailure, DirIndex, InDir};
-use super::quotas::Rate;
-use super::{Broker, Key};
+use crate::Key;
+use crate::apis::quotas::Rate;
+use crate::context::Context;
 
 /// What is copied at once (`replica.fetch.max.bytes`), and how soon the next piece follows.
 const STEP_BYTES: usize = 1 << 20;
@@ -35,12 +37,12 @@ pub(super) struct Moves {
     /// Where replicas shall be that are not here yet (`LogManager.maybeUpdatePreferredLogDir`).
     pub preferred: BTreeMap<TopicPartition, DirIndex>,
     copied: Rate,
-    go_on_at: Option<Time>,
+    resume_at: Option<Time>,
 }
 
 impl Moves {
     pub fn deadline(&self) -> Option<Time> {
-        self.go_on_at
+        self.resume_at
     }
 
     /// Where a replica is moving to.
@@ -59,19 +61,19 @@ impl Moves {
     }
 }
 
-impl Broker {
+impl ReplicaManager {
     /// Begins to move a replica, unless it is there or on its way (`ReplicaManager.alterReplicaLogDirs`).
-    pub(super) fn move_replica(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), ErrorCode> {
+    pub(super) fn move_replica(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), ErrorCode> {
         if self.offline.contains(&key) {
             return Err(ErrorCode::KafkaStorageError);
         }
-        self.begin_move(now, key, to).map_err(|failure| {
-            self.fail_log_dir(now, failure);
+        self.begin_move(cx, key, to).map_err(|failure| {
+            self.fail_log_dir(cx, failure);
             ErrorCode::KafkaStorageError
         })
     }
 
-    fn begin_move(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), DirFailure> {
+    fn begin_move(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), DirFailure> {
         match self.background.moves.destination(key) {
             Some(other) if other == to => return Ok(()),
             Some(_) => self.stop_moving(key)?,
@@ -85,7 +87,7 @@ impl Broker {
         let directory = self.log_dirs.get_mut(to).expect("checked to be online");
         let log = directory.create_future_log(partition, key.0, config).in_dir(to)?;
         self.background.moves.moving.insert(key, Move { to, log, is_announced: false });
-        self.background.moves.go_on_at.get_or_insert(now);
+        self.background.moves.resume_at.get_or_insert(cx.now);
         Ok(())
     }
 
@@ -103,23 +105,23 @@ impl Broker {
     }
 
     /// Copies the next piece.
-    pub(super) fn go_on_moving(&mut self, now: Time) {
-        if self.background.moves.go_on_at.is_none_or(|at| at > now) {
+    pub fn continue_moves(&mut self, cx: &Context) {
+        if self.background.moves.resume_at.is_none_or(|at| at > cx.now) {
             return;
         }
         if let Some(key) = self.background.moves.moving.keys().next().copied() {
-            let moved = self.go_on_with(now, key);
-            self.or_fail(now, moved);
+            let moved = self.continue_move(cx, key);
+            self.or_fail(cx, moved);
         }
         let moves = &mut self.background.moves;
-        moves.go_on_at = (!moves.moving.is_empty()).then_some(now + STEP);
+        moves.resume_at = (!moves.moving.is_empty()).then_some(cx.now + STEP);
     }
 
-    fn go_on_with(&mut self, now: Time, key: Key) -> Result<(), DirFailure> {
-        let bytes_max = self.options.config.replica_alter_log_dirs_io_max_bytes_per_second;
-        let wall_clock_ms = self.world.wall_clock_ms();
+    fn continue_move(&mut self, cx: &Context, key: Key) -> Result<(), DirFailure> {
+        let bytes_max = cx.options.config.replica_alter_log_dirs_io_max_bytes_per_second;
+        let wall_clock_ms = cx.world.wall_clock_ms();
         let (hosted, moves) = (&self.partitions[&key], &mut self.background.moves);
-        if moves.copied.exceeds(now, bytes_max) {
+        if moves.copied.exceeds(cx.now, bytes_max) {
             return Ok(());
         }
         let source = hosted.partition.log();
@@ -131,21 +133,21 @@ impl Broker {
             Err(ReadError::OutOfRange { .. }) => unreachable!("a copy goes on within its source"),
         };
         match moving.log.copy(source, &records, wall_clock_ms) {
-            Ok(bytes) => moves.copied.record(now, bytes as f64),
+            Ok(bytes) => moves.copied.record(cx.now, bytes as f64),
             Err(AppendError::Io(error)) => return Err(DirFailure { dir: to, error }),
             Err(error) => {
-                tracing::warn!(broker = self.env.id.0, %error, "a replica cannot be copied and stays where it is");
+                tracing::warn!(broker = cx.env.id.0, %error, "a replica cannot be copied and stays where it is");
                 return self.stop_moving(key);
             }
         }
-        if moving.log.is_copy_of(source) { self.promote(now, key, to) } else { Ok(()) }
+        if moving.log.is_copy_of(source) { self.promote(cx, key, to) } else { Ok(()) }
     }
 
     /// The future replica has everything: it takes the place of the other one, once the metadata says so too.
-    fn promote(&mut self, now: Time, key: Key, to: DirIndex) -> Result<(), DirFailure> {
+    fn promote(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), DirFailure> {
         let directory_id = self.log_dirs.id(to).expect("moves out of directories that fail are forgotten");
-        let assigned = self.env.image.topics.get(&key.0).and_then(|topic| topic.partitions.get(&key.1));
-        if assigned.is_none_or(|state| state.directory_of(self.env.id) != directory_id) {
+        let assigned = cx.partition_state(key);
+        if assigned.is_none_or(|state| state.directory_of(cx.env.id) != directory_id) {
             let moving = self.background.moves.moving.get_mut(&key).expect("it is on its way");
             if !std::mem::replace(&mut moving.is_announced, true) {
                 self.background.assignments.assign(key, directory_id);
@@ -163,14 +165,14 @@ impl Broker {
         let flushed_to = log.recovery_point();
         hosted.partition.replace_log(log);
         hosted.dir = to;
-        hosted.partition.observe_flushed(now, &self.env, Some(flushed_to));
+        hosted.partition.observe_flushed(cx.now, &cx.env, Some(flushed_to));
         let left = self.log_dirs.get_mut(from).expect("hosted partitions are in directories online");
         let cleaned_to = left.cleaned_to(&partition);
         left.delete_log(&partition).in_dir(from)?;
         if let Some(cleaned_to) = cleaned_to {
             self.log_dirs.get_mut(to).expect("online").checkpoint_cleaned(partition, cleaned_to).in_dir(to)?;
         }
-        self.checkpoint_truncation(now);
+        self.checkpoint_truncation(cx);
         Ok(())
     }
 }

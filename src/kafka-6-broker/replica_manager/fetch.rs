@@ -11,10 +11,12 @@ use faultline_world::{BytesList, Endpoint, Time};
 use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
 use kafka_protocol::protocol::StrBytes;
 
-use super::delayed::{Delayed, note_waiting};
-use super::quotas::Limited;
+use super::purgatory::Delayed;
 use super::sessions::InSession;
-use super::{Broker, Key, Partitions};
+use super::{Partitions, ReplicaManager};
+use crate::Key;
+use crate::apis::quotas::Limited;
+use crate::context::Context;
 use crate::replica::{
     Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
 };
@@ -113,46 +115,40 @@ impl DelayedFetch {
     }
 }
 
-impl Broker {
-    pub(super) fn handle_fetch(&mut self, now: Time, to: ReplyTo, mut request: FetchRequest, net: &mut Endpoint) {
-        let session = match self.sessions.begin(now, to.api_version, &mut request) {
+impl ReplicaManager {
+    pub fn handle_fetch(&mut self, cx: &mut Context, to: ReplyTo, mut request: FetchRequest, net: &mut Endpoint) {
+        let session = match self.sessions.begin(cx.now, to.api_version, &mut request) {
             Ok(session) => session,
             Err(error) => {
                 let response = FetchResponse { error: Some(error), ..FetchResponse::default() };
-                return self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
+                return cx.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
             }
         };
         let wait = duration_of(request.max_wait_ms);
-        let mut fetch = self.resolve(to.api_version, request);
+        let mut fetch = self.resolve(cx, to.api_version, request);
         fetch.session = session.map(Box::new);
         let may_wait = !wait.is_zero() && fetch.bytes_min > 0;
-        let is_idle = may_wait && self.note_idle_fetch(now, &fetch);
+        let is_idle = may_wait && self.note_idle_fetch(cx, &fetch);
         if !is_idle {
-            let outcome = self.read_from_logs(now, &fetch, true);
-            if self.is_finished {
+            let outcome = self.read_from_logs(cx, &fetch, true);
+            if self.is_closed {
                 return;
             }
             let has_partitions = fetch.reads().next().is_some();
             if !may_wait || !has_partitions || outcome.bytes >= fetch.bytes_min || outcome.is_urgent {
-                return self.respond_to_fetch(now, to, &mut fetch, outcome.response, net);
+                return self.respond_to_fetch(cx, to, &mut fetch, outcome.response, net);
             }
         }
-        let delayed = Box::new(DelayedFetch { to, fetch, deadline: now + wait });
+        let delayed = Box::new(DelayedFetch { to, fetch, deadline: cx.now + wait });
         // Noting the follower's progress may have moved the very high watermark that is waited for.
-        if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(now)) {
-            return self.finish_fetch(now, delayed, net);
+        if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(cx)) {
+            return self.finish_fetch(cx, delayed, net);
         }
-        let id = self.purgatory.next_id();
-        for key in delayed.keys() {
-            let hosted = self.partitions.get_mut(&key);
-            let hosted = hosted.expect("read without an error, or the response would not wait");
-            note_waiting(&mut hosted.waiting_fetch, id);
-        }
-        self.purgatory.add(id, Delayed::Fetch(delayed));
+        self.delay(Delayed::Fetch(delayed));
     }
 
     /// Takes note of a follower that has all there is, without a read: most fetches are such. False: it is to be read for.
-    fn note_idle_fetch(&mut self, now: Time, fetch: &Fetch) -> bool {
+    fn note_idle_fetch(&mut self, cx: &Context, fetch: &Fetch) -> bool {
         let Reader::Follower { id, epoch } = fetch.reader else { return false };
         let is_idle = |(key, request): (Key, &ReadRequest)| {
             self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_idle(fetch.reader, request))
@@ -165,26 +161,26 @@ impl Broker {
             has_any = true;
             let hosted = self.partitions.get_mut(&key).expect("looked at above");
             // What is noted twice is the same.
-            let Ok(effects) = hosted.partition.note_idle_fetch(now, &self.env, (id, epoch), request) else {
+            let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, (id, epoch), request) else {
                 return false;
             };
             if effects != Effects::default() {
-                self.apply_effects(now, key, effects);
+                self.apply_effects(cx, key, effects);
             }
         }
         has_any
     }
 
-    fn resolve(&self, api_version: i16, request: FetchRequest) -> Fetch {
+    fn resolve(&self, cx: &Context, api_version: i16, request: FetchRequest) -> Fetch {
         let reader = if request.replica.0 >= 0 {
             Reader::Follower { id: request.replica, epoch: request.replica_epoch }
         } else {
             // From version 11 on a consumer may read from followers (KIP-392).
             Reader::Consumer { only_leader: api_version < 11, isolation: Isolation::of_level(request.isolation_level) }
         };
-        let bytes_max = usize::try_from(request.bytes_max.min(self.options.config.fetch_max_bytes)).unwrap_or(0);
+        let bytes_max = usize::try_from(request.bytes_max.min(cx.options.config.fetch_max_bytes)).unwrap_or(0);
         let bytes_min = usize::try_from(request.bytes_min).unwrap_or(0).min(bytes_max);
-        let selects_by_rack = match self.options.config.replica_selector {
+        let selects_by_rack = match cx.options.config.replica_selector {
             ReplicaSelector::Leader => false,
             ReplicaSelector::RackAware => !request.rack_id.is_empty() && request.replica.0 < 0,
         };
@@ -193,12 +189,12 @@ impl Broker {
         let mut asked = request.partitions.iter();
         for topic in &request.topics {
             let id = match api_version {
-                ..=12 => self.env.image.topic_ids.get(topic.name.as_str()).copied(),
+                ..=12 => cx.env.image.topic_ids.get(topic.name.as_str()).copied(),
                 _ => Some(topic.id),
             };
             for asked in asked.by_ref().take(topic.partitions) {
-                let key = self.known_partition(id.map(|id| (id, asked.index)));
-                let names_nothing = key.is_err() && api_version >= 13 && !self.env.image.topics.contains_key(&topic.id);
+                let key = self.known_partition(cx, id.map(|id| (id, asked.index)));
+                let names_nothing = key.is_err() && api_version >= 13 && !cx.env.image.topics.contains_key(&topic.id);
                 let key = if names_nothing { Err(ErrorCode::UnknownTopicId) } else { key };
                 partitions.push(Asked { index: asked.index, key, read: read_request(asked) });
             }
@@ -208,11 +204,11 @@ impl Broker {
     }
 
     /// Reads every partition in the order of the request, within its byte limits (KIP-74).
-    fn read_from_logs(&mut self, now: Time, fetch: &Fetch, update_fetch_state: bool) -> ReadOutcome {
+    fn read_from_logs(&mut self, cx: &Context, fetch: &Fetch, update_fetch_state: bool) -> ReadOutcome {
         let mut outcome = ReadOutcome { response: FetchResponse::default(), bytes: 0, is_urgent: false };
         outcome.response.partitions.reserve_exact(fetch.partitions.len());
         for asked in &fetch.partitions {
-            let response = self.read_one(now, fetch, asked, update_fetch_state, &mut outcome);
+            let response = self.read_one(cx, fetch, asked, update_fetch_state, &mut outcome);
             outcome.response.partitions.push(response);
         }
         outcome
@@ -220,7 +216,7 @@ impl Broker {
 
     fn read_one(
         &mut self,
-        now: Time,
+        cx: &Context,
         fetch: &Fetch,
         asked: &Asked,
         update_fetch_state: bool,
@@ -233,20 +229,20 @@ impl Broker {
         let bytes_max = asked.read.bytes_max.min(fetch.bytes_max.saturating_sub(outcome.bytes));
         let read = ReadRequest { bytes_max, at_least_one: outcome.bytes == 0, ..asked.read };
         let result = match self.partitions.get_mut(&key) {
-            Some(hosted) => match fetch.preferred_read_replica(now, &self.env, &hosted.partition, read.offset) {
+            Some(hosted) => match fetch.preferred_read_replica(cx.now, &cx.env, &hosted.partition, read.offset) {
                 Some(replica) => hosted.partition.refer_to(replica, &read).map(|data| (data, Effects::default())),
-                None => hosted.partition.fetch(now, &self.env, fetch.reader, &read, update_fetch_state),
+                None => hosted.partition.fetch(cx.now, &cx.env, fetch.reader, &read, update_fetch_state),
             },
             None => Err(ReplicaError::Refused(self.why_not_here(key))),
         };
         match result {
             Ok((mut data, effects)) => {
                 if effects != Effects::default() {
-                    self.apply_effects(now, key, effects);
+                    self.apply_effects(cx, key, effects);
                 }
                 if self.has_throttled
                     && self.partitions.get(&key).is_some_and(|hosted| hosted.is_held_back(fetch.reader))
-                    && self.sends_too_much(now)
+                    && self.sends_too_much(cx)
                 {
                     data.records = BytesList::new();
                 }
@@ -258,7 +254,7 @@ impl Broker {
                 outcome.is_urgent = true;
                 let error = match error {
                     ReplicaError::Refused(error) => error,
-                    ReplicaError::Io(error) => self.storage_failed(now, key, error),
+                    ReplicaError::Io(error) => self.storage_failed(cx, key, error),
                 };
                 // As in Kafka, only the error of a partition that is unknown comes with an empty list.
                 PartitionResponse { aborted_transactions: None, ..PartitionResponse::error(asked.index, error) }
@@ -266,17 +262,17 @@ impl Broker {
         }
     }
 
-    pub(super) fn finish_fetch(&mut self, now: Time, mut delayed: Box<DelayedFetch>, net: &mut Endpoint) {
-        self.connections.work_for(Some(delayed.to.conn));
-        let outcome = self.read_from_logs(now, &delayed.fetch, false);
-        if !self.is_finished {
-            self.respond_to_fetch(now, delayed.to, &mut delayed.fetch, outcome.response, net);
+    pub(super) fn finish_fetch(&mut self, cx: &mut Context, mut delayed: Box<DelayedFetch>, net: &mut Endpoint) {
+        cx.connections.work_for(Some(delayed.to.conn));
+        let outcome = self.read_from_logs(cx, &delayed.fetch, false);
+        if !self.is_closed {
+            self.respond_to_fetch(cx, delayed.to, &mut delayed.fetch, outcome.response, net);
         }
     }
 
     fn respond_to_fetch(
         &mut self,
-        now: Time,
+        cx: &mut Context,
         to: ReplyTo,
         fetch: &mut Fetch,
         mut response: FetchResponse,
@@ -284,81 +280,77 @@ impl Broker {
     ) {
         response.topics = std::mem::take(&mut fetch.topics);
         if to.api_version >= 16 {
-            self.add_fetch_leader_hints(fetch, &mut response);
+            add_fetch_leader_hints(cx, fetch, &mut response);
         }
         if !fetch.is_from_follower() {
-            self.observe_served(now, to, fetch, &response);
-            if self.has_quotas() {
-                self.hold_back_fetch(to, &mut response);
+            self.observe_served(cx, to, fetch, &response);
+            if cx.has_quotas() {
+                self.hold_back_fetch(cx, to, &mut response);
             }
         } else if self.has_throttled {
-            self.count_replicated(now, to.api_version, &response);
+            self.count_replicated(cx, to.api_version, &response);
         }
         match (fetch.session.take().map(|session| *session), response.throttle_ms) {
-            (Some(session), 0) => self.sessions.finish(now, session, &mut response),
+            (Some(session), 0) => self.sessions.finish(cx.now, session, &mut response),
             (Some(InSession::Known { id, .. }), _) => response.session_id = id,
             (Some(InSession::New { .. }) | None, _) => {}
         }
-        self.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
+        cx.connections.respond_with(to, response.encode(to.api_version, to.correlation_id), net);
     }
 
     /// A consumer that is over its quota gets no records, and has to ask again later.
-    fn hold_back_fetch(&mut self, to: ReplyTo, response: &mut FetchResponse) {
+    fn hold_back_fetch(&mut self, cx: &mut Context, to: ReplyTo, response: &mut FetchResponse) {
         let bytes = response.clone().encode(to.api_version, to.correlation_id).len();
-        let throttle_ms = self.throttle(to, Limited::Fetched, bytes);
+        let throttle_ms = self.quotas.throttle(cx, to, Limited::Fetched, bytes);
         if throttle_ms > 0 {
             *response = FetchResponse { throttle_ms, ..FetchResponse::default() };
         }
     }
 
-    /// Tells a reader that came to the wrong broker where the leader is (KIP-951).
-    fn add_fetch_leader_hints(&self, fetch: &Fetch, response: &mut FetchResponse) {
-        let mut leaders = Vec::new();
-        for (asked, response) in fetch.partitions.iter().zip(&mut response.partitions) {
-            let is_misdirected =
-                matches!(response.error, Some(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch));
-            let Some((id, index)) = asked.key.as_ref().ok().filter(|_| is_misdirected) else { continue };
-            if let Some(state) = self.env.image.topics.get(id).and_then(|t| t.partitions.get(index)) {
-                leaders.push(state.leader);
-                response.current_leader = Some((state.leader, state.leader_epoch));
-            }
-        }
-        leaders.sort();
-        leaders.dedup();
-        let registered = leaders.iter().filter_map(|id| self.env.image.brokers.get(id));
-        response.node_endpoints = registered
-            .map(|broker| {
-                NodeEndpoint::default()
-                    .with_node_id(broker.id.0.into())
-                    .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
-                    .with_port(i32::from(broker.endpoint.port))
-            })
-            .collect();
-    }
-
-    fn observe_served(&self, now: Time, reply_to: ReplyTo, fetch: &Fetch, response: &FetchResponse) {
+    fn observe_served(&self, cx: &Context, reply_to: ReplyTo, fetch: &Fetch, response: &FetchResponse) {
         for (asked, response) in fetch.partitions.iter().zip(&response.partitions) {
             let hosted = asked.key.as_ref().ok().and_then(|key| self.partitions.get(key));
             let Some(hosted) = hosted else { continue };
             let partition = || *hosted.partition.topic_partition();
             if let Some(to) = end_of_records(&response.records) {
-                if let Some(observe) = &self.client_observer {
-                    let (client_id, _) = self.connections.client(reply_to.conn);
+                if let Some(observe) = &cx.client_observer {
+                    let (client_id, _) = cx.connections.client(reply_to.conn);
                     observe(
                         &client_id,
                         ClientActivity::Fetched { partition: partition(), from: asked.read.offset, to },
                     );
                 }
-                self.env.observe(
-                    now,
-                    Observation::Response(partition(), ResponseEvent::Served { from: asked.read.offset, to }),
-                );
+                cx.observe(Observation::Response(partition(), ResponseEvent::Served { from: asked.read.offset, to }));
             } else if let Some(replica) = response.preferred_read_replica {
                 let (partition, offset) = (partition(), asked.read.offset);
-                self.env.observe(now, Observation::Response(partition, ResponseEvent::ReferredTo { offset, replica }));
+                cx.observe(Observation::Response(partition, ResponseEvent::ReferredTo { offset, replica }));
             }
         }
     }
+}
+
+/// Tells a reader that came to the wrong broker where the leader is (KIP-951).
+fn add_fetch_leader_hints(cx: &Context, fetch: &Fetch, response: &mut FetchResponse) {
+    let mut leaders = Vec::new();
+    for (asked, response) in fetch.partitions.iter().zip(&mut response.partitions) {
+        let is_misdirected =
+            matches!(response.error, Some(ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch));
+        if is_misdirected && let Some(state) = asked.key.ok().and_then(|key| cx.partition_state(key)) {
+            leaders.push(state.leader);
+            response.current_leader = Some((state.leader, state.leader_epoch));
+        }
+    }
+    leaders.sort();
+    leaders.dedup();
+    let registered = leaders.iter().filter_map(|id| cx.env.image.brokers.get(id));
+    response.node_endpoints = registered
+        .map(|broker| {
+            NodeEndpoint::default()
+                .with_node_id(broker.id.0.into())
+                .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
+                .with_port(i32::from(broker.endpoint.port))
+        })
+        .collect();
 }
 
 fn read_request(asked: &PartitionRequest) -> ReadRequest {

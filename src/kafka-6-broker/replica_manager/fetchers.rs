@@ -12,25 +12,29 @@ use faultline_world::{Endpoint, HostPort, IoWait, Time, World};
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
-use super::{Broker, BrokerOptions, DirFailure, Key, Partitions, Touched, rpc_config};
+use super::log_dirs::DirFailure;
+use super::{Partitions, ReplicaManager, Touched};
+use crate::channels::{Wakeup, rpc_config};
+use crate::context::Context;
 use crate::replica::{AskedFetch, Environment, FetchOutcome, FetchPhase, LeaderData, LeaderOffsets};
+use crate::{BrokerOptions, Key};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
 pub(super) struct Fetchers {
-    pub rpc: RpcClient<Call>,
+    rpc: RpcClient<Call>,
     by_leader: ByLeader,
     next_call: u64,
     /// Fetchers that may have something to send.
     ready: Vec<BrokerId>,
     /// Empty between events: its memory serves the next.
-    pub replies: Vec<Completion<Call>>,
+    replies: Vec<Completion<Call>>,
 }
 
 /// Which request a completion belongs to. A fetcher that was stopped and started again has other numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Call {
+struct Call {
     leader: BrokerId,
     number: u64,
 }
@@ -127,32 +131,21 @@ impl Fetchers {
             self.rpc.disconnect(idle.peer, net, &mut Vec::new());
         }
     }
-
-    /// The disk continues after a stall.
-    pub fn wake_all(&mut self) {
-        self.ready.extend(self.by_leader.0.iter().map(|fetcher| fetcher.leader));
-    }
-
-    /// Notes the fetchers whose delay is over.
-    pub fn wake(&mut self, now: Time) {
-        let due = self.by_leader.0.iter().filter(|fetcher| fetcher.wake_at.is_some_and(|at| at <= now));
-        self.ready.extend(due.map(|fetcher| fetcher.leader));
-    }
 }
 
-impl Broker {
+impl ReplicaManager {
     /// Lets every idle fetcher ask for what there is to ask.
-    pub(super) fn drive_fetchers(&mut self, now: Time, net: &mut Endpoint) {
-        let fetches_too_much = self.fetches_too_much(now);
+    pub(super) fn drive_fetchers(&mut self, cx: &Context, net: &mut Endpoint) {
+        let fetches_too_much = self.fetches_too_much(cx);
         while let Some(leader) = self.fetchers.ready.pop() {
             let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
-            if self.is_finished || fetcher.in_flight.is_some() {
+            if self.is_closed || fetcher.in_flight.is_some() {
                 continue;
             }
             fetcher.wake_at = None;
             if let Some(wait) = fetcher.io_wait {
-                if !self.connections.disk().is_over(now, wait) {
-                    fetcher.wake_at = self.connections.disk().over_at(wait);
+                if !cx.connections.disk().is_over(cx.now, wait) {
+                    fetcher.wake_at = cx.connections.disk().over_at(wait);
                     continue;
                 }
                 fetcher.io_wait = None;
@@ -160,7 +153,7 @@ impl Broker {
             let (mut lost, mut ready, mut is_held_back) = (Few::new(), Few::new(), false);
             for key in &fetcher.partitions {
                 let Some(hosted) = self.partitions.get_mut(key) else { continue };
-                hosted.partition.end_delay(now);
+                hosted.partition.end_delay(cx.now);
                 let Some(fetch) = hosted.partition.fetch_state() else { continue };
                 let asked = AskedFetch { leader_epoch: hosted.partition.leader_epoch(), offset: fetch.offset };
                 match fetch.phase {
@@ -174,9 +167,9 @@ impl Broker {
                 }
             }
             if !lost.is_empty() {
-                self.ask(now, leader, Request::LogEnd(lost), net);
+                self.ask(cx, leader, Request::LogEnd(lost), net);
             } else if !ready.is_empty() {
-                self.ask(now, leader, Request::Fetch(ready), net);
+                self.ask(cx, leader, Request::Fetch(ready), net);
             } else {
                 let phases =
                     fetcher.partitions.iter().filter_map(|key| self.partitions.get(key)?.partition.fetch_state());
@@ -188,79 +181,92 @@ impl Broker {
                     .min();
                 if is_held_back {
                     // As a thread without a request to send (`AbstractFetcherThread.maybeFetch`).
-                    let look_again_at = now + self.options.config.replica_fetch_backoff;
+                    let look_again_at = cx.now + cx.options.config.replica_fetch_backoff;
                     fetcher.wake_at = Time::earliest([fetcher.wake_at, Some(look_again_at)]);
                 }
             }
         }
     }
 
-    fn ask(&mut self, now: Time, leader: BrokerId, request: Request, net: &mut Endpoint) {
+    fn ask(&mut self, cx: &Context, leader: BrokerId, request: Request, net: &mut Endpoint) {
         let Fetchers { rpc, by_leader, next_call, .. } = &mut self.fetchers;
         let fetcher = by_leader.get_mut(leader).expect("asked of a fetcher that exists");
         assert!(fetcher.in_flight.is_none(), "a fetcher has one request in flight");
         *next_call += 1;
         let call = Call { leader, number: *next_call };
-        let timeout = self.options.config.replica_socket_timeout;
+        let timeout = cx.options.config.replica_socket_timeout;
         match &request {
             Request::Fetch(asked) => {
-                let request = fetch_request(&self.env, &self.options, &self.partitions, asked);
-                rpc.send(now, fetcher.peer, 16, &request, timeout, call, net);
+                let request = fetch_request(&cx.env, &cx.options, &self.partitions, asked);
+                rpc.send(cx.now, fetcher.peer, 16, &request, timeout, call, net);
             }
             Request::LogEnd(asked) => {
                 let asked = asked.iter().map(|(key, asked)| (*key, asked.leader_epoch));
-                let request = list_offsets_request(&self.env, &self.partitions, asked, LATEST);
-                rpc.send(now, fetcher.peer, 9, &request, timeout, call, net);
+                let request = list_offsets_request(&cx.env, &self.partitions, asked, LATEST);
+                rpc.send(cx.now, fetcher.peer, 9, &request, timeout, call, net);
             }
             Request::LogStart(asked) => {
                 let asked = asked.iter().map(|(key, asked, _)| (*key, asked.leader_epoch));
-                let request = list_offsets_request(&self.env, &self.partitions, asked, EARLIEST);
-                rpc.send(now, fetcher.peer, 9, &request, timeout, call, net);
+                let request = list_offsets_request(&cx.env, &self.partitions, asked, EARLIEST);
+                rpc.send(cx.now, fetcher.peer, 9, &request, timeout, call, net);
             }
         }
         fetcher.in_flight = Some(InFlight { number: call.number, request });
     }
 
-    pub(super) fn on_fetcher_replies(&mut self, now: Time, replies: &mut Vec<Completion<Call>>, net: &mut Endpoint) {
+    /// Lets every fetcher continue after a disk stall.
+    pub fn wake_fetchers(&mut self) {
+        self.fetchers.ready.extend(self.fetchers.by_leader.0.iter().map(|fetcher| fetcher.leader));
+    }
+
+    /// Handles the leaders' responses, and wakes the fetchers whose delay is over.
+    pub fn poll_fetchers(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
+        let mut replies = std::mem::take(&mut self.fetchers.replies);
+        wakeup.poll_into(cx.now, &mut self.fetchers.rpc, net, &mut replies);
         // There is one in flight for each leader: in which order they end says nothing.
         while let Some(reply) = replies.pop() {
             let leader = reply.tag.leader;
             let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
             let Some(in_flight) = fetcher.in_flight.take_if(|f| f.number == reply.tag.number) else { continue };
             self.fetchers.ready.push(leader);
-            self.connections.work_for(None);
+            cx.connections.work_for(None);
             match reply.result {
-                Ok(reply) => self.on_fetcher_response(now, leader, in_flight.request, &reply, net),
-                Err(_) => self.delay_all(now, leader),
+                Ok(reply) => self.on_fetcher_response(cx, leader, in_flight.request, &reply, net),
+                Err(_) => self.delay_all(cx, leader),
             }
             // The thread that fetches from this leader is the one that writes what it gets.
-            let wait = self.connections.disk().take_wait();
+            let wait = cx.connections.disk().take_wait();
             if let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) {
                 fetcher.io_wait = wait;
             }
+        }
+        self.fetchers.replies = replies;
+        if wakeup.is_timer() {
+            let due = self.fetchers.by_leader.0.iter().filter(|f| f.wake_at.is_some_and(|at| at <= cx.now));
+            self.fetchers.ready.extend(due.map(|fetcher| fetcher.leader));
         }
     }
 
     fn on_fetcher_response(
         &mut self,
-        now: Time,
+        cx: &Context,
         leader: BrokerId,
         request: Request,
         reply: &Reply,
         net: &mut Endpoint,
     ) {
         match request {
-            Request::Fetch(asked) => self.on_fetched(now, leader, &asked, reply),
+            Request::Fetch(asked) => self.on_fetched(cx, leader, &asked, reply),
             Request::LogEnd(asked) => {
                 let mut known = Vec::with_capacity(asked.len());
                 for (key, asked, response) in self.list_offsets_responses(asked.into_iter(), reply) {
                     match response {
                         Ok(end) => known.push((key, asked, end)),
-                        Err(error) => self.on_leader_offsets_refused(now, key, asked, error),
+                        Err(error) => self.on_leader_offsets_refused(cx, key, asked, error),
                     }
                 }
                 if !known.is_empty() {
-                    self.ask(now, leader, Request::LogStart(known), net);
+                    self.ask(cx, leader, Request::LogStart(known), net);
                 }
             }
             Request::LogStart(asked) => {
@@ -271,12 +277,12 @@ impl Broker {
                         (Ok(log_start), Some(hosted)) => {
                             let offsets = LeaderOffsets { log_start, log_end: ends[&key] };
                             let dir = hosted.dir;
-                            match hosted.partition.on_leader_offsets(now, &self.env, asked, offsets) {
-                                Ok(_) => self.checkpoint_truncation(now),
-                                Err(error) => self.fail_log_dir(now, DirFailure { dir, error }),
+                            match hosted.partition.on_leader_offsets(cx.now, &cx.env, asked, offsets) {
+                                Ok(_) => self.checkpoint_truncation(cx),
+                                Err(error) => self.fail_log_dir(cx, DirFailure { dir, error }),
                             }
                         }
-                        (Err(error), Some(_)) => self.on_leader_offsets_refused(now, key, asked, error),
+                        (Err(error), Some(_)) => self.on_leader_offsets_refused(cx, key, asked, error),
                         (_, None) => {}
                     }
                 }
@@ -304,18 +310,18 @@ impl Broker {
         asked.map(|(key, asked)| (key, asked, offset_of(key).unwrap_or(Err(ErrorCode::UnknownServerError)))).collect()
     }
 
-    fn on_leader_offsets_refused(&mut self, now: Time, key: Key, asked: AskedFetch, error: ErrorCode) {
+    fn on_leader_offsets_refused(&mut self, cx: &Context, key: Key, asked: AskedFetch, error: ErrorCode) {
         if let Some(hosted) = self.partitions.get_mut(&key)
             && hosted.partition.on_leader_offsets_refused(asked, error) == FetchOutcome::Retry
         {
-            hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+            hosted.partition.delay_fetching(cx.now + cx.options.config.replica_fetch_backoff);
         }
     }
 
-    fn on_fetched(&mut self, now: Time, leader: BrokerId, asked: &[(Key, AskedFetch)], reply: &Reply) {
+    fn on_fetched(&mut self, cx: &Context, leader: BrokerId, asked: &[(Key, AskedFetch)], reply: &Reply) {
         let mut response = match reply.decode_fetch() {
             Ok(response) if response.error.is_none() => response,
-            Ok(_) | Err(_) => return self.delay_all(now, leader),
+            Ok(_) | Err(_) => return self.delay_all(cx, leader),
         };
         // Responses come in the order of the requests.
         let mut requests = asked.iter().cycle();
@@ -326,30 +332,30 @@ impl Broker {
                 let Some((_, asked)) = requests.by_ref().take(asked.len()).find(|(other, _)| *other == key) else {
                     continue;
                 };
-                self.on_fetched_partition(now, leader, key, *asked, data);
+                self.on_fetched_partition(cx, leader, key, *asked, data);
             }
         }
     }
 
     fn on_fetched_partition(
         &mut self,
-        now: Time,
+        cx: &Context,
         leader: BrokerId,
         key: Key,
         asked: AskedFetch,
         data: &mut PartitionResponse,
     ) {
         let Some(hosted) = self.partitions.get_mut(&key) else { return };
-        let (dir, wall_clock_ms) = (hosted.dir, self.world.wall_clock_ms());
+        let (dir, wall_clock_ms) = (hosted.dir, cx.world.wall_clock_ms());
         let data = leader_data(data);
-        let outcome = match hosted.partition.on_fetch_response(now, &self.env, asked, &data, wall_clock_ms) {
+        let outcome = match hosted.partition.on_fetch_response(cx.now, &cx.env, asked, &data, wall_clock_ms) {
             Ok(outcome) => outcome,
-            Err(error) => return self.fail_log_dir(now, DirFailure { dir, error }),
+            Err(error) => return self.fail_log_dir(cx, DirFailure { dir, error }),
         };
         match outcome {
             FetchOutcome::Applied { appended, high_watermark_changed } => {
                 if hosted.throttled.as_follower && appended {
-                    self.replication_rates.fetched.record(now, data.records.len() as f64);
+                    self.replication_rates.fetched.record(cx.now, data.records.len() as f64);
                 }
                 if high_watermark_changed {
                     self.touched.push((key, Touched::LogEnd));
@@ -361,20 +367,20 @@ impl Broker {
                 }
             }
             FetchOutcome::Retry => {
-                hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+                hosted.partition.delay_fetching(cx.now + cx.options.config.replica_fetch_backoff);
             }
-            FetchOutcome::Truncated => self.checkpoint_truncation(now),
+            FetchOutcome::Truncated => self.checkpoint_truncation(cx),
             FetchOutcome::Ignored | FetchOutcome::OutOfRange | FetchOutcome::Failed => {}
         }
     }
 
     /// The whole request failed: none of the leader's partitions is asked for before the backoff is over.
     #[cold]
-    fn delay_all(&mut self, now: Time, leader: BrokerId) {
+    fn delay_all(&mut self, cx: &Context, leader: BrokerId) {
         let Some(fetcher) = self.fetchers.by_leader.get(leader) else { return };
         for key in &fetcher.partitions {
             if let Some(hosted) = self.partitions.get_mut(key) {
-                hosted.partition.delay_fetching(now + self.options.config.replica_fetch_backoff);
+                hosted.partition.delay_fetching(cx.now + cx.options.config.replica_fetch_backoff);
             }
         }
     }

@@ -12,7 +12,8 @@ use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_world::Time;
 
 use super::log_dirs::{DirFailure, DirIndex, InDir};
-use super::{Broker, Hosted, Partitions};
+use super::{Hosted, Partitions, ReplicaManager};
+use crate::context::Context;
 use crate::replica::{Environment, Partition};
 
 /// When each task is due next.
@@ -69,108 +70,108 @@ fn flush_interval(config: &BrokerConfig) -> Option<Duration> {
         .then(|| Duration::from_millis(config.log_flush_scheduler_interval_ms))
 }
 
-impl Broker {
+impl ReplicaManager {
     /// Does what is due.
-    pub(super) fn run_log_tasks(&mut self, now: Time) {
-        if self.background.log_tasks.next > now {
+    pub fn run_log_tasks(&mut self, cx: &Context) {
+        if self.background.log_tasks.next > cx.now {
             return;
         }
-        let config = self.options.config.clone();
-        if self.background.log_tasks.high_watermarks <= now {
-            self.background.log_tasks.high_watermarks = now + config.replica_high_watermark_checkpoint_interval;
-            self.in_each_dir(now, |directory, logs| directory.checkpoint_high_watermarks(logs.iter()));
+        let config = cx.options.config.clone();
+        if self.background.log_tasks.high_watermarks <= cx.now {
+            self.background.log_tasks.high_watermarks = cx.now + config.replica_high_watermark_checkpoint_interval;
+            self.in_each_dir(cx, |directory, logs| directory.checkpoint_high_watermarks(logs.iter()));
         }
-        if self.background.log_tasks.recovery_points <= now {
-            self.background.log_tasks.recovery_points = now + config.log_flush_offset_checkpoint_interval;
-            self.in_each_dir(now, |directory, logs| directory.checkpoint_recovery_points(logs.iter()));
+        if self.background.log_tasks.recovery_points <= cx.now {
+            self.background.log_tasks.recovery_points = cx.now + config.log_flush_offset_checkpoint_interval;
+            self.in_each_dir(cx, |directory, logs| directory.checkpoint_recovery_points(logs.iter()));
         }
-        if self.background.log_tasks.log_starts <= now {
-            self.background.log_tasks.log_starts = now + config.log_flush_start_offset_checkpoint_interval;
-            self.in_each_dir(now, |directory, logs| directory.checkpoint_log_starts(logs.iter()));
+        if self.background.log_tasks.log_starts <= cx.now {
+            self.background.log_tasks.log_starts = cx.now + config.log_flush_start_offset_checkpoint_interval;
+            self.in_each_dir(cx, |directory, logs| directory.checkpoint_log_starts(logs.iter()));
         }
-        if self.background.log_tasks.flush.is_some_and(|at| at <= now) {
-            self.background.log_tasks.flush = flush_interval(&config).map(|interval| now + interval);
-            self.flush_dirty_logs(now);
+        if self.background.log_tasks.flush.is_some_and(|at| at <= cx.now) {
+            self.background.log_tasks.flush = flush_interval(&config).map(|interval| cx.now + interval);
+            self.flush_dirty_logs(cx);
         }
-        if self.background.log_tasks.retention <= now {
-            self.background.log_tasks.retention = now + config.log_retention_check_interval;
-            self.delete_old_segments(now);
-            self.background.log_tasks.deleted_files = Some(now);
+        if self.background.log_tasks.retention <= cx.now {
+            self.background.log_tasks.retention = cx.now + config.log_retention_check_interval;
+            self.delete_old_segments(cx);
+            self.background.log_tasks.deleted_files = Some(cx.now);
         }
-        if self.background.log_tasks.producer_expiration <= now {
-            self.background.log_tasks.producer_expiration = now + config.producer_id_expiration_check_interval;
-            self.remove_expired_producers(now, config.producer_id_expiration);
+        if self.background.log_tasks.producer_expiration <= cx.now {
+            self.background.log_tasks.producer_expiration = cx.now + config.producer_id_expiration_check_interval;
+            self.remove_expired_producers(cx, config.producer_id_expiration);
         }
-        if self.background.log_tasks.deleted_files.is_some_and(|at| at <= now) {
-            self.remove_deleted_files(now);
+        if self.background.log_tasks.deleted_files.is_some_and(|at| at <= cx.now) {
+            self.remove_deleted_files(cx);
         }
-        if self.background.log_tasks.cleaner.is_some_and(|at| at <= now) {
-            self.background.log_tasks.cleaner = Some(now + config.log_cleaner_backoff);
-            self.clean_logs(now);
+        if self.background.log_tasks.cleaner.is_some_and(|at| at <= cx.now) {
+            self.background.log_tasks.cleaner = Some(cx.now + config.log_cleaner_backoff);
+            self.clean_logs(cx);
         }
         self.background.log_tasks.set_next();
     }
 
     /// Due after every truncation, see [`LogDirectory::checkpoint_truncation`].
-    pub(super) fn checkpoint_truncation(&mut self, now: Time) {
-        self.in_each_dir(now, |directory, logs| directory.checkpoint_truncation(logs.iter()));
+    pub(super) fn checkpoint_truncation(&mut self, cx: &Context) {
+        self.in_each_dir(cx, |directory, logs| directory.checkpoint_truncation(logs.iter()));
     }
 
     /// Writes something into each log directory that is online; one where that fails is not any more.
-    fn in_each_dir(&mut self, now: Time, write: impl Fn(&mut LogDirectory, LogsIn<'_>) -> io::Result<()>) {
+    fn in_each_dir(&mut self, cx: &Context, write: impl Fn(&mut LogDirectory, LogsIn<'_>) -> io::Result<()>) {
         for dir in self.log_dirs.indexes() {
             let Some(directory) = self.log_dirs.get_mut(dir) else { continue };
             let logs = LogsIn { partitions: &self.partitions, unclaimed: &self.unclaimed, dir };
             let written = write(directory, logs);
-            self.or_fail(now, written.in_dir(dir));
+            self.or_fail(cx, written.in_dir(dir));
         }
     }
 
     /// Does something to each log of our partitions; the directory of one where that fails is offline then.
-    fn for_each_log(&mut self, now: Time, mut act: impl FnMut(&mut Partition, &Environment) -> io::Result<()>) {
+    fn for_each_log(&mut self, cx: &Context, mut act: impl FnMut(&mut Partition, &Environment) -> io::Result<()>) {
         let mut failed = Vec::new();
         for hosted in self.partitions.values_mut() {
-            if let Err(error) = act(&mut hosted.partition, &self.env) {
+            if let Err(error) = act(&mut hosted.partition, &cx.env) {
                 failed.push(DirFailure { dir: hosted.dir, error });
             }
         }
         for failure in failed {
-            self.fail_log_dir(now, failure);
+            self.fail_log_dir(cx, failure);
         }
     }
 
-    fn flush_dirty_logs(&mut self, now: Time) {
-        let wall_clock_ms = self.world.wall_clock_ms();
-        self.for_each_log(now, |partition, env| {
+    fn flush_dirty_logs(&mut self, cx: &Context) {
+        let wall_clock_ms = cx.world.wall_clock_ms();
+        self.for_each_log(cx, |partition, env| {
             if let Some(offset) = partition.log_mut().flush_if_due(wall_clock_ms)? {
                 let partition = *partition.topic_partition();
-                env.observe(now, Observation::Log(partition, LogEvent::Flushed { offset }));
+                env.observe(cx.now, Observation::Log(partition, LogEvent::Flushed { offset }));
             }
             Ok(())
         });
     }
 
-    fn delete_old_segments(&mut self, now: Time) {
-        let wall_clock_ms = self.world.wall_clock_ms();
-        self.for_each_log(now, |partition, env| partition.delete_old_segments(now, env, wall_clock_ms));
+    fn delete_old_segments(&mut self, cx: &Context) {
+        let wall_clock_ms = cx.world.wall_clock_ms();
+        self.for_each_log(cx, |partition, env| partition.delete_old_segments(cx.now, env, wall_clock_ms));
     }
 
     /// Each log has a task of its own for it in Kafka, which runs first an interval after the log was opened.
-    fn remove_expired_producers(&mut self, now: Time, expiration: Duration) {
-        let (wall_clock_ms, expiration_ms) = (self.world.wall_clock_ms(), expiration.as_millis() as i64);
+    fn remove_expired_producers(&mut self, cx: &Context, expiration: Duration) {
+        let (wall_clock_ms, expiration_ms) = (cx.world.wall_clock_ms(), expiration.as_millis() as i64);
         for Hosted { partition, .. } in self.partitions.values_mut() {
             let producer_ids = partition.log_mut().remove_expired_producers(wall_clock_ms, expiration_ms);
             if !producer_ids.is_empty() {
                 let partition = *partition.topic_partition();
-                self.env.observe(now, Observation::Log(partition, LogEvent::ProducersExpired { producer_ids }));
+                cx.observe(Observation::Log(partition, LogEvent::ProducersExpired { producer_ids }));
             }
         }
     }
 
-    fn remove_deleted_files(&mut self, now: Time) {
+    fn remove_deleted_files(&mut self, cx: &Context) {
         let mut next = None;
-        self.for_each_log(now, |partition, _| {
-            next = [next, partition.log_mut().remove_deleted_files(now)?].into_iter().flatten().min();
+        self.for_each_log(cx, |partition, _| {
+            next = [next, partition.log_mut().remove_deleted_files(cx.now)?].into_iter().flatten().min();
             Ok(())
         });
         self.background.log_tasks.deleted_files = next;

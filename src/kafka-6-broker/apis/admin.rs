@@ -1,0 +1,406 @@
+//! Metadata, DescribeCluster, DescribeTopicPartitions, and topics that are created because somebody asks for them
+//! (`KafkaApis`, `AutoTopicCreationManager`).
+
+use std::collections::BTreeSet;
+
+use faultline_config::BrokerConfig;
+use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_for};
+use faultline_protocol::wire::message_of;
+use faultline_protocol::{BrokerId, ErrorCode};
+use faultline_server::metadata::{BrokerRegistration, MetadataImage, PartitionState, TopicImage};
+use faultline_server::{CLUSTER_OPERATIONS, EndpointType, NOT_ASKED, ReplyTo};
+use faultline_world::{Rng, World};
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::describe_topic_partitions_response::{
+    Cursor, DescribeTopicPartitionsResponse, DescribeTopicPartitionsResponsePartition,
+    DescribeTopicPartitionsResponseTopic,
+};
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{
+    DescribeClusterRequest, DescribeTopicPartitionsRequest, FindCoordinatorRequest, FindCoordinatorResponse,
+    MetadataRequest, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt;
+
+use super::security::TOPIC_OPERATIONS;
+use crate::context::Host;
+
+/// `max.request.partition.size.limit`
+const DESCRIBED_PARTITIONS_MAX: i32 = 2_000;
+
+/// From this version on Metadata may ask for topics by id.
+const METADATA_KNOWS_IDS: i16 = 12;
+/// Versions in which Metadata tells what a client may do with the cluster; DescribeCluster does it since.
+const METADATA_TELLS_CLUSTER: std::ops::RangeInclusive<i16> = 8..=10;
+
+/// Describes the cluster to clients.
+pub(crate) struct Admin {
+    /// Picks the broker that responses name as the controller.
+    rng: Rng,
+}
+
+impl Admin {
+    pub fn new(world: &World) -> Admin {
+        Admin { rng: world.rng("metadata-response") }
+    }
+
+    pub(crate) fn handle_metadata(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &MetadataRequest) {
+        let asks_by_id = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
+        if to.api_version < METADATA_KNOWS_IDS && request.topics.iter().flatten().any(asks_by_id) {
+            let refused = request.topics.iter().flatten().map(|topic| {
+                MetadataResponseTopic::default()
+                    .with_error_code(ErrorCode::InvalidRequest.code())
+                    .with_name(Some(topic.name.clone().unwrap_or_default()))
+                    .with_topic_id(topic.topic_id)
+            });
+            let response = MetadataResponse::default().with_topics(refused.collect());
+            return host.respond::<MetadataRequest>(to, &response);
+        }
+        let image = &host.cx.env.image;
+        let is_all = match &request.topics {
+            None => true,
+            Some(topics) => to.api_version == 0 && topics.is_empty(),
+        };
+        let mut topics = Vec::new();
+        let mut missing = Vec::new();
+        if is_all {
+            topics
+                .extend(image.topic_ids.keys().filter_map(|n| image.topic(n)).map(|t| known(image, t, to.api_version)));
+        }
+        // As in Kafka, a topic that is named twice is described once.
+        let mut seen = BTreeSet::new();
+        let asked = request.topics.iter().flatten().filter(|_| !is_all);
+        for asked in asked.filter(|asked| seen.insert((asked.topic_id, &asked.name))) {
+            let by_id = image.topics.get(&asked.topic_id).filter(|_| !asked.topic_id.is_nil());
+            let found = by_id.or_else(|| asked.name.as_ref().and_then(|n| image.topic(n.as_str())));
+            match (found, &asked.name) {
+                (Some(topic), Some(name))
+                    if host.controller.metadata.is_being_created(host.cx, host.replicas, topic) =>
+                {
+                    topics.push(
+                        MetadataResponseTopic::default()
+                            .with_error_code(ErrorCode::UnknownTopicOrPartition.code())
+                            .with_name(Some(name.clone())),
+                    )
+                }
+                (Some(topic), _) => topics.push(known(image, topic, to.api_version)),
+                (None, Some(name)) => missing.push(name.clone()),
+                (None, None) => topics.push(
+                    MetadataResponseTopic::default()
+                        .with_error_code(ErrorCode::UnknownTopicId.code())
+                        .with_name(None)
+                        .with_topic_id(asked.topic_id),
+                ),
+            }
+        }
+        let may_create = host.cx.options.config.auto_create_topics_enable && request.allow_auto_topic_creation;
+        topics.extend(missing_topics(host, missing, may_create));
+        if request.include_topic_authorized_operations {
+            topics.iter_mut().for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
+        }
+        let tells_cluster =
+            request.include_cluster_authorized_operations && METADATA_TELLS_CLUSTER.contains(&to.api_version);
+        let response = MetadataResponse::default()
+            .with_cluster_authorized_operations(if tells_cluster { CLUSTER_OPERATIONS } else { NOT_ASKED })
+            .with_brokers(alive_brokers(&host.cx.env.image).map(metadata_broker).collect())
+            .with_cluster_id(Some(StrBytes::from_string(host.cx.options.cluster_id.clone())))
+            .with_controller_id(self.some_alive_broker(host).0.into())
+            .with_topics(topics);
+        host.respond::<MetadataRequest>(to, &response);
+    }
+
+    pub(crate) fn handle_describe_cluster(
+        &mut self,
+        host: &mut Host<'_>,
+        to: ReplyTo,
+        request: &DescribeClusterRequest,
+    ) {
+        let broker = |b: &BrokerRegistration| {
+            DescribeClusterBroker::default()
+                .with_broker_id(b.id.0.into())
+                .with_host(StrBytes::from_string(b.endpoint.host.clone()))
+                .with_port(i32::from(b.endpoint.port))
+                .with_rack(b.rack.clone().map(StrBytes::from_string))
+                .with_is_fenced(b.fenced && to.api_version >= 2)
+        };
+        let brokers = host.cx.env.image.brokers.values().filter(|b| !b.fenced || request.include_fenced_brokers);
+        let (brokers, controller) = (brokers.map(broker).collect(), self.some_alive_broker(host));
+        let response = super::node(host.cx).describe_cluster(request, EndpointType::Broker, brokers, controller);
+        host.respond::<DescribeClusterRequest>(to, &response);
+    }
+
+    /// What a KRaft broker reports as the controller: any broker will forward (`getRandomAliveBrokerId`).
+    fn some_alive_broker(&mut self, host: &Host<'_>) -> BrokerId {
+        let alive: Vec<BrokerId> = alive_brokers(&host.cx.env.image).map(|b| b.id).collect();
+        if alive.is_empty() {
+            return BrokerId::NONE;
+        }
+        alive[self.rng.random_range(0..alive.len())]
+    }
+}
+
+/// Topics that do not exist. Creation takes a while: clients ask again until it is done.
+fn missing_topics(host: &mut Host<'_>, names: Vec<TopicName>, may_create: bool) -> Vec<MetadataResponseTopic> {
+    let mut responses = Vec::with_capacity(names.len());
+    let mut create = Vec::new();
+    for name in names {
+        let is_valid = is_valid_topic_name(name.as_str());
+        let error = if is_valid { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+        if may_create && is_valid {
+            create.push(name.clone());
+        }
+        let is_internal = is_internal(name.as_str());
+        let response = MetadataResponseTopic::default().with_error_code(error.code()).with_name(Some(name));
+        responses.push(response.with_is_internal(is_internal));
+    }
+    host.controller.forwarding.auto_create(host.cx, create, host.net);
+    responses
+}
+
+/// Describes topics a page at a time, in the order of their names (KIP-966).
+pub(crate) fn handle_describe_topic_partitions(
+    host: &mut Host<'_>,
+    to: ReplyTo,
+    request: &DescribeTopicPartitionsRequest,
+) {
+    let (from, from_partition) = match &request.cursor {
+        Some(cursor) => (cursor.topic_name.as_str(), cursor.partition_index),
+        None => ("", 0),
+    };
+    let image = &host.cx.env.image;
+    let is_all = request.topics.is_empty();
+    let asked = request.topics.iter().map(|topic| topic.name.as_str());
+    let names: BTreeSet<&str> =
+        if is_all { image.topic_ids.keys().map(String::as_str).collect() } else { asked.collect() };
+    if from_partition < 0 || (!is_all && request.cursor.is_some() && !names.contains(from)) {
+        // As Kafka's `getErrorResponse`: every topic with the error.
+        let refused = request.topics.iter().map(|topic| {
+            DescribeTopicPartitionsResponseTopic::default()
+                .with_error_code(ErrorCode::InvalidRequest.code())
+                .with_name(Some(topic.name.clone()))
+        });
+        let response = DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
+        return host.respond::<DescribeTopicPartitionsRequest>(to, &response);
+    }
+    let mut response = DescribeTopicPartitionsResponse::default();
+    let mut left = request.response_partition_limit.clamp(1, DESCRIBED_PARTITIONS_MAX);
+    for name in names.range(from..) {
+        let cursor = |partition| {
+            let topic_name = TopicName(StrBytes::from_string((*name).to_owned()));
+            Some(Cursor::default().with_topic_name(topic_name).with_partition_index(partition))
+        };
+        if left == 0 {
+            response.next_cursor = cursor(0);
+            break;
+        }
+        let described = DescribeTopicPartitionsResponseTopic::default()
+            .with_name(Some(TopicName(StrBytes::from_string((*name).to_owned()))))
+            .with_is_internal(is_internal(name))
+            .with_topic_authorized_operations(TOPIC_OPERATIONS);
+        let Some(topic) = image.topic(name) else {
+            let is_valid = is_valid_topic_name(name);
+            let error = if is_valid { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+            response.topics.push(described.with_error_code(error.code()));
+            continue;
+        };
+        let start = if *name == from { from_partition } else { 0 };
+        let page = topic.partitions.range(start..).take(left as usize);
+        let page: Vec<_> = page.map(|(index, state)| described_partition(image, *index, state)).collect();
+        left -= page.len() as i32;
+        let next = start + page.len() as i32;
+        response.topics.push(described.with_topic_id(topic.id).with_partitions(page));
+        if topic.partitions.contains_key(&next) {
+            response.next_cursor = cursor(next);
+            break;
+        }
+    }
+    host.respond::<DescribeTopicPartitionsRequest>(to, &response);
+}
+
+pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request: &FindCoordinatorRequest) {
+    /// From this version on a request may ask for several (KIP-699).
+    const SEVERAL: i16 = 4;
+    let mut response = FindCoordinatorResponse::default();
+    if to.api_version < SEVERAL {
+        match find_coordinator(host, request.key_type, &request.key) {
+            Ok(broker) => {
+                response.error_message = Some(StrBytes::from_static_str("NONE"));
+                response.node_id = broker.id.0.into();
+                response.host = StrBytes::from_string(broker.endpoint.host);
+                response.port = i32::from(broker.endpoint.port);
+            }
+            Err(error) => {
+                response.error_code = error.code();
+                response.error_message = Some(StrBytes::from_string(message_of(error)));
+                response.node_id = BrokerId::NONE.0.into();
+                response.port = -1;
+            }
+        }
+    } else {
+        for key in &request.coordinator_keys {
+            let found = Coordinator::default().with_key(key.clone());
+            response.coordinators.push(match find_coordinator(host, request.key_type, key) {
+                Ok(broker) => found
+                    .with_node_id(broker.id.0.into())
+                    .with_host(StrBytes::from_string(broker.endpoint.host))
+                    .with_port(i32::from(broker.endpoint.port)),
+                Err(error) => {
+                    let message = Some(message_of(error)).filter(|_| error == ErrorCode::InvalidRequest);
+                    found
+                        .with_error_code(error.code())
+                        .with_error_message(Some(StrBytes::from_string(message.unwrap_or_default())))
+                        .with_node_id(BrokerId::NONE.0.into())
+                        .with_port(-1)
+                }
+            });
+        }
+    }
+    host.respond::<FindCoordinatorRequest>(to, &response);
+}
+
+/// The leader of the key's partition of the coordinators' topic, which is made on the first request.
+fn find_coordinator(host: &mut Host<'_>, key_type: i8, key: &str) -> Result<BrokerRegistration, ErrorCode> {
+    const GROUP: i8 = 0;
+    const TRANSACTION: i8 = 1;
+    let topic = match key_type {
+        GROUP => OFFSETS_TOPIC,
+        TRANSACTION => TRANSACTION_TOPIC,
+        _ => return Err(ErrorCode::InvalidRequest),
+    };
+    let Some(topic) = host.cx.env.image.topic(topic) else {
+        host.controller.forwarding.auto_create(host.cx, vec![TopicName(StrBytes::from_static_str(topic))], host.net);
+        return Err(ErrorCode::CoordinatorNotAvailable);
+    };
+    let partition = partition_for(key, i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
+    let leader = topic.partitions.get(&partition).map(|state| state.leader);
+    let broker = leader.and_then(|leader| host.cx.env.image.brokers.get(&leader)).filter(|broker| !broker.fenced);
+    broker.cloned().ok_or(ErrorCode::CoordinatorNotAvailable)
+}
+
+/// `AutoTopicCreationManager.creatableTopic`
+pub fn creatable_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
+    let topic = CreatableTopic::default().with_name(name.clone());
+    let (groups, transactions) = (&config.groups, &config.transactions);
+    let (partitions, replicas, configs) = match name.as_str() {
+        OFFSETS_TOPIC => {
+            let configs = vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "producer".to_owned()),
+                ("segment.bytes", groups.offsets_topic_segment_bytes.to_string()),
+            ];
+            (groups.offsets_topic_num_partitions, groups.offsets_topic_replication_factor, configs)
+        }
+        TRANSACTION_TOPIC => {
+            let configs = vec![
+                ("unclean.leader.election.enable", "false".to_owned()),
+                ("compression.type", "uncompressed".to_owned()),
+                ("cleanup.policy", "compact".to_owned()),
+                ("min.insync.replicas", transactions.topic_min_isr.to_string()),
+                ("segment.bytes", transactions.topic_segment_bytes.to_string()),
+            ];
+            (transactions.topic_num_partitions, transactions.topic_replication_factor, configs)
+        }
+        _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
+    };
+    let config = |(name, value): (&'static str, String)| {
+        CreatableTopicConfig::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_value(Some(StrBytes::from_string(value)))
+    };
+    topic
+        .with_num_partitions(partitions)
+        .with_replication_factor(replicas)
+        .with_configs(configs.into_iter().map(config).collect())
+}
+
+/// `Topic.isInternal`
+fn is_internal(topic: &str) -> bool {
+    matches!(topic, OFFSETS_TOPIC | TRANSACTION_TOPIC)
+}
+
+fn alive_brokers(image: &MetadataImage) -> impl Iterator<Item = &BrokerRegistration> {
+    image.brokers.values().filter(|b| !b.fenced)
+}
+
+fn metadata_broker(broker: &BrokerRegistration) -> MetadataResponseBroker {
+    MetadataResponseBroker::default()
+        .with_node_id(broker.id.0.into())
+        .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
+        .with_port(i32::from(broker.endpoint.port))
+        .with_rack(broker.rack.clone().map(StrBytes::from_string))
+}
+
+fn known(image: &MetadataImage, topic: &TopicImage, api_version: i16) -> MetadataResponseTopic {
+    let partitions =
+        topic.partitions.iter().map(|(index, state)| metadata_partition(image, *index, state, api_version));
+    MetadataResponseTopic::default()
+        .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
+        .with_topic_id(topic.id)
+        .with_is_internal(is_internal(&topic.name))
+        .with_partitions(partitions.collect())
+}
+
+/// `KRaftMetadataCache.getPartitionMetadata`
+fn metadata_partition(
+    image: &MetadataImage,
+    index: i32,
+    state: &PartitionState,
+    api_version: i16,
+) -> MetadataResponsePartition {
+    // Version 0 names only the replicas that are alive, and calls the rest an error.
+    let named = |ids: &[BrokerId]| -> Vec<_> {
+        let is_named = |id: &&BrokerId| api_version > 0 || image.is_active(**id);
+        ids.iter().filter(is_named).map(|id| id.0.into()).collect()
+    };
+    let (replicas, isr) = (named(&state.replicas), named(&state.isr));
+    let has_leader = image.brokers.contains_key(&state.leader);
+    let error_code = if !has_leader {
+        ErrorCode::LeaderNotAvailable.code()
+    } else if replicas.len() < state.replicas.len() || isr.len() < state.isr.len() {
+        ErrorCode::ReplicaNotAvailable.code()
+    } else {
+        0
+    };
+    let offline = state.replicas.iter().filter(|id| !image.is_active(**id)).map(|id| id.0.into()).collect();
+    MetadataResponsePartition::default()
+        .with_error_code(error_code)
+        .with_partition_index(index)
+        .with_leader_id(if has_leader { state.leader.0 } else { BrokerId::NONE.0 }.into())
+        .with_leader_epoch(state.leader_epoch.0)
+        .with_replica_nodes(replicas)
+        .with_isr_nodes(isr)
+        .with_offline_replicas(offline)
+}
+
+/// [`metadata_partition`] and the eligible leader replicas (KIP-966).
+fn described_partition(
+    image: &MetadataImage,
+    index: i32,
+    state: &PartitionState,
+) -> DescribeTopicPartitionsResponsePartition {
+    let known = metadata_partition(image, index, state, METADATA_KNOWS_IDS);
+    let ids = |ids: &[BrokerId]| Some(ids.iter().map(|id| id.0.into()).collect());
+    DescribeTopicPartitionsResponsePartition::default()
+        .with_error_code(known.error_code)
+        .with_partition_index(index)
+        .with_leader_id(known.leader_id)
+        .with_leader_epoch(known.leader_epoch)
+        .with_replica_nodes(known.replica_nodes)
+        .with_isr_nodes(known.isr_nodes)
+        .with_eligible_leader_replicas(ids(&state.elr))
+        .with_last_known_elr(ids(&state.last_known_elr))
+        .with_offline_replicas(known.offline_replicas)
+}
+
+/// `Topic.validate`
+fn is_valid_topic_name(name: &str) -> bool {
+    const LENGTH_MAX: usize = 249;
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    !name.is_empty() && name != "." && name != ".." && name.len() <= LENGTH_MAX && name.chars().all(is_legal)
+}

@@ -1,0 +1,97 @@
+//! The facilities that all parts of a broker share.
+
+use faultline_config::BrokerConfig;
+use faultline_protocol::BrokerEpoch;
+use faultline_protocol::observe::{ClientObserver, Observation, Observer};
+use faultline_server::metadata::{MetadataImage, PartitionState};
+use faultline_server::{Connections, ReplyTo};
+use faultline_world::{Endpoint, Time, World};
+use kafka_protocol::protocol::Request;
+use uuid::Uuid;
+
+use crate::controller::ControllerChannels;
+use crate::deadline::CachedDeadline;
+use crate::replica::Environment;
+use crate::replica_manager::ReplicaManager;
+use crate::{BrokerOptions, Key};
+
+/// `num.io.threads`
+const IO_THREADS: usize = 8;
+
+/// The clock, configuration, metadata and client connections of a broker.
+pub(crate) struct Context {
+    /// The time at which the current event began.
+    pub now: Time,
+    pub world: World,
+    /// `options.config` includes the dynamic settings from the metadata.
+    pub options: BrokerOptions,
+    /// The configuration with which the broker started.
+    pub file_config: BrokerConfig,
+    pub env: Environment,
+    pub connections: Connections,
+    pub client_observer: Option<ClientObserver>,
+}
+
+impl Context {
+    pub fn new(world: World, options: BrokerOptions, observer: Observer) -> Context {
+        Context {
+            now: world.now(),
+            file_config: options.config.clone(),
+            env: Environment {
+                id: options.id,
+                machine: format!("broker-{}", options.id).into(),
+                observer,
+                broker_epoch: BrokerEpoch::NONE,
+                replica_lag_time_max: options.config.replica_lag_time_max,
+                image: MetadataImage::default(),
+            },
+            connections: Connections::new(world.disk(), IO_THREADS),
+            client_observer: None,
+            world,
+            options,
+        }
+    }
+
+    pub fn observe(&self, observation: Observation) {
+        self.env.observe(self.now, observation);
+    }
+
+    pub fn has_quotas(&self) -> bool {
+        !self.env.image.client_quotas.is_empty()
+    }
+
+    /// The state of a partition according to the metadata.
+    pub fn partition_state(&self, (topic_id, index): Key) -> Option<&PartitionState> {
+        self.env.image.topics.get(&topic_id)?.partitions.get(&index)
+    }
+
+    /// The number of partitions of a topic, if it exists.
+    pub fn partition_count(&self, topic: Option<Uuid>) -> Option<i32> {
+        i32::try_from(self.env.image.topics.get(&topic?)?.partitions.len()).ok()
+    }
+
+    /// Settings in the metadata override the broker's file (`DynamicBrokerConfig`).
+    pub fn apply_dynamic_config(&mut self) {
+        let mut config = self.file_config.clone();
+        for (key, value) in self.env.image.configs_of(self.env.id) {
+            if let Err(error) = config.set(key, value) {
+                tracing::warn!(%error, "a configuration of brokers has no effect");
+            }
+        }
+        self.options.config = config;
+    }
+}
+
+/// The parts of the broker that the coordinators and the admin APIs call.
+pub(crate) struct Host<'a> {
+    pub cx: &'a mut Context,
+    pub replicas: &'a mut ReplicaManager,
+    pub controller: &'a mut CachedDeadline<ControllerChannels>,
+    pub net: &'a mut Endpoint,
+}
+
+impl Host<'_> {
+    pub fn respond<R: Request>(&mut self, to: ReplyTo, response: &R::Response) {
+        self.cx.connections.respond::<R>(to, response, self.net);
+    }
+}

@@ -1,0 +1,95 @@
+//! Tells the controller which log directory each replica is in, where it does not know (`AssignmentsManager`, KIP-858):
+//! one AssignReplicasToDirs at a time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_world::{Endpoint, HostPort, Time};
+use kafka_protocol::messages::AssignReplicasToDirsRequest;
+use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
+use uuid::Uuid;
+
+use super::ControllerChannel;
+use crate::Key;
+use crate::channels::Wakeup;
+use crate::context::Context;
+
+/// First backoff after a failure (`AssignmentsManager`: exponential from 100 ms to 10 s; here fixed).
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+pub(crate) struct AssignmentsManager {
+    channel: ControllerChannel<()>,
+    request_timeout: Duration,
+    /// What the controller has to be told.
+    pending: BTreeMap<Key, Uuid>,
+    in_flight: BTreeMap<Key, Uuid>,
+    retry_at: Option<Time>,
+}
+
+impl AssignmentsManager {
+    pub fn new(cx: &Context) -> AssignmentsManager {
+        AssignmentsManager {
+            channel: ControllerChannel::new(cx, "directory-assignments"),
+            request_timeout: cx.options.config.controller_socket_timeout,
+            pending: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+            retry_at: None,
+        }
+    }
+
+    pub fn follow_controller(&mut self, address: &HostPort) {
+        self.channel.follow(address);
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.channel.rpc.deadline(), self.retry_at])
+    }
+
+    /// The replica is in this directory.
+    pub fn assign(&mut self, key: Key, directory: Uuid) {
+        self.pending.insert(key, directory);
+    }
+
+    /// Whether something is pending, and no request under way.
+    pub fn may_send(&self, now: Time) -> bool {
+        !self.pending.is_empty() && self.in_flight.is_empty() && self.retry_at.is_none_or(|at| at <= now)
+    }
+
+    /// Sends all that is pending.
+    pub fn send_pending(&mut self, cx: &Context, net: &mut Endpoint) {
+        self.retry_at = None;
+        assert!(self.in_flight.is_empty(), "one AssignReplicasToDirs request is in flight at a time");
+        self.in_flight = std::mem::take(&mut self.pending);
+        let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
+        for ((topic_id, index), directory) in &self.in_flight {
+            directories.entry(*directory).or_default().entry(*topic_id).or_default().push(*index);
+        }
+        let partition = |index| PartitionData::default().with_partition_index(index);
+        let topic = |(id, indexes): (Uuid, Vec<i32>)| {
+            TopicData::default().with_topic_id(id).with_partitions(indexes.into_iter().map(partition).collect())
+        };
+        let directory = |(id, topics): (Uuid, BTreeMap<Uuid, Vec<i32>>)| {
+            DirectoryData::default().with_id(id).with_topics(topics.into_iter().map(topic).collect())
+        };
+        let request = AssignReplicasToDirsRequest::default()
+            .with_broker_id(cx.env.id.0.into())
+            .with_broker_epoch(cx.env.broker_epoch.0)
+            .with_directories(directories.into_iter().map(directory).collect());
+        self.channel.rpc.send(cx.now, self.channel.active, 0, &request, self.request_timeout, (), net);
+    }
+
+    /// Retries a failed request. The error of a single partition needs no retry, because new metadata will explain it.
+    pub fn poll(&mut self, now: Time, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
+        for completion in wakeup.poll(now, &mut self.channel.rpc, net) {
+            let sent = std::mem::take(&mut self.in_flight);
+            let response = completion.result.ok().and_then(|r| r.decode::<AssignReplicasToDirsRequest>().ok());
+            if response.is_none_or(|response| response.error_code != 0) {
+                // A newer assignment of the same replica wins.
+                for (key, directory) in sent {
+                    self.pending.entry(key).or_insert(directory);
+                }
+                self.retry_at = Some(now + RETRY_BACKOFF);
+            }
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Requests that the controller decides: the broker hands them on in an envelope, and hands the responses back
+//! (`ForwardingManager`, KIP-590). A new one must be [`Rejectable`], and needs a line in `requests.rs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use faultline_protocol::ErrorCode;
+use faultline_protocol::rpc::Reply;
+use faultline_protocol::wire::{self, RequestFrame};
+use faultline_server::{Connections, Rejectable, ReplyTo};
+use faultline_world::{Endpoint, HostPort, Time};
+use kafka_protocol::messages::{AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName};
+use kafka_protocol::protocol::{Message, StrBytes};
+
+use super::ControllerChannel;
+use super::producer_ids::ProducerIdManager;
+use crate::apis::Malformed;
+use crate::apis::admin::creatable_topic;
+use crate::channels::Wakeup;
+use crate::context::Context;
+
+/// How long a forwarded request is tried (the forwarding channel's `retryTimeoutMs`).
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
+/// The broker's `request.timeout.ms`, sent in the CreateTopics request for automatic topics.
+const REQUEST_TIMEOUT_MS: i32 = 30_000;
+
+/// Who asks for something, and for what.
+enum Origin {
+    Client {
+        to: ReplyTo,
+        request: RequestFrame,
+        /// Responds if the controller has not, in time.
+        time_out: fn(&RequestFrame, ReplyTo, &mut Connections, &mut Endpoint),
+    },
+    /// Topics that a client asked for and that did not exist, and the request that creates them.
+    AutoCreation(Vec<TopicName>, Bytes),
+    /// The broker itself, for the producers that ask it for ids.
+    ProducerIds(AllocateProducerIdsRequest),
+}
+
+struct Call {
+    origin: Origin,
+    deadline: Time,
+}
+
+pub(crate) struct ForwardingManager {
+    channel: ControllerChannel<u64>,
+    request_timeout: Duration,
+    next_id: u64,
+    in_flight: BTreeMap<u64, Call>,
+    /// What a controller has refused that is not active, and until when it waits.
+    held: Vec<Call>,
+    held_until: Option<Time>,
+    /// Topics being created automatically.
+    creating: BTreeSet<TopicName>,
+    pub producer_ids: ProducerIdManager,
+}
+
+impl ForwardingManager {
+    pub fn new(cx: &Context) -> ForwardingManager {
+        ForwardingManager {
+            channel: ControllerChannel::new(cx, "forwarding"),
+            request_timeout: cx.options.config.controller_socket_timeout,
+            next_id: 0,
+            in_flight: BTreeMap::new(),
+            held: Vec::new(),
+            held_until: None,
+            creating: BTreeSet::new(),
+            producer_ids: ProducerIdManager::default(),
+        }
+    }
+
+    pub fn follow_controller(&mut self, address: &HostPort) {
+        self.channel.follow(address);
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.channel.rpc.deadline(), self.held_until])
+    }
+
+    /// Forwards a client's request, after checking that it decodes.
+    pub fn forward<R: Rejectable>(
+        &mut self,
+        now: Time,
+        to: ReplyTo,
+        request: &RequestFrame,
+        net: &mut Endpoint,
+    ) -> Result<(), Malformed> {
+        request.body::<R>()?;
+        self.begin(now, Origin::Client { to, request: request.clone(), time_out: time_out::<R> }, net);
+        Ok(())
+    }
+
+    /// Asks the controller to create those topics that are not being created already (`DefaultAutoTopicCreationManager`).
+    pub fn auto_create(&mut self, cx: &Context, mut names: Vec<TopicName>, net: &mut Endpoint) {
+        names.retain(|name| self.creating.insert(name.clone()));
+        if names.is_empty() {
+            return;
+        }
+        let request = CreateTopicsRequest::default()
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
+            .with_topics(names.iter().map(|name| creatable_topic(name, &cx.options.config)).collect());
+        let frame = wire::encode_request(&request, CreateTopicsRequest::VERSIONS.max, 0, &StrBytes::default());
+        self.begin(cx.now, Origin::AutoCreation(names, frame), net);
+    }
+
+    /// Asks the controller for the next block of producer ids.
+    pub fn allocate_producer_ids(&mut self, cx: &Context, net: &mut Endpoint) {
+        let request = AllocateProducerIdsRequest::default()
+            .with_broker_id(cx.env.id.0.into())
+            .with_broker_epoch(cx.env.broker_epoch.0);
+        self.begin(cx.now, Origin::ProducerIds(request), net);
+    }
+
+    /// Delivers the controller's responses, and retries requests until their deadline.
+    pub fn poll(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
+        for completion in wakeup.poll(cx.now, &mut self.channel.rpc, net) {
+            let Some(call) = self.in_flight.remove(&completion.tag) else { continue };
+            match completion.result {
+                Ok(reply) => self.on_response(cx, call, &reply, net),
+                // Kafka also retries, although the controller may have processed the request.
+                Err(_) => self.retry(cx, call, net),
+            }
+        }
+        if wakeup.is_timer() && self.held_until.take_if(|until| *until <= cx.now).is_some() {
+            for call in std::mem::take(&mut self.held) {
+                self.retry(cx, call, net);
+            }
+        }
+    }
+
+    fn on_response(&mut self, cx: &mut Context, call: Call, reply: &Reply, net: &mut Endpoint) {
+        if let Origin::ProducerIds(_) = call.origin {
+            self.producer_ids.on_block(cx.now, reply.decode::<AllocateProducerIdsRequest>().ok().as_ref());
+        } else if let Some(response) = reply.decode::<EnvelopeRequest>().ok().and_then(|r| r.response_data) {
+            self.finish(cx, call.origin, Some(response), net);
+        } else {
+            // The error is NOT_CONTROLLER. Kafka then disconnects, so the retry waits as long as a reconnect.
+            self.held.push(call);
+            self.held_until.get_or_insert(cx.now + super::RECONNECT_BACKOFF);
+        }
+    }
+
+    fn retry(&mut self, cx: &mut Context, call: Call, net: &mut Endpoint) {
+        if cx.now < call.deadline { self.send(cx.now, call, net) } else { self.finish(cx, call.origin, None, net) }
+    }
+
+    /// Delivers the controller's response, or a timeout if `response` is `None`.
+    fn finish(&mut self, cx: &mut Context, origin: Origin, response: Option<Bytes>, net: &mut Endpoint) {
+        match (origin, response) {
+            (Origin::Client { to, .. }, Some(response)) => cx.connections.respond_with(to, response.into(), net),
+            (Origin::Client { to, request, time_out }, None) => time_out(&request, to, &mut cx.connections, net),
+            (Origin::AutoCreation(topics, _), _) => {
+                for topic in &topics {
+                    self.creating.remove(topic);
+                }
+            }
+            (Origin::ProducerIds(_), _) => self.producer_ids.on_block(cx.now, None),
+        }
+    }
+
+    fn begin(&mut self, now: Time, origin: Origin, net: &mut Endpoint) {
+        self.send(now, Call { origin, deadline: now + FORWARDING_TIMEOUT }, net);
+    }
+
+    fn send(&mut self, now: Time, call: Call, net: &mut Endpoint) {
+        self.next_id += 1;
+        let (id, controller) = (self.next_id, self.channel.active);
+        let timeout = self.request_timeout.min(call.deadline.since(now));
+        let frame = match &call.origin {
+            Origin::Client { request, .. } => &request.frame,
+            Origin::AutoCreation(_, frame) => frame,
+            Origin::ProducerIds(request) => {
+                self.channel.rpc.send(now, controller, 0, request, timeout, id, net);
+                self.in_flight.insert(id, call);
+                return;
+            }
+        };
+        let envelope = EnvelopeRequest::default().with_request_data(frame.clone()).with_request_principal(None);
+        self.channel.rpc.send(now, controller, 0, &envelope, timeout, id, net);
+        self.in_flight.insert(id, call);
+    }
+}
+
+fn time_out<R: Rejectable>(request: &RequestFrame, to: ReplyTo, connections: &mut Connections, net: &mut Endpoint) {
+    let request: R = request.body().expect("decoded when it came");
+    connections.respond::<R>(to, &request.rejected(ErrorCode::RequestTimedOut, to.api_version), net);
+}

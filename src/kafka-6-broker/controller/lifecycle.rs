@@ -1,0 +1,377 @@
+//! Registration, heartbeats, controlled shutdown (`BrokerLifecycleManager`).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_protocol::observe::{BrokerEvent, Observation};
+use faultline_protocol::rpc::{Reply, RpcError};
+use faultline_protocol::{BrokerEpoch, ErrorCode};
+use faultline_world::{Endpoint, HostPort, Rng, Time};
+use kafka_protocol::messages::broker_registration_request::Listener;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
+use kafka_protocol::protocol::StrBytes;
+use rand::RngExt;
+use uuid::Uuid;
+
+use super::ControllerChannel;
+use crate::BrokerOptions;
+use crate::channels::Wakeup;
+use crate::context::Context;
+use crate::replica::Environment;
+use crate::replica_manager::ReplicaManager;
+
+/// `BrokerState`
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum BrokerState {
+    /// Catching up with the cluster's metadata.
+    Starting,
+    /// Caught up, waiting to be unfenced.
+    Recovery,
+    Running,
+    /// Leadership is being moved away.
+    PendingControlledShutdown,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Call {
+    Registration,
+    Heartbeat,
+}
+
+/// While starting, the next heartbeat follows soon, so that a start without recovery is quick.
+const STARTING_INTERVAL: Duration = Duration::from_millis(10);
+/// The second heartbeat of a controlled shutdown: most are over by then.
+const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
+/// How long to look for the active controller (`NodeToControllerRequestThread.doWork`).
+const CONTROLLER_BACKOFF: Duration = Duration::from_millis(100);
+/// First backoff after a failure, doubled up to the session timeout.
+const RESEND_BACKOFF: Duration = Duration::from_millis(100);
+/// How long a controlled shutdown may take (`Server.shutdown`'s timeout).
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(crate) struct BrokerLifecycleManager {
+    channel: ControllerChannel<Call>,
+    /// Tells this run of the process from every other.
+    incarnation: Uuid,
+    /// The log directories that were online when the broker was started.
+    directories: Vec<Uuid>,
+    /// Those that failed since; until when the controller must know of it, where it does not.
+    offline_dirs: BTreeMap<Uuid, OfflineDir>,
+    previous_broker_epoch: BrokerEpoch,
+    /// Up to where the broker has acted on the metadata, while that is less than it has read.
+    applied_offset: Option<i64>,
+    state: BrokerState,
+    is_registered: bool,
+    is_ready_to_unfence: bool,
+    is_in_flight: bool,
+    send_at: Option<Time>,
+    /// When the call in flight was first made.
+    called_at: Time,
+    is_next_immediate: bool,
+    failed_attempts: u32,
+    has_shutdown_response: bool,
+    shut_down_by: Option<Time>,
+    session_timeout: Duration,
+    heartbeat_interval: Duration,
+    request_timeout: Duration,
+    rng: Rng,
+}
+
+/// A log directory that failed, and what the controller knows of it.
+#[derive(Clone, Copy, Debug)]
+enum OfflineDir {
+    Unknown {
+        deadline: Time,
+    },
+    /// Named in the heartbeat in flight, or in one whose response was lost.
+    Sent {
+        deadline: Time,
+    },
+    Known,
+}
+
+impl OfflineDir {
+    fn deadline(&self) -> Option<Time> {
+        match *self {
+            OfflineDir::Unknown { deadline } | OfflineDir::Sent { deadline } => Some(deadline),
+            OfflineDir::Known => None,
+        }
+    }
+
+    /// A heartbeat that names it is sent.
+    fn on_sent(&mut self) {
+        if let OfflineDir::Unknown { deadline } = *self {
+            *self = OfflineDir::Sent { deadline };
+        }
+    }
+
+    /// The controller has answered the heartbeat.
+    fn on_acknowledged(&mut self) {
+        if let OfflineDir::Sent { .. } = *self {
+            *self = OfflineDir::Known;
+        }
+    }
+}
+
+/// The result of polling the channel.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Progress {
+    /// No response has arrived.
+    None,
+    Responded,
+    /// The controller has accepted the registration, so the broker knows its epoch.
+    Registered,
+}
+
+impl BrokerLifecycleManager {
+    pub fn new(cx: &Context, replicas: &ReplicaManager) -> BrokerLifecycleManager {
+        let mut rng = cx.world.rng("broker-lifecycle");
+        let config = &cx.options.config;
+        BrokerLifecycleManager {
+            channel: ControllerChannel::new(cx, "heartbeat"),
+            incarnation: random_uuid(&mut rng),
+            directories: replicas.log_dirs().online_ids(),
+            offline_dirs: BTreeMap::new(),
+            previous_broker_epoch: replicas.log_dirs().previous_broker_epoch(),
+            applied_offset: None,
+            state: BrokerState::Starting,
+            is_registered: false,
+            is_ready_to_unfence: false,
+            is_in_flight: false,
+            send_at: None,
+            called_at: Time::ZERO,
+            is_next_immediate: false,
+            failed_attempts: 0,
+            has_shutdown_response: false,
+            shut_down_by: None,
+            session_timeout: config.broker_session_timeout,
+            heartbeat_interval: config.broker_heartbeat_interval,
+            // The channel's retryTimeoutMs: a response that comes later than that is of no use.
+            request_timeout: config.controller_socket_timeout.min(config.broker_session_timeout / 2),
+            rng,
+        }
+    }
+
+    pub fn follow_controller(&mut self, address: &HostPort) {
+        self.channel.follow(address);
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        let send_at = self.send_at.filter(|_| !self.is_in_flight);
+        Time::earliest([self.channel.rpc.deadline(), send_at, self.shut_down_by, self.failure_deadline()])
+    }
+
+    pub fn is_in_controlled_shutdown(&self) -> bool {
+        self.state == BrokerState::PendingControlledShutdown
+    }
+
+    /// The first metadata is published: we can serve as soon as the controller unfences us.
+    pub fn set_ready_to_unfence(&mut self, now: Time) {
+        if self.state == BrokerState::Recovery && !self.is_ready_to_unfence {
+            self.is_ready_to_unfence = true;
+            self.schedule(now, Duration::ZERO);
+        }
+    }
+
+    /// While an image is partly published, heartbeats report the offset of the image before it.
+    pub fn set_applied_offset(&mut self, offset: Option<i64>) {
+        self.applied_offset = offset;
+    }
+
+    /// Schedules a heartbeat at once for log directories that have failed (`propagateDirectoryFailure`).
+    pub fn take_failed_dirs(&mut self, cx: &Context, replicas: &mut ReplicaManager) {
+        for (directory, deadline) in replicas.take_failed_dirs() {
+            self.offline_dirs.insert(directory, OfflineDir::Unknown { deadline });
+            if self.is_registered {
+                self.schedule(cx.now, Duration::ZERO);
+            }
+        }
+    }
+
+    /// Stops the broker. A controlled shutdown first waits until the controller has moved the leaders away.
+    pub fn begin_shutdown(&mut self, cx: &Context, replicas: &mut ReplicaManager, net: &mut Endpoint) {
+        if self.is_in_controlled_shutdown() {
+            return;
+        }
+        if !cx.options.config.controlled_shutdown_enable || self.state != BrokerState::Running {
+            return replicas.shut_down(cx);
+        }
+        self.state = BrokerState::PendingControlledShutdown;
+        self.shut_down_by = Some(cx.now + SHUTDOWN_TIMEOUT);
+        self.schedule(cx.now, Duration::ZERO);
+        self.on_timer(cx, replicas, net);
+    }
+
+    /// Sends the request that is due, or stops the broker when the controller has been silent for too long.
+    pub fn on_timer(&mut self, cx: &Context, replicas: &mut ReplicaManager, net: &mut Endpoint) {
+        if replicas.is_closed() {
+            return;
+        }
+        self.take_failed_dirs(cx, replicas);
+        let is_due = |at: Option<Time>| at.is_some_and(|at| at <= cx.now);
+        if is_due(self.shut_down_by) {
+            replicas.shut_down(cx);
+        } else if is_due(self.failure_deadline()) {
+            tracing::error!(broker = cx.env.id.0, "the controller could not be told of an offline log directory");
+            replicas.shut_down(cx);
+        } else if !self.is_in_flight && is_due(self.send_at) {
+            self.communicate(cx, net);
+        }
+    }
+
+    /// Handles the end of the request in flight. Returns `None` if the event is for another channel.
+    pub fn poll(
+        &mut self,
+        cx: &mut Context,
+        replicas: &mut ReplicaManager,
+        wakeup: &mut Wakeup<'_>,
+        net: &mut Endpoint,
+    ) -> Option<Progress> {
+        let mut completions = Vec::new();
+        if !wakeup.poll_into(cx.now, &mut self.channel.rpc, net, &mut completions) {
+            return None;
+        }
+        self.take_failed_dirs(cx, replicas);
+        let Some(completion) = completions.pop() else { return Some(Progress::None) };
+        self.is_in_flight = false;
+        match completion.result {
+            Ok(reply) => return Some(self.on_response(cx, replicas, completion.tag, &reply)),
+            // The channel retries on a new connection, within the same timeout.
+            Err(RpcError::Disconnected { .. }) if cx.now < self.called_at + self.request_timeout => self.call(cx, net),
+            Err(_) => self.schedule_after_failure(cx.now),
+        }
+        Some(Progress::None)
+    }
+
+    fn schedule(&mut self, now: Time, after: Duration) {
+        let is_immediate = std::mem::take(&mut self.is_next_immediate) || after.is_zero();
+        if self.is_in_flight && is_immediate {
+            self.is_next_immediate = true;
+        }
+        self.send_at = Some(if is_immediate { now } else { now + after });
+    }
+
+    fn schedule_after_failure(&mut self, now: Time) {
+        let doubled = RESEND_BACKOFF.saturating_mul(1 << self.failed_attempts.min(16));
+        let jitter_permille = self.rng.random_range(980..=1020);
+        let backoff = doubled.min(self.session_timeout) * jitter_permille / 1000;
+        self.failed_attempts += 1;
+        self.is_next_immediate = false;
+        self.schedule(now, backoff);
+    }
+
+    /// Sends the registration or the next heartbeat.
+    pub fn communicate(&mut self, cx: &Context, net: &mut Endpoint) {
+        self.send_at = None;
+        self.called_at = cx.now;
+        self.call(cx, net);
+    }
+
+    fn call(&mut self, cx: &Context, net: &mut Endpoint) {
+        assert!(!self.is_in_flight, "a broker has one registration or heartbeat in flight");
+        self.is_in_flight = true;
+        let timeout = (self.called_at + self.request_timeout).since(cx.now);
+        if self.is_registered {
+            let request = self.heartbeat(&cx.env);
+            for dir in self.offline_dirs.values_mut() {
+                dir.on_sent();
+            }
+            self.channel.rpc.send(cx.now, self.channel.active, 1, &request, timeout, Call::Heartbeat, net);
+        } else {
+            let request = self.registration(&cx.options);
+            self.channel.rpc.send(cx.now, self.channel.active, 4, &request, timeout, Call::Registration, net);
+        }
+    }
+
+    fn registration(&self, options: &BrokerOptions) -> BrokerRegistrationRequest {
+        let listener = Listener::default()
+            .with_name(StrBytes::from_static_str("PLAINTEXT"))
+            .with_host(StrBytes::from_string(options.listen.host.clone()))
+            .with_port(options.listen.port);
+        BrokerRegistrationRequest::default()
+            .with_broker_id(options.id.0.into())
+            .with_cluster_id(StrBytes::from_string(options.cluster_id.clone()))
+            .with_incarnation_id(self.incarnation)
+            .with_listeners(vec![listener])
+            .with_log_dirs(self.directories.clone())
+            .with_rack(options.rack.clone().map(StrBytes::from_string))
+            .with_previous_broker_epoch(self.previous_broker_epoch.0)
+    }
+
+    fn heartbeat(&self, env: &Environment) -> BrokerHeartbeatRequest {
+        BrokerHeartbeatRequest::default()
+            .with_broker_id(env.id.0.into())
+            .with_broker_epoch(env.broker_epoch.0)
+            .with_current_metadata_offset(self.applied_offset.unwrap_or(env.image.next_offset - 1))
+            .with_want_fence(!self.is_ready_to_unfence)
+            .with_want_shut_down(self.state == BrokerState::PendingControlledShutdown)
+            .with_offline_log_dirs(self.offline_dirs.keys().copied().collect())
+    }
+
+    fn failure_deadline(&self) -> Option<Time> {
+        self.offline_dirs.values().filter_map(|dir| dir.deadline()).min()
+    }
+
+    fn on_response(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, call: Call, reply: &Reply) -> Progress {
+        let error_code = match call {
+            Call::Registration => match reply.decode::<BrokerRegistrationRequest>() {
+                Ok(response) if response.error_code == 0 => {
+                    self.failed_attempts = 0;
+                    self.is_registered = true;
+                    self.schedule(cx.now, Duration::ZERO);
+                    cx.env.broker_epoch = BrokerEpoch(response.broker_epoch);
+                    cx.observe(Observation::Broker(BrokerEvent::Registered { broker_epoch: cx.env.broker_epoch }));
+                    return Progress::Registered;
+                }
+                failed => failed.ok().map(|response| response.error_code),
+            },
+            Call::Heartbeat => match reply.decode::<BrokerHeartbeatRequest>() {
+                Ok(response) if response.error_code == 0 => {
+                    self.on_heartbeat(cx, replicas, &response);
+                    return Progress::Responded;
+                }
+                failed => failed.ok().map(|response| response.error_code),
+            },
+        };
+        if error_code == Some(ErrorCode::NotController.code()) {
+            self.schedule(cx.now, CONTROLLER_BACKOFF);
+        } else {
+            self.schedule_after_failure(cx.now);
+        }
+        Progress::Responded
+    }
+
+    fn on_heartbeat(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, response: &BrokerHeartbeatResponse) {
+        self.failed_attempts = 0;
+        self.offline_dirs.values_mut().for_each(OfflineDir::on_acknowledged);
+        let mut interval = self.heartbeat_interval;
+        match self.state {
+            BrokerState::Starting => {
+                if response.is_caught_up {
+                    self.state = BrokerState::Recovery;
+                }
+                interval = STARTING_INTERVAL;
+            }
+            BrokerState::Recovery if !response.is_fenced => {
+                self.state = BrokerState::Running;
+                cx.connections.enable();
+            }
+            BrokerState::Recovery | BrokerState::Running => {}
+            BrokerState::PendingControlledShutdown if response.should_shut_down => return replicas.shut_down(cx),
+            BrokerState::PendingControlledShutdown => {
+                if !std::mem::replace(&mut self.has_shutdown_response, true) {
+                    interval = SHUTDOWN_INTERVAL;
+                }
+            }
+        }
+        self.schedule(cx.now, interval);
+    }
+}
+
+/// A version 4 UUID.
+pub(crate) fn random_uuid(rng: &mut Rng) -> Uuid {
+    const VERSION_4: u128 = 0x4 << 76;
+    const VARIANT_1: u128 = 0x2 << 62;
+    const FREE: u128 = !(0xf << 76 | 0x3 << 62);
+    Uuid::from_u128(rng.random::<u128>() & FREE | VERSION_4 | VARIANT_1)
+}

@@ -1,0 +1,351 @@
+//! The metadata log, fetched from the controller and made true here (`KafkaRaftClient` as an observer,
+//! `MetadataLoader`, `BrokerMetadataPublisher`, `ReplicaManager.applyDelta`).
+//!
+//! Other than Kafka's, a broker keeps only the image in memory and fetches the log again after a restart.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bytes::{BufMut, BytesMut};
+use faultline_protocol::rpc::{PeerId, Reply, RpcClient};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset};
+use faultline_server::metadata::{ImageChanges, MetadataImage, Snapshot, TopicImage, decode_records};
+use faultline_world::{Endpoint, Time};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, FetchSnapshotRequest, TopicName, fetch_snapshot_request};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use crate::Key;
+use crate::channels::{Wakeup, rpc_config};
+use crate::context::Context;
+use crate::replica::Environment;
+use crate::replica_manager::ReplicaManager;
+
+/// `Topic.CLUSTER_METADATA_TOPIC_NAME`, and its id.
+const METADATA_TOPIC: &str = "__cluster_metadata";
+const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
+/// `KafkaRaftClient.MAX_FETCH_WAIT_MS`
+const FETCH_WAIT_MAX_MS: i32 = 500;
+/// `KafkaRaftClient.MAX_FETCH_SIZE_BYTES`
+const FETCH_BYTES_MAX: i32 = 8 * 1024 * 1024;
+/// `controller.quorum.request.timeout.ms`
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_000);
+/// `controller.quorum.retry.backoff.ms`
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
+
+pub(crate) struct MetadataLoader {
+    rpc: RpcClient<()>,
+    controllers: Vec<(BrokerId, PeerId)>,
+    /// Which of them is asked, and which one is known to be active.
+    asked: usize,
+    active: usize,
+    is_in_flight: bool,
+    /// What we lack is only in this snapshot of the controller's, which is being fetched.
+    download: Option<Download>,
+    retry_at: Option<Time>,
+    /// The controller's epoch, -1 until it is known.
+    controller_epoch: i32,
+    /// What the image has and the broker has not acted on.
+    unpublished: ImageChanges,
+    /// The image has all that was committed when we asked last.
+    is_caught_up: bool,
+    /// The image was built from nothing: what we host and it does not name is stray.
+    is_rebuilt: bool,
+    is_published: bool,
+    publishing: Option<Publishing>,
+    /// Last offset of the last image that the broker has acted on.
+    published_offset: i64,
+}
+
+/// A snapshot of the metadata (KIP-630), as far as it has arrived.
+struct Download {
+    /// It stands for the log before `end`, whose last record is of `epoch`.
+    end: Offset,
+    epoch: LeaderEpoch,
+    content: BytesMut,
+}
+
+/// An image that the broker is acting on. Each new log costs several fsyncs, so that a topic with many partitions would keep
+/// everybody else waiting for seconds: this is done bit by bit, with time for others between.
+struct Publishing {
+    changes: ImageChanges,
+    /// What is to be dropped, then led, then followed.
+    partitions: VecDeque<Key>,
+    /// Those of which we had no replica before.
+    new_topics: BTreeSet<Uuid>,
+    resume_at: Time,
+}
+
+/// How long the broker acts on an image before others get their turn. In a simulation that takes no time, so there all is
+/// done at once.
+const PUBLISHING_MAX: Duration = Duration::from_millis(10);
+/// The longest turn of the others.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// How long the others get their turn after the broker has acted on an image for `spent`: as long, unless the whole process was
+/// suspended meanwhile.
+fn pause_after(spent: Duration) -> Duration {
+    spent.min(PAUSE_MAX)
+}
+
+impl MetadataLoader {
+    pub fn new(cx: &Context) -> MetadataLoader {
+        let config = rpc_config(&cx.options, "metadata", super::RECONNECT_BACKOFF);
+        let mut rpc = RpcClient::new(config, cx.world.rng("metadata-fetcher"));
+        MetadataLoader {
+            controllers: cx.options.controllers.iter().map(|(id, address)| (*id, rpc.peer(address))).collect(),
+            asked: 0,
+            active: 0,
+            rpc,
+            is_in_flight: false,
+            download: None,
+            retry_at: None,
+            controller_epoch: -1,
+            unpublished: ImageChanges::default(),
+            is_caught_up: false,
+            is_rebuilt: true,
+            is_published: false,
+            publishing: None,
+            published_offset: -1,
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        let resume_at = self.publishing.as_ref().map(|publishing| publishing.resume_at);
+        Time::earliest([self.rpc.deadline(), self.retry_at, resume_at])
+    }
+
+    /// The broker has acted on a complete image once.
+    pub fn is_published(&self) -> bool {
+        self.is_published
+    }
+
+    /// The last offset that is fully published, while a later image is partly published.
+    pub fn applied_offset(&self) -> Option<i64> {
+        self.publishing.as_ref().map(|_| self.published_offset)
+    }
+
+    /// Whether some logs of a new topic are still to be created here. Each takes several fsyncs. Meanwhile, clients that
+    /// do not retry would fail with NOT_LEADER_OR_FOLLOWER, and records with acks=0 would be lost.
+    pub fn is_being_created(&self, cx: &Context, replicas: &ReplicaManager, topic: &TopicImage) -> bool {
+        let mut led = topic.partitions.iter().filter(|(_, state)| state.leader == cx.env.id);
+        self.publishing.as_ref().is_some_and(|publishing| publishing.new_topics.contains(&topic.id))
+            && led.any(|(index, _)| !replicas.is_here((topic.id, *index)))
+    }
+
+    /// Sends the next fetch, unless one is in flight or must wait.
+    pub fn fetch(&mut self, cx: &Context, net: &mut Endpoint) {
+        if self.is_in_flight || self.publishing.is_some() || self.retry_at.is_some_and(|at| at > cx.now) {
+            return;
+        }
+        self.retry_at = None;
+        self.is_in_flight = true;
+        let (_, controller) = self.controllers[self.asked];
+        match self.download.as_ref().map(|download| self.snapshot_request(&cx.env, download)) {
+            Some(request) => self.rpc.send(cx.now, controller, 1, &request, REQUEST_TIMEOUT, (), net),
+            None => self.rpc.send(cx.now, controller, 16, &self.request(&cx.env), REQUEST_TIMEOUT, (), net),
+        }
+    }
+
+    /// Applies the response to the request in flight. Returns true after a successful fetch from the log.
+    pub fn poll(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) -> bool {
+        let Some(completion) = wakeup.poll(cx.now, &mut self.rpc, net).pop() else { return false };
+        self.is_in_flight = false;
+        let reply = completion.result.ok();
+        if let Some(download) = self.download.take() {
+            if reply.is_some_and(|reply| self.continue_download(&mut cx.env, download, &reply)) {
+                self.fetch(cx, net);
+            } else {
+                self.look_for_leader(cx.now, None);
+            }
+            return false;
+        }
+        let data = reply
+            .and_then(|r| r.decode::<FetchRequest>().ok())
+            .filter(|r| r.error_code == 0)
+            .and_then(|r| r.responses.into_iter().find(|t| t.topic_id == METADATA_TOPIC_ID))
+            .and_then(|t| t.partitions.into_iter().next());
+        let is_valid = data.as_ref().is_some_and(|data| self.replay(&mut cx.env, data));
+        if !is_valid {
+            self.look_for_leader(cx.now, data.as_ref());
+        }
+        is_valid
+    }
+
+    /// After a successful fetch, returns the index of the controller that served it, if that controller is a new one.
+    pub fn take_new_controller(&mut self) -> Option<usize> {
+        (std::mem::replace(&mut self.active, self.asked) != self.asked).then_some(self.asked)
+    }
+
+    /// Starts to publish the changes of the image. Returns false if they have to wait.
+    pub fn begin_publishing(&mut self, cx: &mut Context, replicas: &mut ReplicaManager) -> bool {
+        // The first image must be complete and contain this broker's current registration. In an older image the broker
+        // may still lead partitions that moved to others long ago.
+        let knows_us = cx.env.image.brokers.get(&cx.env.id).is_some_and(|b| b.epoch == cx.env.broker_epoch);
+        if !self.is_caught_up || self.publishing.is_some() || !(self.is_published || knows_us) {
+            return false;
+        }
+        let changes = std::mem::take(&mut self.unpublished);
+        if std::mem::take(&mut self.is_rebuilt) {
+            replicas.drop_strays(cx);
+        }
+        if changes.broker_configs {
+            cx.apply_dynamic_config();
+        }
+        let partitions = replicas.begin_delta(cx, &changes);
+        let mut new_topics: BTreeSet<Uuid> = changes.partitions.iter().map(|(topic_id, _)| *topic_id).collect();
+        new_topics.retain(|id| {
+            let topic = cx.env.image.topics.get(id);
+            !topic.is_some_and(|topic| topic.partitions.keys().any(|index| replicas.is_here((*id, *index))))
+        });
+        self.publishing = Some(Publishing { changes, partitions, new_topics, resume_at: cx.now });
+        true
+    }
+
+    /// Publishes partitions until it is time for a pause. Returns the image's changes after the last partition.
+    pub fn publish_partitions(
+        &mut self,
+        cx: &Context,
+        replicas: &mut ReplicaManager,
+        is_shutting_down: bool,
+    ) -> Option<ImageChanges> {
+        let mut publishing = self.publishing.take_if(|p| p.resume_at <= cx.now)?;
+        let started = cx.world.now();
+        while let Some(key) = publishing.partitions.pop_front() {
+            replicas.publish_partition(cx, key, is_shutting_down);
+            let until = cx.world.now();
+            let spent = until.since(started);
+            if spent >= PUBLISHING_MAX && !replicas.is_closed() {
+                // Clients have to wait for the first image anyway, so a pause would not help them.
+                let pause = if self.is_published { pause_after(spent) } else { Duration::ZERO };
+                publishing.resume_at = until + pause;
+                self.publishing = Some(publishing);
+                return None;
+            }
+        }
+        Some(publishing.changes)
+    }
+
+    /// Records that every part of the broker has applied `image`.
+    pub fn set_published(&mut self, image: &MetadataImage) {
+        self.is_published = true;
+        self.published_offset = image.next_offset - 1;
+    }
+
+    /// Applies the committed part of a response to the image; false if it has to be asked for again, later.
+    fn replay(&mut self, env: &mut Environment, data: &PartitionData) -> bool {
+        self.controller_epoch = self.controller_epoch.max(data.current_leader.leader_epoch);
+        if data.error_code != 0 {
+            return false;
+        }
+        if data.diverging_epoch.epoch >= 0 {
+            self.forget_metadata(env);
+            return true;
+        }
+        if data.snapshot_id.epoch >= 0 && data.snapshot_id.end_offset >= 0 {
+            let (end, epoch) = (Offset(data.snapshot_id.end_offset), LeaderEpoch(data.snapshot_id.epoch));
+            self.download = Some(Download { end, epoch, content: BytesMut::new() });
+            return true;
+        }
+        let Ok(records) = decode_records(&data.records.clone().unwrap_or_default()) else {
+            return false;
+        };
+        for (offset, epoch, record) in &records {
+            let is_new = offset.0 >= env.image.next_offset;
+            // What is not committed may yet be taken back.
+            let is_committed = offset.0 < data.high_watermark;
+            if is_new && is_committed {
+                env.image.apply(*offset, *epoch, record, &mut self.unpublished);
+            }
+        }
+        // A new leader does not know at first what is committed.
+        let is_known = data.high_watermark >= 0;
+        self.is_caught_up |= is_known && env.image.next_offset >= data.high_watermark;
+        true
+    }
+
+    /// Takes the next piece of a snapshot, and the image with the last one; false if there is something wrong with it.
+    fn continue_download(&mut self, env: &mut Environment, mut download: Download, reply: &Reply) -> bool {
+        let response = reply.decode::<FetchSnapshotRequest>().ok().filter(|response| response.error_code == 0);
+        let partition = response.and_then(|r| r.topics.into_iter().next()?.partitions.into_iter().next());
+        let Some(piece) = partition.filter(|p| p.error_code == 0 && p.position == download.content.len() as i64) else {
+            return false;
+        };
+        download.content.put(piece.unaligned_records);
+        if (download.content.len() as i64) < piece.size {
+            self.download = Some(download);
+            return true;
+        }
+        let Ok(snapshot) = Snapshot::decode(&download.content.freeze()) else { return false };
+        let image = MetadataImage::of_snapshot(&snapshot, download.end, download.epoch);
+        let mut changes = ImageChanges::between(&env.image, &image);
+        changes.removed_topics.append(&mut self.unpublished.removed_topics);
+        (self.unpublished, self.is_rebuilt) = (changes, true);
+        env.image = image;
+        true
+    }
+
+    /// Our image holds what the controller's log does not: start over from its beginning.
+    fn forget_metadata(&mut self, env: &mut Environment) {
+        env.image = MetadataImage::default();
+        self.unpublished = ImageChanges { broker_configs: true, ..ImageChanges::default() };
+        self.is_caught_up = false;
+        self.is_rebuilt = true;
+    }
+
+    /// Whom to ask next (`KafkaRaftClient.maybeHandleCommonResponse`): the leader that the response names, or else any other
+    /// controller.
+    fn look_for_leader(&mut self, now: Time, response: Option<&PartitionData>) {
+        let named =
+            response.map(|data| &data.current_leader).filter(|leader| leader.leader_epoch >= self.controller_epoch);
+        let named = named.and_then(|leader| self.controllers.iter().position(|(id, _)| id.0 == leader.leader_id.0));
+        self.asked = named.unwrap_or((self.asked + 1) % self.controllers.len());
+        self.retry_at = Some(now + RETRY_BACKOFF);
+    }
+
+    /// Asks for the next piece of a snapshot.
+    fn snapshot_request(&self, env: &Environment, download: &Download) -> FetchSnapshotRequest {
+        let id =
+            fetch_snapshot_request::SnapshotId::default().with_end_offset(download.end.0).with_epoch(download.epoch.0);
+        let partition = fetch_snapshot_request::PartitionSnapshot::default()
+            .with_current_leader_epoch(self.controller_epoch)
+            .with_snapshot_id(id)
+            .with_position(download.content.len() as i64);
+        let topic = fetch_snapshot_request::TopicSnapshot::default()
+            .with_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
+            .with_partitions(vec![partition]);
+        FetchSnapshotRequest::default()
+            .with_replica_id(env.id.0.into())
+            .with_max_bytes(FETCH_BYTES_MAX)
+            .with_topics(vec![topic])
+    }
+
+    fn request(&self, env: &Environment) -> FetchRequest {
+        let last_fetched_epoch = if env.image.next_offset == 0 { -1 } else { env.image.last_epoch };
+        let partition = FetchPartition::default()
+            .with_current_leader_epoch(self.controller_epoch)
+            .with_fetch_offset(env.image.next_offset)
+            .with_last_fetched_epoch(last_fetched_epoch)
+            .with_log_start_offset(0);
+        let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![partition]);
+        FetchRequest::default()
+            .with_replica_state(ReplicaState::default().with_replica_id(env.id.0.into()))
+            .with_max_wait_ms(FETCH_WAIT_MAX_MS)
+            .with_max_bytes(FETCH_BYTES_MAX)
+            .with_topics(vec![topic])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With a pause as long as the suspension, partitions had no leader for minutes after `kill -CONT`.
+    #[test]
+    fn a_suspended_broker_continues_at_once() {
+        assert_eq!(pause_after(Duration::from_millis(40)), Duration::from_millis(40));
+        assert_eq!(pause_after(Duration::from_secs(300)), PAUSE_MAX);
+    }
+}

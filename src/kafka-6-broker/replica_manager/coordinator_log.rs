@@ -1,0 +1,139 @@
+//! A coordinator's hands on the broker's logs (`CoordinatorPartitionWriter`).
+
+use std::io;
+
+use bytes::Bytes;
+use faultline_coordinator::{CoordinatorLog, LogBounds};
+use faultline_log::{Appender, ReadError, VerificationGuard};
+use faultline_protocol::observe::{Observation, ResponseEvent};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use faultline_world::IoWait;
+use uuid::Uuid;
+
+use super::{Partitions, ReplicaManager, Touched};
+use crate::Key;
+use crate::context::Context;
+use crate::replica::ReplicaError;
+
+impl ReplicaManager {
+    /// Whether this broker leads a partition of a coordinator's topic, and the leader epoch. `None`: it does not exist.
+    pub fn leadership(&self, cx: &Context, key: Key) -> Option<(bool, LeaderEpoch)> {
+        let state = cx.partition_state(key)?;
+        let has_taken_over = || self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_leader());
+        Some((state.leader == cx.env.id && has_taken_over(), state.leader_epoch))
+    }
+
+    pub fn high_watermark(&self, key: Key) -> Option<Offset> {
+        Some(self.partitions.get(&key)?.partition.log().high_watermark())
+    }
+
+    /// Starts to verify a transaction's first batch. Returns the guard for the append, or `None` if none is needed.
+    pub fn start_verification(
+        &mut self,
+        cx: &Context,
+        key: Key,
+        producer: (i64, i16),
+        sequence: i32,
+        adds: bool,
+    ) -> Result<Option<VerificationGuard>, ErrorCode> {
+        match self.partitions.get_mut(&key) {
+            None => Err(self.why_not_here(key)),
+            Some(hosted) if !hosted.partition.is_leader() => Err(ErrorCode::NotLeaderOrFollower),
+            Some(hosted) => {
+                let producers = hosted.partition.log_mut().producers_mut();
+                producers.verify(producer, sequence, adds, cx.world.wall_clock_ms()).map_err(|error| error.error_code())
+            }
+        }
+    }
+
+    /// Lends the logs of a coordinator's topic to `act`, and then handles any disk error.
+    pub fn with_logs<T>(
+        &mut self,
+        cx: &Context,
+        topic_name: &'static str,
+        topic_id: Option<Uuid>,
+        required_acks: i16,
+        act: impl FnOnce(&mut Logs<'_>) -> T,
+    ) -> T {
+        let (partitions, touched, wall_ms) = (&mut self.partitions, &mut self.touched, cx.world.wall_clock_ms());
+        let mut logs = Logs { cx, wall_ms, topic_name, topic_id, required_acks, partitions, touched, failed: None };
+        let done = act(&mut logs);
+        if let Some((key, error)) = logs.failed {
+            self.storage_failed(cx, key, error);
+        }
+        done
+    }
+}
+
+/// The logs of one coordinator's topic.
+pub(crate) struct Logs<'a> {
+    cx: &'a Context,
+    pub wall_ms: i64,
+    topic_name: &'static str,
+    /// `None` until the topic exists.
+    topic_id: Option<Uuid>,
+    /// Too few in-sync replicas reject a write with -1, but only delay its commit with 1.
+    required_acks: i16,
+    partitions: &'a mut Partitions,
+    touched: &'a mut Vec<(Key, Touched)>,
+    /// The first disk error.
+    failed: Option<(Key, io::Error)>,
+}
+
+impl Logs<'_> {
+    fn key(&self, partition: i32) -> Result<Key, ErrorCode> {
+        Ok((self.topic_id.ok_or(ErrorCode::UnknownTopicOrPartition)?, partition))
+    }
+
+    fn note(&mut self, key: Key, error: ReplicaError) -> ErrorCode {
+        match error {
+            ReplicaError::Refused(error) => error,
+            ReplicaError::Io(error) => {
+                self.failed.get_or_insert((key, error));
+                ErrorCode::KafkaStorageError
+            }
+        }
+    }
+}
+
+impl CoordinatorLog for Logs<'_> {
+    fn append(&mut self, partition: i32, batch: &Bytes, appender: Appender) -> Result<Offset, ErrorCode> {
+        let key = self.key(partition)?;
+        let hosted = self.partitions.get_mut(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let appender = (appender, self.required_acks);
+        match hosted.partition.append_as_leader(self.cx.now, &self.cx.env, batch, appender, self.wall_ms) {
+            Ok(append) => {
+                let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
+                self.touched.push((key, touched));
+                Ok(append.appended.base_offset)
+            }
+            Err(error) => {
+                let error = self.note(key, error);
+                let partition = TopicPartition::new(self.topic_name, partition);
+                self.cx.observe(Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }));
+                Err(error)
+            }
+        }
+    }
+
+    fn bounds(&self, partition: i32) -> Result<LogBounds, ErrorCode> {
+        let hosted = self.partitions.get(&self.key(partition)?).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let log = hosted.partition.log();
+        Ok(LogBounds { log_start: log.log_start(), high_watermark: log.high_watermark(), log_end: log.log_end() })
+    }
+
+    fn read(&mut self, partition: i32, from: Offset, bytes_max: usize) -> Result<Bytes, ErrorCode> {
+        let key = self.key(partition)?;
+        let hosted = self.partitions.get(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let log = hosted.partition.log();
+        match log.read(from, log.log_end(), bytes_max, true) {
+            Ok(records) => Ok(records.to_vec().into()),
+            Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
+            Err(ReadError::Io(error)) => Err(self.note(key, ReplicaError::Io(error))),
+        }
+    }
+
+    fn take_wait(&mut self) -> Option<IoWait> {
+        self.cx.connections.disk().take_wait()
+    }
+}

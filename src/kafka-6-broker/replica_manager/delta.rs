@@ -1,0 +1,229 @@
+//! Applies changes of the metadata to the replicas (`ReplicaManager.applyDelta`).
+
+use std::collections::VecDeque;
+
+use faultline_config::{BrokerConfig, EffectiveTopicConfig, MetadataVersion, THROTTLED_REPLICAS, TopicConfig};
+use faultline_protocol::defect::Defect;
+use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::{BrokerId, PartitionEpoch, TopicPartition};
+use faultline_server::metadata::{ImageChanges, TopicImage};
+use faultline_world::Endpoint;
+use uuid::Uuid;
+
+use super::log_dirs::{DirFailure, DirIndex, InDir};
+use super::purgatory::WaitLists;
+use super::throttles::Throttled;
+use super::{Hosted, ReplicaManager, Touched};
+use crate::Key;
+use crate::context::Context;
+use crate::replica::{Partition, Transition};
+
+impl ReplicaManager {
+    /// Applies new topic configurations, and returns the changed partitions in the order in which they are published.
+    /// Deletions come first, because a new topic may reuse a name. Leaders come before followers.
+    pub fn begin_delta(&mut self, cx: &Context, changes: &ImageChanges) -> VecDeque<Key> {
+        let removed = changes.removed_topics.keys();
+        let removed = removed.flat_map(|topic| self.partitions.keys().filter(move |key| key.0 == *topic));
+        let mut partitions: VecDeque<Key> = removed.copied().collect();
+        for topic_id in &changes.configs {
+            self.reconfigure(cx, *topic_id);
+        }
+        if !changes.configs.is_empty() {
+            let names_throttled = |key: &String| THROTTLED_REPLICAS.contains(&key.as_str());
+            self.has_throttled = cx.env.image.topics.values().any(|topic| topic.config.keys().any(names_throttled));
+        }
+        let (mut leading, mut following) = (Vec::new(), Vec::new());
+        for &key in &changes.partitions {
+            match cx.partition_state(key) {
+                Some(state) if state.leader == cx.env.id => leading.push(key),
+                Some(state) if state.replicas.contains(&cx.env.id) => following.push(key),
+                Some(_) | None => partitions.push_back(key),
+            }
+        }
+        partitions.extend(leading.into_iter().chain(following));
+        partitions
+    }
+
+    /// Ends a delta. `coordinator_topics` are the ids of the topics in which the coordinators now keep their state.
+    pub fn finish_delta(&mut self, cx: &Context, coordinator_topics: [Option<Uuid>; 2], net: &mut Endpoint) {
+        self.coordinator_topics = coordinator_topics;
+        // The fetch that an idle fetcher has in flight belongs to an old leader epoch.
+        if !cx.options.config.defects.has(Defect::KeepOldFetchSession) {
+            self.fetchers.stop_idle(net);
+        }
+    }
+
+    /// Whether we have a replica's log, or know that its directory has failed.
+    pub fn is_here(&self, key: Key) -> bool {
+        self.partitions.contains_key(&key) || self.offline.contains(&key)
+    }
+
+    pub fn publish_partition(&mut self, cx: &Context, key: Key, is_shutting_down: bool) {
+        let id = cx.env.id;
+        let Some(state) = cx.partition_state(key).filter(|state| state.leader == id || state.replicas.contains(&id))
+        else {
+            return self.drop_replica(cx, key);
+        };
+        if state.leader == id {
+            self.fetchers.remove(key);
+        }
+        let applied = self.apply_partition_state(cx, key, is_shutting_down);
+        self.or_fail(cx, applied);
+    }
+
+    fn apply_partition_state(&mut self, cx: &Context, key: Key, is_shutting_down: bool) -> Result<(), DirFailure> {
+        self.ensure_hosted(cx, key)?;
+        if self.is_closed || self.offline.contains(&key) {
+            return Ok(());
+        }
+        self.maybe_assign(cx, key);
+        let state = &cx.env.image.topics[&key.0].partitions[&key.1];
+        let hosted = self.partitions.get_mut(&key).expect("made sure above");
+        match hosted.partition.apply(cx.now, &cx.env, state).in_dir(hosted.dir)? {
+            Transition::Stale => {}
+            Transition::BecameLeader(effects) => {
+                // The ISR or the epoch may have changed: waiting requests have to look again.
+                self.touched.push((key, Touched::All));
+                self.apply_effects(cx, key, effects);
+            }
+            Transition::BecameFollower { is_new_leader_epoch } => {
+                let is_leaving =
+                    is_shutting_down && (state.leader == BrokerId::NONE || !state.isr.contains(&cx.env.id));
+                if is_leaving {
+                    hosted.partition.stop_fetching();
+                    self.fetchers.remove(key);
+                } else if is_new_leader_epoch {
+                    self.fetchers.remove(key);
+                    if let Some(leader) = cx.env.image.brokers.get(&state.leader) {
+                        self.fetchers.add(key, leader.id, &leader.endpoint);
+                    }
+                }
+                self.touched.push((key, Touched::All));
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes up the partition's log, or creates it.
+    fn ensure_hosted(&mut self, cx: &Context, key: Key) -> Result<(), DirFailure> {
+        if self.is_here(key) {
+            return Ok(());
+        }
+        let topic = &cx.env.image.topics[&key.0];
+        let topic_partition = TopicPartition::new(&topic.name, key.1);
+        let state = &topic.partitions[&key.1];
+        let (assigned, is_new) = (state.directory_of(cx.env.id), state.partition_epoch == PartitionEpoch(0));
+        let config = effective_topic_config(topic, &cx.options.config);
+        let (dir, log) = match self.unclaimed.remove(&topic_partition) {
+            Some((dir, mut loaded)) if loaded.topic_id == key.0 || loaded.topic_id.is_nil() => {
+                loaded.log.set_config(config.log);
+                (dir, loaded.log)
+            }
+            stray => {
+                if let Some((dir, _)) = stray {
+                    // Another topic of the same name, deleted while we were away.
+                    self.delete_log(dir, &topic_partition)?;
+                }
+                let preferred = self.background.moves.preferred.remove(&topic_partition);
+                let Some(dir) = self.dir_for(assigned, preferred, is_new) else {
+                    self.offline.insert(key);
+                    return Ok(());
+                };
+                let directory = self.log_dirs.get_mut(dir).expect("chosen among those online");
+                let log = directory.create_log(&topic_partition, key.0, config.log).in_dir(dir)?;
+                cx.observe(Observation::Log(topic_partition, LogEvent::OfTopic { topic_id: key.0 }));
+                (dir, log)
+            }
+        };
+        let throttled = Throttled::of(&config.throttled_leaders, &config.throttled_followers, key.1, cx.env.id);
+        let partition = Partition::new(topic_partition, key.0, log, config.min_insync_replicas);
+        self.partitions.insert(key, Hosted { partition, dir, throttled, waiting: WaitLists::default() });
+        Ok(())
+    }
+
+    fn delete_log(&mut self, dir: DirIndex, partition: &TopicPartition) -> Result<(), DirFailure> {
+        match self.log_dirs.get_mut(dir) {
+            Some(directory) => directory.delete_log(partition).in_dir(dir),
+            None => Ok(()),
+        }
+    }
+
+    /// We are no replica of this partition any more, or it is gone.
+    fn drop_replica(&mut self, cx: &Context, key: Key) {
+        self.fetchers.remove(key);
+        self.offline.remove(&key);
+        let stopped = self.stop_moving(key);
+        self.or_fail(cx, stopped);
+        let Some(hosted) = self.partitions.swap_remove(&key) else { return };
+        let dir = hosted.dir;
+        let topic_partition = *hosted.partition.topic_partition();
+        self.purgatory.orphan(hosted.waiting);
+        let deleted = self.delete_log(dir, &topic_partition);
+        self.or_fail(cx, deleted);
+    }
+
+    /// Replicas that a complete image does not assign to us (`LogManager.recoverAbandonedFutureLogs`,
+    /// `updateStrayLogs`).
+    pub fn drop_strays(&mut self, cx: &Context) {
+        let is_ours = |key: &Key| cx.partition_state(*key).is_some_and(|s| s.replicas.contains(&cx.env.id));
+        let strays: Vec<Key> = self.partitions.keys().filter(|key| !is_ours(key)).copied().collect();
+        for key in strays {
+            self.drop_replica(cx, key);
+        }
+        let image = &cx.env.image;
+        let is_known = |p: &TopicPartition| {
+            let topic = image.topic(p.topic.as_str());
+            topic.and_then(|t| t.partitions.get(&p.partition)).is_some_and(|s| s.replicas.contains(&cx.env.id))
+        };
+        let strays: Vec<TopicPartition> = self.unclaimed.keys().filter(|p| !is_known(p)).cloned().collect();
+        for partition in strays {
+            if let Some((dir, _)) = self.unclaimed.remove(&partition) {
+                let deleted = self.delete_log(dir, &partition);
+                self.or_fail(cx, deleted);
+            }
+        }
+    }
+
+    fn reconfigure(&mut self, cx: &Context, topic_id: Uuid) {
+        let Some(topic) = cx.env.image.topics.get(&topic_id) else { return };
+        for index in topic.partitions.keys() {
+            if let Some(hosted) = self.partitions.get_mut(&(topic_id, *index)) {
+                let config = effective_topic_config(topic, &cx.options.config);
+                hosted.throttled =
+                    Throttled::of(&config.throttled_leaders, &config.throttled_followers, *index, cx.env.id);
+                hosted.partition.log_mut().set_config(config.log);
+                hosted.partition.set_min_insync_replicas(config.min_insync_replicas);
+            }
+        }
+    }
+
+    /// Tells the controller where a replica is, if that is not what it thinks (`maybeUpdateTopicAssignment`).
+    fn maybe_assign(&mut self, cx: &Context, key: Key) {
+        if cx.env.image.metadata_version() < MetadataVersion::DIRECTORIES {
+            return;
+        }
+        let Some(hosted) = self.partitions.get(&key) else { return };
+        let assigned = cx.partition_state(key).map(|state| state.directory_of(cx.env.id));
+        let destination = self.background.moves.destination(key).and_then(|to| self.log_dirs.id(to));
+        if destination.is_some() && assigned == destination {
+            // It is as good as there.
+            return;
+        }
+        match self.log_dirs.id(hosted.dir) {
+            Some(directory) if assigned != Some(directory) => self.background.assignments.assign(key, directory),
+            Some(_) | None => {}
+        }
+    }
+}
+
+/// A topic's overrides over what the broker gives. The controller has checked them: one that we do not know comes
+/// from a newer controller and leaves the others as they are.
+fn effective_topic_config(topic: &TopicImage, config: &BrokerConfig) -> EffectiveTopicConfig {
+    let mut overrides = TopicConfig::default();
+    for (key, value) in &topic.config {
+        if let Err(error) = overrides.set(key, value) {
+            tracing::warn!(%error, "a topic configuration is not understood");
+        }
+    }
+    overrides.effective(config)
+}

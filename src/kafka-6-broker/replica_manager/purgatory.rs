@@ -1,0 +1,232 @@
+//! Requests that wait for something to happen on a partition, or for their time to run out
+//! (`DelayedOperationPurgatory`, `DelayedProduce`, `DelayedFetch`, `DelayedDeleteRecords`).
+
+use faultline_protocol::observe::{Observation, ResponseEvent};
+use faultline_world::{Endpoint, Time};
+
+use super::delete_records::DelayedDeleteRecords;
+use super::fetch::DelayedFetch;
+use super::produce::DelayedProduce;
+use super::write_markers::DelayedMarkers;
+use super::{Partitions, ReplicaManager, Touched};
+use crate::Key;
+use crate::context::Context;
+
+pub(super) enum Delayed {
+    Produce(Box<DelayedProduce>),
+    Fetch(Box<DelayedFetch>),
+    DeleteRecords(Box<DelayedDeleteRecords>),
+    Markers(Box<DelayedMarkers>),
+}
+
+/// The ids of the operations that wait for one partition.
+#[derive(Default)]
+pub(super) struct WaitLists {
+    produce: Vec<u64>,
+    fetch: Vec<u64>,
+    delete: Vec<u64>,
+}
+
+impl Delayed {
+    /// Calls `visit` for each partition of the operation, with its wait list if the partition is still here.
+    fn for_each_list(
+        &self,
+        partitions: &mut Partitions,
+        skip: Option<Key>,
+        mut visit: impl FnMut(Option<&mut Vec<u64>>),
+    ) {
+        let mut visit = |key: Key, list: fn(&mut WaitLists) -> &mut Vec<u64>| {
+            if Some(key) != skip {
+                visit(partitions.get_mut(&key).map(|hosted| list(&mut hosted.waiting)));
+            }
+        };
+        match self {
+            Delayed::Produce(produce) => produce.keys().for_each(|key| visit(key, |lists| &mut lists.produce)),
+            Delayed::Fetch(fetch) => fetch.keys().for_each(|key| visit(key, |lists| &mut lists.fetch)),
+            Delayed::DeleteRecords(delete) => delete.keys().for_each(|key| visit(key, |lists| &mut lists.delete)),
+            Delayed::Markers(markers) => markers.keys().for_each(|key| visit(key, |lists| &mut lists.produce)),
+        }
+    }
+
+    fn deadline(&self) -> Time {
+        match self {
+            Delayed::Produce(produce) => produce.deadline,
+            Delayed::Fetch(fetch) => fetch.deadline,
+            Delayed::DeleteRecords(delete) => delete.deadline,
+            Delayed::Markers(markers) => markers.deadline,
+        }
+    }
+}
+
+/// A connection has one request processed at a time, so there are hardly more operations than connections: to look through
+/// them costs less than a map and a tree.
+#[derive(Default)]
+pub(super) struct Purgatory {
+    next_id: u64,
+    /// By id.
+    operations: Vec<Waiting>,
+    /// The earliest of their deadlines.
+    deadline: Option<Time>,
+    /// Operations that waited for a partition which is no longer here.
+    orphans: Vec<u64>,
+}
+
+struct Waiting {
+    id: u64,
+    deadline: Time,
+    operation: Delayed,
+}
+
+impl Purgatory {
+    pub fn deadline(&self) -> Option<Time> {
+        self.deadline
+    }
+
+    fn position(&self, id: u64) -> Option<usize> {
+        self.operations.binary_search_by_key(&id, |waiting| waiting.id).ok()
+    }
+
+    fn get_mut(&mut self, id: u64) -> Option<&mut Delayed> {
+        self.position(id).map(|at| &mut self.operations[at].operation)
+    }
+
+    /// Notes that the partition of these wait lists is gone.
+    pub fn orphan(&mut self, WaitLists { produce, fetch, delete }: WaitLists) {
+        self.orphans.extend(produce.into_iter().chain(fetch).chain(delete));
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Delayed> {
+        let Waiting { deadline, operation, .. } = self.operations.remove(self.position(id)?);
+        if self.deadline == Some(deadline) {
+            self.deadline = self.operations.iter().map(|waiting| waiting.deadline).min();
+        }
+        Some(operation)
+    }
+
+    fn pop_expired(&mut self, now: Time) -> Option<(u64, Delayed)> {
+        let deadline = self.deadline.filter(|deadline| *deadline <= now)?;
+        let id = self.operations.iter().find(|waiting| waiting.deadline == deadline)?.id;
+        Some((id, self.remove(id)?))
+    }
+}
+
+impl ReplicaManager {
+    /// Keeps an operation until its partitions complete it or it expires.
+    pub(super) fn delay(&mut self, operation: Delayed) {
+        let purgatory = &mut self.purgatory;
+        purgatory.next_id += 1;
+        let (id, deadline) = (purgatory.next_id, operation.deadline());
+        operation.for_each_list(&mut self.partitions, None, |list| match list {
+            // A request may name a partition several times.
+            Some(list) if list.last() == Some(&id) => {}
+            Some(list) => list.push(id),
+            // Another partition of the request has taken the log directory offline.
+            None => purgatory.orphans.push(id),
+        });
+        purgatory.deadline = Time::earliest([purgatory.deadline, Some(deadline)]);
+        purgatory.operations.push(Waiting { id, deadline, operation });
+    }
+
+    /// Takes a change of a partition that waiting requests have not seen yet.
+    pub fn pop_touched(&mut self) -> Option<(Key, Touched)> {
+        self.touched.pop()
+    }
+
+    /// Takes an operation that waited for a partition which is gone.
+    pub fn pop_orphan(&mut self) -> Option<u64> {
+        self.purgatory.orphans.pop()
+    }
+
+    /// Something changed on partition `key`: answers the requests that were waiting for it.
+    pub fn complete_waiting(&mut self, cx: &mut Context, key: Key, touched: Touched, net: &mut Endpoint) {
+        match touched {
+            Touched::LogEnd => self.complete_list(cx, key, touched, |lists| &mut lists.fetch, net),
+            Touched::LowWatermark => self.complete_list(cx, key, touched, |lists| &mut lists.delete, net),
+            Touched::HighWatermark | Touched::All => {
+                self.complete_list(cx, key, touched, |lists| &mut lists.fetch, net);
+                self.complete_list(cx, key, touched, |lists| &mut lists.produce, net);
+                self.complete_list(cx, key, touched, |lists| &mut lists.delete, net);
+            }
+        }
+    }
+
+    fn complete_list(
+        &mut self,
+        cx: &mut Context,
+        key: Key,
+        touched: Touched,
+        list: fn(&mut WaitLists) -> &mut Vec<u64>,
+        net: &mut Endpoint,
+    ) {
+        let Some(hosted) = self.partitions.get_mut(&key) else { return };
+        if list(&mut hosted.waiting).is_empty() {
+            return;
+        }
+        let mut waiting = std::mem::take(list(&mut hosted.waiting));
+        waiting.retain(|&id| {
+            let Some(is_complete) = self.is_complete(cx, id, touched) else { return false };
+            if is_complete && let Some(operation) = self.purgatory.remove(id) {
+                self.finish(cx, id, operation, Some(key), net);
+            }
+            !is_complete
+        });
+        if let Some(hosted) = self.partitions.get_mut(&key) {
+            match list(&mut hosted.waiting) {
+                // Its memory serves the next.
+                list if list.is_empty() => *list = waiting,
+                list => list.append(&mut waiting),
+            }
+        }
+    }
+
+    /// Whether an operation can be answered after this change; `None` if it was already.
+    fn is_complete(&mut self, cx: &Context, id: u64, touched: Touched) -> Option<bool> {
+        let sends_too_much = self.sends_too_much(cx);
+        Some(match self.purgatory.get_mut(id)? {
+            Delayed::Fetch(fetch) if touched == Touched::HighWatermark && fetch.is_from_follower() => false,
+            Delayed::Fetch(fetch) => fetch.is_complete(&self.partitions, sends_too_much),
+            Delayed::Produce(produce) => produce.is_complete(cx.now, &self.partitions, &self.offline, &cx.env),
+            Delayed::DeleteRecords(delete) => delete.is_complete(&self.partitions, &cx.env),
+            Delayed::Markers(markers) => markers.is_complete(&self.partitions, &self.offline),
+        })
+    }
+
+    /// The partition that operation `id` waited for is gone: look at what is left of it.
+    pub fn complete_orphan(&mut self, cx: &mut Context, id: u64, net: &mut Endpoint) {
+        if self.is_complete(cx, id, Touched::All) == Some(true)
+            && let Some(operation) = self.purgatory.remove(id)
+        {
+            self.finish(cx, id, operation, None, net);
+        }
+    }
+
+    /// Answers the requests whose time has run out, with what there is.
+    pub fn expire_waiting(&mut self, cx: &mut Context, net: &mut Endpoint) {
+        while let Some((id, operation)) = self.purgatory.pop_expired(cx.now) {
+            // Only a throttle makes a follower wait for records that are there, or an append within this very event.
+            if let Delayed::Fetch(fetch) = &operation
+                && self.replication_rates.sent.is_unused()
+                && self.touched.is_empty()
+                && let Some(partition) = fetch.overdue(&self.partitions)
+            {
+                cx.observe(Observation::Response(partition, ResponseEvent::NotWoken));
+            }
+            self.finish(cx, id, operation, None, net);
+        }
+    }
+
+    /// Responds to an operation and removes it from its wait lists, except that of `skip`, which the caller is editing.
+    fn finish(&mut self, cx: &mut Context, id: u64, operation: Delayed, skip: Option<Key>, net: &mut Endpoint) {
+        operation.for_each_list(&mut self.partitions, skip, |list| {
+            if let Some(list) = list {
+                list.retain(|&other| other != id);
+            }
+        });
+        match operation {
+            Delayed::Produce(produce) => self.finish_produce(cx, produce, net),
+            Delayed::Fetch(fetch) => self.finish_fetch(cx, fetch, net),
+            Delayed::DeleteRecords(delete) => delete.respond(&mut cx.connections, net),
+            Delayed::Markers(markers) => markers.respond(&mut cx.connections, net),
+        }
+    }
+}
