@@ -1,12 +1,12 @@
 //! The facilities that all parts of a broker share.
 
 use faultline_config::BrokerConfig;
-use faultline_protocol::BrokerEpoch;
 use faultline_protocol::observe::{ClientObserver, Observation, Observer};
+use faultline_protocol::{BrokerEpoch, BrokerId};
 use faultline_server::metadata::{MetadataImage, PartitionState};
 use faultline_server::{Connections, ReplyTo};
 use faultline_world::{Endpoint, Time, World};
-use kafka_protocol::protocol::Request;
+use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
 
 use crate::controller::ControllerChannels;
@@ -68,6 +68,16 @@ impl Context {
     /// The number of partitions of a topic, if it exists.
     pub fn partition_count(&self, topic: Option<Uuid>) -> Option<i32> {
         i32::try_from(self.env.image.topics.get(&topic?)?.partitions.len()).ok()
+    }
+
+    /// Describes each registered broker among `ids` once, in order, by its id, host and port.
+    pub fn map_endpoints<T>(&self, mut ids: Vec<BrokerId>, describe: impl Fn(BrokerId, StrBytes, i32) -> T) -> Vec<T> {
+        ids.sort();
+        ids.dedup();
+        let registered = ids.iter().filter_map(|id| self.env.image.brokers.get(id));
+        registered
+            .map(|b| describe(b.id, StrBytes::from_string(b.endpoint.host.clone()), b.endpoint.port.into()))
+            .collect()
     }
 
     /// Settings in the metadata override the broker's file (`DynamicBrokerConfig`).

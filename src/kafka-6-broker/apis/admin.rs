@@ -37,7 +37,7 @@ const DESCRIBED_PARTITIONS_MAX: i32 = 2_000;
 /// From this version on Metadata may ask for topics by id.
 const METADATA_KNOWS_IDS: i16 = 12;
 /// Versions in which Metadata tells what a client may do with the cluster; DescribeCluster does it since.
-const METADATA_TELLS_CLUSTER: std::ops::RangeInclusive<i16> = 8..=10;
+const METADATA_HAS_CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 /// Describes the cluster to clients.
 pub(crate) struct Admin {
@@ -53,13 +53,13 @@ impl Admin {
     pub(crate) fn handle_metadata(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &MetadataRequest) {
         let asks_by_id = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
         if to.api_version < METADATA_KNOWS_IDS && request.topics.iter().flatten().any(asks_by_id) {
-            let refused = request.topics.iter().flatten().map(|topic| {
+            let rejected = request.topics.iter().flatten().map(|topic| {
                 MetadataResponseTopic::default()
                     .with_error_code(ErrorCode::InvalidRequest.code())
                     .with_name(Some(topic.name.clone().unwrap_or_default()))
                     .with_topic_id(topic.topic_id)
             });
-            let response = MetadataResponse::default().with_topics(refused.collect());
+            let response = MetadataResponse::default().with_topics(rejected.collect());
             return host.respond::<MetadataRequest>(to, &response);
         }
         let image = &host.cx.env.image;
@@ -104,10 +104,10 @@ impl Admin {
         if request.include_topic_authorized_operations {
             topics.iter_mut().for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
         }
-        let tells_cluster =
-            request.include_cluster_authorized_operations && METADATA_TELLS_CLUSTER.contains(&to.api_version);
+        let has_operations =
+            request.include_cluster_authorized_operations && METADATA_HAS_CLUSTER_OPERATIONS.contains(&to.api_version);
         let response = MetadataResponse::default()
-            .with_cluster_authorized_operations(if tells_cluster { CLUSTER_OPERATIONS } else { NOT_ASKED })
+            .with_cluster_authorized_operations(if has_operations { CLUSTER_OPERATIONS } else { NOT_ASKED })
             .with_brokers(alive_brokers(&host.cx.env.image).map(metadata_broker).collect())
             .with_cluster_id(Some(StrBytes::from_string(host.cx.options.cluster_id.clone())))
             .with_controller_id(self.some_alive_broker(host).0.into())
@@ -180,12 +180,12 @@ pub(crate) fn handle_describe_topic_partitions(
         if is_all { image.topic_ids.keys().map(String::as_str).collect() } else { asked.collect() };
     if from_partition < 0 || (!is_all && request.cursor.is_some() && !names.contains(from)) {
         // As Kafka's `getErrorResponse`: every topic with the error.
-        let refused = request.topics.iter().map(|topic| {
+        let rejected = request.topics.iter().map(|topic| {
             DescribeTopicPartitionsResponseTopic::default()
                 .with_error_code(ErrorCode::InvalidRequest.code())
                 .with_name(Some(topic.name.clone()))
         });
-        let response = DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
+        let response = DescribeTopicPartitionsResponse::default().with_topics(rejected.collect());
         return host.respond::<DescribeTopicPartitionsRequest>(to, &response);
     }
     let mut response = DescribeTopicPartitionsResponse::default();

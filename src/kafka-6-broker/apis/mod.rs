@@ -93,6 +93,14 @@ const SERVED: [(ApiKey, i16, i16); 61] = [
 /// From this version on, Produce names topics by id (KIP-516).
 pub(crate) const PRODUCE_HAS_IDS: i16 = 13;
 
+/// A request whose header is decoded.
+#[derive(Clone)]
+pub(crate) struct Incoming {
+    pub key: ApiKey,
+    pub to: ReplyTo,
+    pub frame: RequestFrame,
+}
+
 /// A request cannot be decoded, so the broker closes its connection.
 pub(crate) struct Malformed;
 
@@ -120,19 +128,14 @@ impl Broker {
             return self.cx.connections.close(conn, net);
         };
         self.cx.connections.work_for(Some(conn));
-        if self.dispatch(key, to, &request, net).is_err() {
+        if self.dispatch(&Incoming { key, to, frame: request }, net).is_err() {
             self.cx.connections.close(conn, net);
         }
         self.cx.connections.work_for(None);
     }
 
-    fn dispatch(
-        &mut self,
-        key: ApiKey,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        net: &mut Endpoint,
-    ) -> Result<(), Malformed> {
+    fn dispatch(&mut self, incoming: &Incoming, net: &mut Endpoint) -> Result<(), Malformed> {
+        let &Incoming { key, to, ref frame } = incoming;
         let (bytes, at, version) = (&frame.frame, frame.body_at, frame.api_version);
         let Broker { cx, replicas, groups, .. } = self;
         match key {
@@ -147,35 +150,14 @@ impl Broker {
                 replicas.handle_write_markers(cx, groups, to, &WriteMarkers::decode(bytes, at, version)?, net);
             }
             ApiKey::ApiVersions => cx.connections.respond_with(to, node(cx).api_versions(frame)?.into(), net),
-            ApiKey::CreateTopics => self.forward::<CreateTopicsRequest>(to, frame, net)?,
-            ApiKey::DeleteTopics => self.forward::<DeleteTopicsRequest>(to, frame, net)?,
-            ApiKey::CreatePartitions => self.forward::<CreatePartitionsRequest>(to, frame, net)?,
-            ApiKey::AlterConfigs => self.forward::<AlterConfigsRequest>(to, frame, net)?,
-            ApiKey::IncrementalAlterConfigs => self.forward::<IncrementalAlterConfigsRequest>(to, frame, net)?,
-            ApiKey::AlterPartitionReassignments => {
-                self.forward::<AlterPartitionReassignmentsRequest>(to, frame, net)?
-            }
-            ApiKey::ListPartitionReassignments => self.forward::<ListPartitionReassignmentsRequest>(to, frame, net)?,
-            ApiKey::ElectLeaders => self.forward::<ElectLeadersRequest>(to, frame, net)?,
-            ApiKey::UpdateFeatures => self.forward::<UpdateFeaturesRequest>(to, frame, net)?,
-            ApiKey::UnregisterBroker => self.forward::<UnregisterBrokerRequest>(to, frame, net)?,
-            ApiKey::DescribeQuorum => self.forward::<DescribeQuorumRequest>(to, frame, net)?,
-            ApiKey::AddRaftVoter => self.forward::<AddRaftVoterRequest>(to, frame, net)?,
-            ApiKey::RemoveRaftVoter => self.forward::<RemoveRaftVoterRequest>(to, frame, net)?,
-            ApiKey::AlterClientQuotas => self.forward::<AlterClientQuotasRequest>(to, frame, net)?,
-            other => self.dispatch_with_host(other, to, frame, net)?,
+            _ => self.dispatch_with_host(incoming, net)?,
         }
         Ok(())
     }
 
-    /// Dispatches the requests for the admin APIs and the coordinators.
-    fn dispatch_with_host(
-        &mut self,
-        key: ApiKey,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        net: &mut Endpoint,
-    ) -> Result<(), Malformed> {
+    /// Dispatches the requests for the admin APIs, the controller and the coordinators.
+    fn dispatch_with_host(&mut self, incoming: &Incoming, net: &mut Endpoint) -> Result<(), Malformed> {
+        let &Incoming { key, to, ref frame } = incoming;
         let Broker { cx, replicas, controller, groups, transactions, admin, .. } = self;
         let host = &mut Host { cx, replicas, controller, net };
         match key {
@@ -183,6 +165,20 @@ impl Broker {
             ApiKey::DescribeCluster => admin.handle_describe_cluster(host, to, &frame.body()?),
             ApiKey::DescribeTopicPartitions => admin::handle_describe_topic_partitions(host, to, &frame.body()?),
             ApiKey::FindCoordinator => admin::handle_find_coordinator(host, to, &frame.body()?),
+            ApiKey::CreateTopics => forward::<CreateTopicsRequest>(host, incoming)?,
+            ApiKey::DeleteTopics => forward::<DeleteTopicsRequest>(host, incoming)?,
+            ApiKey::CreatePartitions => forward::<CreatePartitionsRequest>(host, incoming)?,
+            ApiKey::AlterConfigs => forward::<AlterConfigsRequest>(host, incoming)?,
+            ApiKey::IncrementalAlterConfigs => forward::<IncrementalAlterConfigsRequest>(host, incoming)?,
+            ApiKey::AlterPartitionReassignments => forward::<AlterPartitionReassignmentsRequest>(host, incoming)?,
+            ApiKey::ListPartitionReassignments => forward::<ListPartitionReassignmentsRequest>(host, incoming)?,
+            ApiKey::ElectLeaders => forward::<ElectLeadersRequest>(host, incoming)?,
+            ApiKey::UpdateFeatures => forward::<UpdateFeaturesRequest>(host, incoming)?,
+            ApiKey::UnregisterBroker => forward::<UnregisterBrokerRequest>(host, incoming)?,
+            ApiKey::DescribeQuorum => forward::<DescribeQuorumRequest>(host, incoming)?,
+            ApiKey::AddRaftVoter => forward::<AddRaftVoterRequest>(host, incoming)?,
+            ApiKey::RemoveRaftVoter => forward::<RemoveRaftVoterRequest>(host, incoming)?,
+            ApiKey::AlterClientQuotas => forward::<AlterClientQuotasRequest>(host, incoming)?,
             ApiKey::DescribeConfigs => {
                 let response = node(host.cx).describe_configs(&frame.body()?, identity(host.cx));
                 host.respond::<DescribeConfigsRequest>(to, &response);
@@ -196,29 +192,20 @@ impl Broker {
                 host.respond::<DescribeClientQuotasRequest>(to, &response);
             }
             ApiKey::TxnOffsetCommit => {
-                if let Some((key, commit)) = groups.begin_transactional_commit(host, to, frame)? {
+                if let Some((key, commit)) = groups.begin_transactional_commit(host, incoming)? {
                     transactions.verify_commit(host, groups, key, commit);
                 }
             }
-            other => {
-                let is_handled = groups.handle_request(host, other, to, frame)?
-                    || security::handle_request(host, other, to, frame)?
-                    || transactions.handle_request(host, groups, other, to, frame)?;
+            _ => {
+                let is_handled = groups.handle_request(host, incoming)?
+                    || security::handle_request(host, incoming)?
+                    || transactions.handle_request(host, groups, incoming)?;
                 if !is_handled {
                     return Err(Malformed);
                 }
             }
         }
         Ok(())
-    }
-
-    fn forward<R: Rejectable>(
-        &mut self,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        net: &mut Endpoint,
-    ) -> Result<(), Malformed> {
-        self.controller.forwarding.forward::<R>(self.cx.now, to, frame, net)
     }
 
     /// Appends the records. Transactional batches are verified with their coordinator first.
@@ -237,6 +224,13 @@ impl Broker {
         }
         self.replicas.produce(&mut self.cx, to, &request, &Verified::default(), net);
     }
+}
+
+/// Forwards a request to the controller, after checking that it decodes.
+fn forward<R: Rejectable>(host: &mut Host<'_>, incoming: &Incoming) -> Result<(), Malformed> {
+    incoming.frame.body::<R>()?;
+    host.controller.forwarding.forward::<R>(host.cx.now, incoming, host.net);
+    Ok(())
 }
 
 fn node(cx: &Context) -> Node<'_> {

@@ -2,8 +2,6 @@
 //! (`AclApis`, `KafkaApis.allowTokenRequests`). Also lists what clients may do: everything.
 
 use faultline_protocol::ErrorCode;
-use faultline_protocol::wire::RequestFrame;
-use faultline_server::ReplyTo;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;
@@ -18,7 +16,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::Malformed;
+use super::{Incoming, Malformed};
 use crate::context::Host;
 
 /// All operations that there are on a kind of resource, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
@@ -31,12 +29,8 @@ pub(crate) const ANONYMOUS: &str = "ANONYMOUS";
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
 /// Handles a request about security; false if `key` is none.
-pub(crate) fn handle_request(
-    host: &mut Host<'_>,
-    key: ApiKey,
-    to: ReplyTo,
-    frame: &RequestFrame,
-) -> Result<bool, Malformed> {
+pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result<bool, Malformed> {
+    let &Incoming { key, to, ref frame } = incoming;
     const TOKENS_REFUSED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
     const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
     let (kind, name) = (StrBytes::from_static_str("User"), StrBytes::from_static_str(ANONYMOUS));

@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_protocol::ErrorCode;
 use faultline_protocol::rpc::Reply;
-use faultline_protocol::wire::{self, RequestFrame};
-use faultline_server::{Connections, Rejectable, ReplyTo};
+use faultline_protocol::wire::{self};
+use faultline_server::{Connections, Rejectable};
 use faultline_world::{Endpoint, HostPort, Time};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName};
 use kafka_protocol::protocol::{Message, StrBytes};
 
 use super::ControllerChannel;
 use super::producer_ids::ProducerIdManager;
-use crate::apis::Malformed;
+use crate::apis::Incoming;
 use crate::apis::admin::creatable_topic;
 use crate::channels::Wakeup;
 use crate::context::Context;
@@ -28,10 +28,9 @@ const REQUEST_TIMEOUT_MS: i32 = 30_000;
 /// Who asks for something, and for what.
 enum Origin {
     Client {
-        to: ReplyTo,
-        request: RequestFrame,
+        incoming: Incoming,
         /// Responds if the controller has not, in time.
-        time_out: fn(&RequestFrame, ReplyTo, &mut Connections, &mut Endpoint),
+        time_out: fn(&Incoming, &mut Connections, &mut Endpoint),
     },
     /// Topics that a client asked for and that did not exist, and the request that creates them.
     AutoCreation(Vec<TopicName>, Bytes),
@@ -79,17 +78,9 @@ impl ForwardingManager {
         Time::earliest([self.channel.rpc.deadline(), self.held_until])
     }
 
-    /// Forwards a client's request, after checking that it decodes.
-    pub fn forward<R: Rejectable>(
-        &mut self,
-        now: Time,
-        to: ReplyTo,
-        request: &RequestFrame,
-        net: &mut Endpoint,
-    ) -> Result<(), Malformed> {
-        request.body::<R>()?;
-        self.begin(now, Origin::Client { to, request: request.clone(), time_out: time_out::<R> }, net);
-        Ok(())
+    /// Forwards a client's request, which must decode as `R`.
+    pub fn forward<R: Rejectable>(&mut self, now: Time, incoming: &Incoming, net: &mut Endpoint) {
+        self.begin(now, Origin::Client { incoming: incoming.clone(), time_out: time_out::<R> }, net);
     }
 
     /// Asks the controller to create those topics that are not being created already (`DefaultAutoTopicCreationManager`).
@@ -149,8 +140,10 @@ impl ForwardingManager {
     /// Delivers the controller's response, or a timeout if `response` is `None`.
     fn finish(&mut self, cx: &mut Context, origin: Origin, response: Option<Bytes>, net: &mut Endpoint) {
         match (origin, response) {
-            (Origin::Client { to, .. }, Some(response)) => cx.connections.respond_with(to, response.into(), net),
-            (Origin::Client { to, request, time_out }, None) => time_out(&request, to, &mut cx.connections, net),
+            (Origin::Client { incoming, .. }, Some(frame)) => {
+                cx.connections.respond_with(incoming.to, frame.into(), net)
+            }
+            (Origin::Client { incoming, time_out }, None) => time_out(&incoming, &mut cx.connections, net),
             (Origin::AutoCreation(topics, _), _) => {
                 for topic in &topics {
                     self.creating.remove(topic);
@@ -169,7 +162,7 @@ impl ForwardingManager {
         let (id, controller) = (self.next_id, self.channel.active);
         let timeout = self.request_timeout.min(call.deadline.since(now));
         let frame = match &call.origin {
-            Origin::Client { request, .. } => &request.frame,
+            Origin::Client { incoming, .. } => &incoming.frame.frame,
             Origin::AutoCreation(_, frame) => frame,
             Origin::ProducerIds(request) => {
                 self.channel.rpc.send(now, controller, 0, request, timeout, id, net);
@@ -183,7 +176,7 @@ impl ForwardingManager {
     }
 }
 
-fn time_out<R: Rejectable>(request: &RequestFrame, to: ReplyTo, connections: &mut Connections, net: &mut Endpoint) {
-    let request: R = request.body().expect("decoded when it came");
+fn time_out<R: Rejectable>(incoming: &Incoming, connections: &mut Connections, net: &mut Endpoint) {
+    let (to, request) = (incoming.to, incoming.frame.body::<R>().expect("decoded when it came"));
     connections.respond::<R>(to, &request.rejected(ErrorCode::RequestTimedOut, to.api_version), net);
 }

@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use faultline_coordinator::{GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata};
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_protocol::observe::{GroupEvent, Observation};
-use faultline_protocol::wire::RequestFrame;
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_server::ReplyTo;
 use faultline_server::metadata::ImageChanges;
@@ -21,6 +20,7 @@ use rustc_hash::FxHashMap;
 use uuid::Uuid;
 
 use self::responses::{respond_gathered, respond_group};
+use crate::apis::Incoming;
 use crate::context::{Context, Host};
 use crate::replica_manager::{Logs, ReplicaManager};
 use crate::{BrokerOptions, Key};
@@ -43,21 +43,20 @@ pub(crate) struct Groups {
 
 /// Who waits for a response.
 enum Waiting {
-    /// All of a response but, perhaps, what was refused before the coordinator was asked.
-    Whole(ReplyTo, Refused),
+    /// All of a response but, perhaps, what was rejected before the coordinator was asked.
+    Whole(ReplyTo, Rejected),
     /// A part of a response, by the key of its [`Gathering`].
     Part(u64),
 }
 
 /// Partitions of a request that do not exist, by topic.
-type Refused = Vec<(TopicName, Vec<i32>)>;
+type Rejected = Vec<(TopicName, Vec<i32>)>;
 
 /// A TxnOffsetCommit request that waits for the transaction's coordinator.
 pub(crate) struct TransactionalCommit {
-    pub to: ReplyTo,
+    pub incoming: Incoming,
     pub request: TxnOffsetCommitRequest,
-    frame: RequestFrame,
-    refused: Refused,
+    rejected: Rejected,
 }
 
 struct Gathering {
@@ -194,7 +193,7 @@ impl Groups {
         for (ticket, response) in self.coordinator.take_responses() {
             match self.waiting.remove(&ticket) {
                 None => {}
-                Some(Waiting::Whole(to, refused)) => respond_group(host, to, response, refused),
+                Some(Waiting::Whole(to, rejected)) => respond_group(host, to, response, rejected),
                 Some(Waiting::Part(id)) => self.gather(host, id, ticket, response),
             }
         }

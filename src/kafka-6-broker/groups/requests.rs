@@ -1,5 +1,7 @@
 //! Requests about groups, taken apart for the coordinator (`KafkaApis`).
 
+use std::collections::BTreeSet;
+
 use faultline_config::features::GROUP_VERSION;
 use faultline_coordinator::{
     GroupRequest, RequestContext, Response, Ticket, by_partition, transactional_commit_failed,
@@ -8,23 +10,24 @@ use faultline_log::VerificationGuard;
 use faultline_protocol::coordinators::partition_for;
 use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
 use faultline_protocol::observe::ClientActivity;
-use faultline_protocol::wire::RequestFrame;
 use faultline_protocol::{ErrorCode, newer};
 use faultline_server::{Rejectable, ReplyTo};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
     GroupId, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListGroupsResponse, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, TopicName, TxnOffsetCommitRequest,
+    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::responses::{UNKNOWN_ID, respond_gathered, respond_group};
-use super::{Gathering, Groups, Refused, TransactionalCommit, Waiting};
+use super::{Gathering, Groups, Rejected, TransactionalCommit, Waiting};
 use crate::Key;
-use crate::apis::Malformed;
+use crate::apis::{Incoming, Malformed};
 use crate::context::Host;
 
 /// Version 0 of JoinGroup knows one timeout only.
@@ -38,28 +41,23 @@ const FETCH_NAMES_GROUPS: i16 = 8;
 
 impl Groups {
     /// Handles a request about groups; false if `key` is none.
-    pub fn handle_request(
-        &mut self,
-        host: &mut Host<'_>,
-        key: ApiKey,
-        to: ReplyTo,
-        frame: &RequestFrame,
-    ) -> Result<bool, Malformed> {
+    pub fn handle_request(&mut self, host: &mut Host<'_>, incoming: &Incoming) -> Result<bool, Malformed> {
+        let &Incoming { key, to, ref frame } = incoming;
         match key {
             ApiKey::JoinGroup => {
                 let mut body: JoinGroupRequest = frame.body()?;
                 if to.api_version < JOIN_HAS_REBALANCE_TIMEOUT {
                     body.rebalance_timeout_ms = body.session_timeout_ms;
                 }
-                self.ask_coordinator(host, to, frame, GroupRequest::Join(body), Refused::new());
+                self.ask_coordinator(host, incoming, GroupRequest::Join(body), Rejected::new());
             }
-            ApiKey::SyncGroup => self.handle_sync_group(host, to, frame, frame.body()?),
+            ApiKey::SyncGroup => self.handle_sync_group(host, incoming, frame.body()?),
             ApiKey::Heartbeat => {
-                self.ask_coordinator(host, to, frame, GroupRequest::Heartbeat(frame.body()?), Refused::new())
+                self.ask_coordinator(host, incoming, GroupRequest::Heartbeat(frame.body()?), Rejected::new())
             }
             ApiKey::ConsumerGroupHeartbeat => {
-                if let Some(body) = decode_in_group_version::<ConsumerGroupHeartbeatRequest>(host, to, frame)? {
-                    self.ask_coordinator(host, to, frame, GroupRequest::ConsumerHeartbeat(body), Refused::new());
+                if let Some(body) = decode_in_group_version::<ConsumerGroupHeartbeatRequest>(host, incoming)? {
+                    self.ask_coordinator(host, incoming, GroupRequest::ConsumerHeartbeat(body), Rejected::new());
                 }
             }
             ApiKey::LeaveGroup => {
@@ -68,7 +66,7 @@ impl Groups {
                     let member = MemberIdentity::default().with_member_id(std::mem::take(&mut body.member_id));
                     body.members = vec![member];
                 }
-                self.ask_coordinator(host, to, frame, GroupRequest::Leave(body), Refused::new());
+                self.ask_coordinator(host, incoming, GroupRequest::Leave(body), Rejected::new());
             }
             ApiKey::OffsetCommit => {
                 let body = match to.api_version {
@@ -77,7 +75,7 @@ impl Groups {
                     }
                     _ => frame.body()?,
                 };
-                self.handle_offset_commit(host, to, frame, body);
+                self.handle_offset_commit(host, incoming, body);
             }
             ApiKey::OffsetFetch => {
                 let body = match to.api_version {
@@ -86,63 +84,55 @@ impl Groups {
                     }
                     _ => frame.body()?,
                 };
-                self.handle_offset_fetch(host, to, frame, body);
+                self.handle_offset_fetch(host, incoming, body);
             }
-            ApiKey::OffsetDelete => self.handle_offset_delete(host, to, frame, frame.body()?),
+            ApiKey::OffsetDelete => self.handle_offset_delete(host, incoming, frame.body()?),
             ApiKey::ListGroups => self.handle_list_groups(host, to, &frame.body()?),
             ApiKey::DescribeGroups => {
                 let body: DescribeGroupsRequest = frame.body()?;
-                self.ask_by_partition(host, to, key, frame, &body.groups, GroupRequest::Describe);
+                self.ask_by_partition(host, incoming, &body.groups, GroupRequest::Describe);
             }
             ApiKey::ConsumerGroupDescribe => {
-                if let Some(body) = decode_in_group_version::<ConsumerGroupDescribeRequest>(host, to, frame)? {
-                    self.ask_by_partition(host, to, key, frame, &body.group_ids, GroupRequest::ConsumerDescribe);
+                if let Some(body) = decode_in_group_version::<ConsumerGroupDescribeRequest>(host, incoming)? {
+                    self.ask_by_partition(host, incoming, &body.group_ids, GroupRequest::ConsumerDescribe);
                 }
             }
             ApiKey::DeleteGroups => {
-                let body: DeleteGroupsRequest = frame.body()?;
-                let mut groups = body.groups_names;
-                let mut seen = std::collections::BTreeSet::new();
+                let mut groups = frame.body::<DeleteGroupsRequest>()?.groups_names;
+                let mut seen = BTreeSet::new();
                 groups.retain(|group| seen.insert(group.clone()));
-                self.ask_by_partition(host, to, key, frame, &groups, GroupRequest::Delete);
+                self.ask_by_partition(host, incoming, &groups, GroupRequest::Delete);
             }
             _ => return Ok(false),
         }
         Ok(true)
     }
 
-    fn ask_coordinator(
-        &mut self,
-        host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        request: GroupRequest,
-        refused: Refused,
-    ) {
-        let of_consumers = [ApiKey::JoinGroup, ApiKey::Heartbeat, ApiKey::ConsumerGroupHeartbeat, ApiKey::OffsetCommit];
+    fn ask_coordinator(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: GroupRequest, rejected: Rejected) {
+        const OF_CONSUMERS: [ApiKey; 4] =
+            [ApiKey::JoinGroup, ApiKey::Heartbeat, ApiKey::ConsumerGroupHeartbeat, ApiKey::OffsetCommit];
         if let Some(observe) = &host.cx.client_observer
-            && of_consumers.iter().any(|key| *key as i16 == frame.api_key)
+            && OF_CONSUMERS.contains(&incoming.key)
         {
-            observe(&frame.client_id().unwrap_or_default(), ClientActivity::InGroup(request.group_id()));
+            observe(&incoming.frame.client_id().unwrap_or_default(), ClientActivity::InGroup(request.group_id()));
         }
         let partition = partition_for(request.group_id(), self.offsets_partitions(host.cx));
-        let ticket = self.ticket(Waiting::Whole(to, refused));
-        self.hand_over(host, to, frame, partition, &request, ticket);
+        let ticket = self.ticket(Waiting::Whole(incoming.to, rejected));
+        self.submit(host, incoming, partition, &request, ticket);
     }
 
-    fn hand_over(
+    fn submit(
         &mut self,
         host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
+        incoming: &Incoming,
         partition: i32,
         request: &GroupRequest,
         ticket: Ticket,
     ) {
         let context = RequestContext {
-            api_version: frame.api_version,
-            client_id: frame.client_id().unwrap_or_default(),
-            client_host: host.cx.connections.client_host(to.conn),
+            api_version: incoming.frame.api_version,
+            client_id: incoming.frame.client_id().unwrap_or_default(),
+            client_host: host.cx.connections.client_host(incoming.to.conn),
         };
         self.coordinate(host.cx, host.replicas, |groups, clock, logs| {
             groups.handle(clock, partition, &context, request, ticket, logs)
@@ -150,23 +140,8 @@ impl Groups {
     }
 
     /// Asks several partitions; their responses together are the response.
-    fn ask_all(
-        &mut self,
-        host: &mut Host<'_>,
-        to: ReplyTo,
-        key: ApiKey,
-        frame: &RequestFrame,
-        requests: &[(i32, GroupRequest)],
-    ) {
-        let asks_operations = match key {
-            ApiKey::DescribeGroups => {
-                frame.body::<DescribeGroupsRequest>().is_ok_and(|body| body.include_authorized_operations)
-            }
-            ApiKey::ConsumerGroupDescribe => {
-                frame.body::<ConsumerGroupDescribeRequest>().is_ok_and(|body| body.include_authorized_operations)
-            }
-            _ => false,
-        };
+    fn ask_all(&mut self, host: &mut Host<'_>, incoming: &Incoming, requests: &[(i32, GroupRequest)]) {
+        let (to, key, asks_operations) = (incoming.to, incoming.key, asks_operations(incoming));
         if requests.is_empty() {
             return respond_gathered(host, to, key, asks_operations, Vec::new());
         }
@@ -175,48 +150,39 @@ impl Groups {
         let parts = tickets.iter().map(|ticket| (*ticket, None)).collect();
         self.gathering.insert(id, Gathering { to, key, asks_operations, parts });
         for ((partition, request), ticket) in requests.iter().zip(tickets) {
-            self.hand_over(host, to, frame, *partition, request, ticket);
+            self.submit(host, incoming, *partition, request, ticket);
         }
     }
 
     fn ask_by_partition(
         &mut self,
         host: &mut Host<'_>,
-        to: ReplyTo,
-        key: ApiKey,
-        frame: &RequestFrame,
+        incoming: &Incoming,
         groups: &[GroupId],
         request: impl Fn(Vec<GroupId>) -> GroupRequest,
     ) {
         let groups = by_partition(groups, self.offsets_partitions(host.cx));
         let requests: Vec<_> = groups.into_iter().map(|(partition, groups)| (partition, request(groups))).collect();
-        self.ask_all(host, to, key, frame, &requests);
+        self.ask_all(host, incoming, &requests);
     }
 
-    fn handle_sync_group(&mut self, host: &mut Host<'_>, to: ReplyTo, frame: &RequestFrame, request: SyncGroupRequest) {
+    fn handle_sync_group(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: SyncGroupRequest) {
         let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
-        if to.api_version >= SYNC_NAMES_PROTOCOL && !names_protocol {
-            let response = kafka_protocol::messages::SyncGroupResponse::default()
-                .with_error_code(ErrorCode::InconsistentGroupProtocol.code());
-            return respond_group(host, to, Response::Sync(response), Refused::new());
+        if incoming.to.api_version >= SYNC_NAMES_PROTOCOL && !names_protocol {
+            let response = SyncGroupResponse::default().with_error_code(ErrorCode::InconsistentGroupProtocol.code());
+            return respond_group(host, incoming.to, Response::Sync(response), Rejected::new());
         }
-        self.ask_coordinator(host, to, frame, GroupRequest::Sync(request), Refused::new());
+        self.ask_coordinator(host, incoming, GroupRequest::Sync(request), Rejected::new());
     }
 
-    fn handle_offset_commit(
-        &mut self,
-        host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        mut request: OffsetCommitRequest,
-    ) {
+    fn handle_offset_commit(&mut self, host: &mut Host<'_>, incoming: &Incoming, mut request: OffsetCommitRequest) {
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
-        let refused = take_unknown(host, topics, |partition| partition.partition_index);
+        let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if request.topics.is_empty() {
-            return respond_group(host, to, Response::Commit(Default::default()), refused);
+            return respond_group(host, incoming.to, Response::Commit(Default::default()), rejected);
         }
-        self.ask_coordinator(host, to, frame, GroupRequest::Commit(request), refused);
+        self.ask_coordinator(host, incoming, GroupRequest::Commit(request), rejected);
     }
 
     /// The transaction's coordinator has answered.
@@ -226,44 +192,32 @@ impl Groups {
         commit: TransactionalCommit,
         verified: Result<Option<VerificationGuard>, ErrorCode>,
     ) {
-        let TransactionalCommit { to, request, frame, refused } = commit;
+        let TransactionalCommit { incoming, request, rejected } = commit;
         match verified {
             Ok(guard) => {
                 let request = GroupRequest::TransactionalCommit(request, guard);
-                self.ask_coordinator(host, to, &frame, request, refused);
+                self.ask_coordinator(host, &incoming, request, rejected);
             }
             Err(error) => {
                 let response = transactional_commit_failed(&request, error);
-                respond_group(host, to, Response::TransactionalCommit(response), refused);
+                respond_group(host, incoming.to, Response::TransactionalCommit(response), rejected);
             }
         }
     }
 
-    fn handle_offset_delete(
-        &mut self,
-        host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        mut request: OffsetDeleteRequest,
-    ) {
+    fn handle_offset_delete(&mut self, host: &mut Host<'_>, incoming: &Incoming, mut request: OffsetDeleteRequest) {
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
-        let refused = take_unknown(host, topics, |partition| partition.partition_index);
+        let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
-        self.ask_coordinator(host, to, frame, GroupRequest::OffsetDelete(request), refused);
+        self.ask_coordinator(host, incoming, GroupRequest::OffsetDelete(request), rejected);
     }
 
-    fn handle_offset_fetch(
-        &mut self,
-        host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
-        request: OffsetFetchRequest,
-    ) {
-        let groups = if to.api_version >= FETCH_NAMES_GROUPS {
+    fn handle_offset_fetch(&mut self, host: &mut Host<'_>, incoming: &Incoming, request: OffsetFetchRequest) {
+        let groups = if incoming.to.api_version >= FETCH_NAMES_GROUPS {
             request.groups
         } else {
             let topics = request.topics.map(|topics| {
-                let one = |topic: kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic| {
+                let one = |topic: OffsetFetchRequestTopic| {
                     OffsetFetchRequestTopics::default()
                         .with_name(topic.name)
                         .with_partition_indexes(topic.partition_indexes)
@@ -278,7 +232,7 @@ impl Groups {
             (partition_for(&group.group_id.0, partitions), GroupRequest::Fetch { group, require_stable })
         };
         let requests: Vec<_> = groups.into_iter().map(fetch).collect();
-        self.ask_all(host, to, ApiKey::OffsetFetch, frame, &requests);
+        self.ask_all(host, incoming, &requests);
     }
 
     fn handle_list_groups(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &ListGroupsRequest) {
@@ -295,24 +249,25 @@ impl Groups {
     pub fn begin_transactional_commit(
         &mut self,
         host: &mut Host<'_>,
-        to: ReplyTo,
-        frame: &RequestFrame,
+        incoming: &Incoming,
     ) -> Result<Option<(Key, TransactionalCommit)>, Malformed> {
-        let mut request: TxnOffsetCommitRequest = match to.api_version {
+        let mut request: TxnOffsetCommitRequest = match incoming.to.api_version {
             TXN_OFFSET_COMMIT_HAS_IDS.. => {
-                newer::read_txn_offset_commit(&frame.frame, frame.body_at, |id| topic_named(host, id))?
+                newer::read_txn_offset_commit(&incoming.frame.frame, incoming.frame.body_at, |id| {
+                    topic_named(host, id)
+                })?
             }
-            _ => frame.body()?,
+            _ => incoming.frame.body()?,
         };
         let topics = request.topics.iter_mut().map(|topic| (&topic.name, &mut topic.partitions));
-        let refused = take_unknown(host, topics, |partition| partition.partition_index);
+        let rejected = take_unknown(host, topics, |partition| partition.partition_index);
         request.topics.retain(|topic| !topic.partitions.is_empty());
         if request.topics.is_empty() {
-            respond_group(host, to, Response::TransactionalCommit(Default::default()), refused);
+            respond_group(host, incoming.to, Response::TransactionalCommit(Default::default()), rejected);
             return Ok(None);
         }
         let partition = partition_for(&request.group_id.0, self.offsets_partitions(host.cx));
-        let commit = TransactionalCommit { to, request, frame: frame.clone(), refused };
+        let commit = TransactionalCommit { incoming: incoming.clone(), request, rejected };
         let Some(topic) = self.topic else {
             self.commit_in_transaction(host, commit, Err(ErrorCode::NotCoordinator));
             return Ok(None);
@@ -321,15 +276,22 @@ impl Groups {
     }
 }
 
+/// Whether the client asks what it may do with the groups.
+fn asks_operations(Incoming { key, frame, .. }: &Incoming) -> bool {
+    match key {
+        ApiKey::DescribeGroups => frame.body().is_ok_and(|r: DescribeGroupsRequest| r.include_authorized_operations),
+        ApiKey::ConsumerGroupDescribe => {
+            frame.body().is_ok_and(|r: ConsumerGroupDescribeRequest| r.include_authorized_operations)
+        }
+        _ => false,
+    }
+}
+
 /// A request of KIP-848. It is rejected while `group.version` is 0 (`KafkaApis.isConsumerGroupProtocolEnabled`).
-fn decode_in_group_version<R: Rejectable>(
-    host: &mut Host<'_>,
-    to: ReplyTo,
-    frame: &RequestFrame,
-) -> Result<Option<R>, Malformed> {
-    let request: R = frame.body()?;
+fn decode_in_group_version<R: Rejectable>(host: &mut Host<'_>, incoming: &Incoming) -> Result<Option<R>, Malformed> {
+    let request: R = incoming.frame.body()?;
     if host.cx.env.image.level_of(GROUP_VERSION, &host.cx.file_config) == 0 {
-        host.respond::<R>(to, &request.rejected(ErrorCode::UnsupportedVersion, to.api_version));
+        host.respond::<R>(incoming.to, &request.rejected(ErrorCode::UnsupportedVersion, incoming.to.api_version));
         return Ok(None);
     }
     Ok(Some(request))
@@ -346,7 +308,7 @@ fn take_unknown<'a, P: 'a>(
     host: &Host<'_>,
     topics: impl Iterator<Item = (&'a TopicName, &'a mut Vec<P>)>,
     index: impl Fn(&P) -> i32,
-) -> Refused {
+) -> Rejected {
     let unknown = topics.map(|(name, partitions)| {
         let topic = host.cx.env.image.topic(name.as_str());
         let is_unknown = |partition: &mut P| topic.is_none_or(|t| !t.partitions.contains_key(&index(partition)));

@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::Refused;
+use super::Rejected;
 use crate::apis::security::GROUP_OPERATIONS;
 use crate::context::Host;
 
@@ -33,10 +33,10 @@ const FETCH_NAMES_GROUPS: i16 = 8;
 /// From this version on an OffsetFetch response has an error for all.
 const FETCH_HAS_ERROR: i16 = 2;
 
-/// Adds the refused partitions to a response: the types of these three have the same fields, and nothing in common.
-macro_rules! add_refused {
-    ($response:ident, $refused:ident, $module:ident::{$topic:ident, $partition:ident}) => {
-        for (name, partitions) in $refused {
+/// Adds the rejected partitions to a response: the types of these three have the same fields, and nothing in common.
+macro_rules! add_rejected {
+    ($response:ident, $rejected:ident, $module:ident::{$topic:ident, $partition:ident}) => {
+        for (name, partitions) in $rejected {
             let failed = partitions.into_iter().map(|index| {
                 $module::$partition::default()
                     .with_partition_index(index)
@@ -68,7 +68,7 @@ fn id_of(host: &Host<'_>, topic: &TopicName) -> Uuid {
     }
 }
 
-pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response, refused: Refused) {
+pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response, rejected: Rejected) {
     match response {
         Response::Join(response) => {
             let response = join_in_version(response, to.api_version);
@@ -84,7 +84,7 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
             host.respond::<LeaveGroupRequest>(to, &response);
         }
         Response::Commit(mut response) => {
-            add_refused!(response, refused, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
+            add_rejected!(response, rejected, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
             if to.api_version < OFFSET_COMMIT_HAS_IDS {
                 return host.respond::<OffsetCommitRequest>(to, &response);
             }
@@ -96,7 +96,7 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
             host.cx.connections.respond_with(to, frame.into(), host.net);
         }
         Response::TransactionalCommit(mut response) => {
-            add_refused!(response, refused, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
+            add_rejected!(response, rejected, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
             if to.api_version < COMMIT_KNOWS_LOADING {
                 let loading = ErrorCode::CoordinatorLoadInProgress.code();
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -116,7 +116,7 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
         }
         Response::OffsetDelete(mut response) => {
             if response.error_code == 0 {
-                add_refused!(response, refused, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
+                add_rejected!(response, rejected, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
             }
             host.respond::<OffsetDeleteRequest>(to, &response);
         }

@@ -103,7 +103,8 @@ impl Partition {
         now: Time,
         env: &Environment,
         records: &Bytes,
-        (appender, required_acks): (Appender, i16),
+        appender: Appender,
+        required_acks: i16,
         wall_clock_ms: i64,
     ) -> Result<LeaderAppend, ReplicaError> {
         if !self.is_leader() {
@@ -207,7 +208,8 @@ impl Partition {
         &mut self,
         now: Time,
         env: &Environment,
-        (follower, follower_epoch): (BrokerId, BrokerEpoch),
+        follower: BrokerId,
+        follower_epoch: BrokerEpoch,
         request: &ReadRequest,
         leader_log_end: Offset,
     ) -> Result<Effects, ErrorCode> {

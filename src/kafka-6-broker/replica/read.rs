@@ -113,7 +113,7 @@ impl Partition {
             return Ok((data, Effects::default()));
         }
         let effects =
-            self.update_follower_fetch_state(now, env, (id, epoch), request, log_end).map_err(ReplicaError::Refused)?;
+            self.update_follower_fetch_state(now, env, id, epoch, request, log_end).map_err(ReplicaError::Refused)?;
         Ok((data, effects))
     }
 
@@ -127,10 +127,11 @@ impl Partition {
         &mut self,
         now: Time,
         env: &Environment,
-        follower: (BrokerId, BrokerEpoch),
+        follower: BrokerId,
+        epoch: BrokerEpoch,
         request: &ReadRequest,
     ) -> Result<Effects, ErrorCode> {
-        self.update_follower_fetch_state(now, env, follower, request, self.log.log_end())
+        self.update_follower_fetch_state(now, env, follower, epoch, request, self.log.log_end())
     }
 
     fn read_for_consumer(&self, request: &ReadRequest, isolation: Isolation) -> Result<FetchedData, ReplicaError> {

@@ -310,13 +310,8 @@ impl Bench {
             self.next_letter += 1;
             let mut refused = None;
             self.act(args.at(1), |partition, now, env| {
-                let appended = partition.append_as_leader(
-                    now,
-                    env,
-                    &records,
-                    (Appender::CLIENT, args.get("acks").unwrap_or(1)),
-                    0,
-                );
+                let appended =
+                    partition.append_as_leader(now, env, &records, Appender::CLIENT, args.get("acks").unwrap_or(1), 0);
                 let high_watermark_advanced = appended.as_ref().is_ok_and(|appended| appended.high_watermark_advanced);
                 refused = appended.err();
                 Effects { high_watermark_advanced, ..Effects::default() }

@@ -100,17 +100,16 @@ impl CoordinatorLog for Logs<'_> {
     fn append(&mut self, partition: i32, batch: &Bytes, appender: Appender) -> Result<Offset, ErrorCode> {
         let key = self.key(partition)?;
         let hosted = self.partitions.get_mut(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let appender = (appender, self.required_acks);
-        match hosted.partition.append_as_leader(self.cx.now, &self.cx.env, batch, appender, self.wall_ms) {
+        let Logs { cx, required_acks, wall_ms, .. } = *self;
+        match hosted.partition.append_as_leader(cx.now, &cx.env, batch, appender, required_acks, wall_ms) {
             Ok(append) => {
-                let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
-                self.touched.push((key, touched));
+                self.touched.push((key, Touched::by(&append)));
                 Ok(append.appended.base_offset)
             }
             Err(error) => {
                 let error = self.note(key, error);
                 let partition = TopicPartition::new(self.topic_name, partition);
-                self.cx.observe(Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }));
+                cx.observe(Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }));
                 Err(error)
             }
         }

@@ -14,7 +14,7 @@ use super::purgatory::Delayed;
 use super::{Partitions, ReplicaManager, Touched};
 use crate::Key;
 use crate::context::Context;
-use crate::replica::{Environment, ReplicaError};
+use crate::replica::Environment;
 
 /// `DeleteRecordsResponse.INVALID_LOW_WATERMARK`
 const INVALID_LOW_WATERMARK: i64 = -1;
@@ -121,13 +121,9 @@ impl ReplicaManager {
             .partitions
             .get_mut(&key)
             .ok_or_else(|| not_here(&self.offline, key, ErrorCode::NotLeaderOrFollower))?;
-        match hosted.partition.delete_records(cx.now, &cx.env, up_to) {
-            Ok(required) => {
-                self.touched.push((key, Touched::LowWatermark));
-                Ok((key, required))
-            }
-            Err(ReplicaError::Refused(error)) => Err(error),
-            Err(ReplicaError::Io(error)) => Err(self.storage_failed(cx, key, error)),
-        }
+        let required = hosted.partition.delete_records(cx.now, &cx.env, up_to);
+        let required = required.map_err(|error| self.error_code(cx, key, error))?;
+        self.touched.push((key, Touched::LowWatermark));
+        Ok((key, required))
     }
 }

@@ -5,7 +5,7 @@ use faultline_config::{Isolation, ReplicaSelector};
 use faultline_log::AbortedTransaction;
 use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, PartitionRequest, PartitionResponse};
 use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
-use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, TopicPartition, duration_of};
+use faultline_protocol::{ErrorCode, Few, LeaderEpoch, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
 use faultline_world::{BytesList, Endpoint, Time};
 use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
@@ -13,13 +13,11 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::purgatory::Delayed;
 use super::sessions::InSession;
-use super::{Partitions, ReplicaManager};
+use super::{Hosted, Partitions, ReplicaManager};
 use crate::Key;
 use crate::apis::quotas::Limited;
 use crate::context::Context;
-use crate::replica::{
-    Effects, Environment, FetchProgress, FetchedData, Partition, ReadRequest, Reader, ReplicaError, end_of_records,
-};
+use crate::replica::{Effects, FetchProgress, FetchedData, ReadRequest, Reader, ReplicaError, end_of_records};
 
 /// A fetch that waits for data.
 pub(super) struct DelayedFetch {
@@ -66,17 +64,6 @@ impl Fetch {
 
     fn is_from_follower(&self) -> bool {
         matches!(self.reader, Reader::Follower { .. })
-    }
-
-    /// Whom a consumer shall read from instead of us.
-    fn preferred_read_replica(
-        &self,
-        now: Time,
-        env: &Environment,
-        partition: &Partition,
-        offset: Offset,
-    ) -> Option<BrokerId> {
-        partition.preferred_read_replica(now, env, self.rack.as_ref()?, offset)
     }
 }
 
@@ -161,7 +148,7 @@ impl ReplicaManager {
             has_any = true;
             let hosted = self.partitions.get_mut(&key).expect("looked at above");
             // What is noted twice is the same.
-            let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, (id, epoch), request) else {
+            let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, id, epoch, request) else {
                 return false;
             };
             if effects != Effects::default() {
@@ -229,10 +216,13 @@ impl ReplicaManager {
         let bytes_max = asked.read.bytes_max.min(fetch.bytes_max.saturating_sub(outcome.bytes));
         let read = ReadRequest { bytes_max, at_least_one: outcome.bytes == 0, ..asked.read };
         let result = match self.partitions.get_mut(&key) {
-            Some(hosted) => match fetch.preferred_read_replica(cx.now, &cx.env, &hosted.partition, read.offset) {
-                Some(replica) => hosted.partition.refer_to(replica, &read).map(|data| (data, Effects::default())),
-                None => hosted.partition.fetch(cx.now, &cx.env, fetch.reader, &read, update_fetch_state),
-            },
+            Some(Hosted { partition, .. }) => {
+                let rack = fetch.rack.as_ref();
+                match rack.and_then(|rack| partition.preferred_read_replica(cx.now, &cx.env, rack, read.offset)) {
+                    Some(replica) => partition.refer_to(replica, &read).map(|data| (data, Effects::default())),
+                    None => partition.fetch(cx.now, &cx.env, fetch.reader, &read, update_fetch_state),
+                }
+            }
             None => Err(ReplicaError::Refused(self.why_not_here(key))),
         };
         match result {
@@ -252,10 +242,7 @@ impl ReplicaManager {
             }
             Err(error) => {
                 outcome.is_urgent = true;
-                let error = match error {
-                    ReplicaError::Refused(error) => error,
-                    ReplicaError::Io(error) => self.storage_failed(cx, key, error),
-                };
+                let error = self.error_code(cx, key, error);
                 // As in Kafka, only the error of a partition that is unknown comes with an empty list.
                 PartitionResponse { aborted_transactions: None, ..PartitionResponse::error(asked.index, error) }
             }
@@ -311,19 +298,15 @@ impl ReplicaManager {
         for (asked, response) in fetch.partitions.iter().zip(&response.partitions) {
             let hosted = asked.key.as_ref().ok().and_then(|key| self.partitions.get(key));
             let Some(hosted) = hosted else { continue };
-            let partition = || *hosted.partition.topic_partition();
+            let (partition, from) = (*hosted.partition.topic_partition(), asked.read.offset);
             if let Some(to) = end_of_records(&response.records) {
                 if let Some(observe) = &cx.client_observer {
                     let (client_id, _) = cx.connections.client(reply_to.conn);
-                    observe(
-                        &client_id,
-                        ClientActivity::Fetched { partition: partition(), from: asked.read.offset, to },
-                    );
+                    observe(&client_id, ClientActivity::Fetched { partition, from, to });
                 }
-                cx.observe(Observation::Response(partition(), ResponseEvent::Served { from: asked.read.offset, to }));
+                cx.observe(Observation::Response(partition, ResponseEvent::Served { from, to }));
             } else if let Some(replica) = response.preferred_read_replica {
-                let (partition, offset) = (partition(), asked.read.offset);
-                cx.observe(Observation::Response(partition, ResponseEvent::ReferredTo { offset, replica }));
+                cx.observe(Observation::Response(partition, ResponseEvent::ReferredTo { offset: from, replica }));
             }
         }
     }
@@ -340,17 +323,9 @@ fn add_fetch_leader_hints(cx: &Context, fetch: &Fetch, response: &mut FetchRespo
             response.current_leader = Some((state.leader, state.leader_epoch));
         }
     }
-    leaders.sort();
-    leaders.dedup();
-    let registered = leaders.iter().filter_map(|id| cx.env.image.brokers.get(id));
-    response.node_endpoints = registered
-        .map(|broker| {
-            NodeEndpoint::default()
-                .with_node_id(broker.id.0.into())
-                .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
-                .with_port(i32::from(broker.endpoint.port))
-        })
-        .collect();
+    response.node_endpoints = cx.map_endpoints(leaders, |id, host, port| {
+        NodeEndpoint::default().with_node_id(id.0.into()).with_host(host).with_port(port)
+    });
 }
 
 fn read_request(asked: &PartitionRequest) -> ReadRequest {

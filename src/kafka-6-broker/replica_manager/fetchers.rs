@@ -197,7 +197,7 @@ impl ReplicaManager {
         let timeout = cx.options.config.replica_socket_timeout;
         match &request {
             Request::Fetch(asked) => {
-                let request = fetch_request(&cx.env, &cx.options, &self.partitions, asked);
+                let request = fetch_request(cx, &self.partitions, asked);
                 rpc.send(cx.now, fetcher.peer, 16, &request, timeout, call, net);
             }
             Request::LogEnd(asked) => {
@@ -388,12 +388,8 @@ impl ReplicaManager {
 
 /// In the order in which they are asked for: who was given something is behind the others, and the first one that has
 /// something is given a batch of whatever size (KIP-74).
-fn fetch_request(
-    env: &Environment,
-    options: &BrokerOptions,
-    partitions: &Partitions,
-    asked: &[(Key, AskedFetch)],
-) -> FollowerRequest {
+fn fetch_request(cx: &Context, partitions: &Partitions, asked: &[(Key, AskedFetch)]) -> FollowerRequest {
+    let Context { env, options, .. } = cx;
     let request = |(key, asked): &(Key, AskedFetch)| {
         let partition = &partitions[key].partition;
         let request = PartitionRequest {

@@ -29,6 +29,7 @@ use uuid::Uuid;
 use super::{Hosted, Partitions, ReplicaManager};
 use crate::context::Context;
 use crate::controller::lifecycle::random_uuid;
+use crate::replica::ReplicaError;
 use crate::{BrokerOptions, Key};
 
 /// Which of the broker's log directories, in the order of `log.dirs`.
@@ -195,30 +196,27 @@ impl ReplicaManager {
             if dir.online.is_none() {
                 return result.with_error_code(ErrorCode::KafkaStorageError.code());
             }
-            let told = |bytes: Option<u64>| bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+            let to_i64 = |bytes: Option<u64>| bytes.map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
             let result = result
-                .with_total_bytes(told(volume.bytes.map(|(total, _)| total)))
-                .with_usable_bytes(told(volume.bytes.map(|(_, usable)| usable)));
+                .with_total_bytes(to_i64(volume.bytes.map(|(total, _)| total)))
+                .with_usable_bytes(to_i64(volume.bytes.map(|(_, usable)| usable)));
             let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-            let logs = self.partitions.values().filter_map(|hosted| hosted.log_in(DirIndex(index)));
-            for (partition, log) in logs.filter(|(partition, _)| is_asked(partition)) {
+            let mut describe = |partition: &TopicPartition, log: &Log, lag: i64, is_future: bool| {
                 let described = DescribeLogDirsPartition::default()
                     .with_partition_index(partition.partition)
-                    .with_partition_size(i64::try_from(log.size_bytes()).unwrap_or(i64::MAX))
-                    .with_offset_lag((log.high_watermark().0 - log.log_end().0).max(0));
-                topics.entry(partition.topic.clone()).or_default().push(described);
+                    .with_partition_size(to_i64(Some(log.size_bytes())))
+                    .with_offset_lag(lag)
+                    .with_is_future_key(is_future);
+                if is_asked(partition) {
+                    topics.entry(partition.topic.clone()).or_default().push(described);
+                }
+            };
+            for (partition, log) in self.partitions.values().filter_map(|hosted| hosted.log_in(DirIndex(index))) {
+                describe(partition, log, (log.high_watermark() - log.log_end()).max(0), false);
             }
             for (key, log) in self.background.moves.in_dir(DirIndex(index)) {
                 let current = &self.partitions[&key].partition;
-                let partition = current.topic_partition();
-                if is_asked(partition) {
-                    let described = DescribeLogDirsPartition::default()
-                        .with_partition_index(partition.partition)
-                        .with_partition_size(i64::try_from(log.size_bytes()).unwrap_or(i64::MAX))
-                        .with_offset_lag(current.log().log_end().0 - log.log_end().0)
-                        .with_is_future_key(true);
-                    topics.entry(partition.topic.clone()).or_default().push(described);
-                }
+                describe(current.topic_partition(), log, current.log().log_end() - log.log_end(), true);
             }
             let topics = topics
                 .into_iter()
@@ -250,8 +248,7 @@ impl ReplicaManager {
             for topic in &wanted.topics {
                 let id = cx.env.image.topic_ids.get(topic.name.as_str()).copied();
                 for index in &topic.partitions {
-                    let here = id.map(|id| (id, *index));
-                    let here = here.filter(|key| self.partitions.contains_key(key) || self.offline.contains(key));
+                    let here = id.map(|id| (id, *index)).filter(|key| self.is_here(*key));
                     let moved = match (dir, here) {
                         (None, _) => Err(ErrorCode::LogDirNotFound),
                         (Some(dir), _) if self.log_dirs.id(dir).is_none() => Err(ErrorCode::KafkaStorageError),
@@ -263,10 +260,8 @@ impl ReplicaManager {
                         }
                     };
                     let result = AlterReplicaLogDirPartitionResult::default().with_partition_index(*index);
-                    topics
-                        .entry(topic.name.clone())
-                        .or_default()
-                        .push(result.with_error_code(moved.map_or_else(|error| error.code(), |()| 0)));
+                    let result = result.with_error_code(moved.map_or_else(|error| error.code(), |()| 0));
+                    topics.entry(topic.name.clone()).or_default().push(result);
                 }
             }
         }
@@ -280,6 +275,14 @@ impl ReplicaManager {
     /// The error of a request for a partition that is not here.
     pub(super) fn why_not_here(&self, key: Key) -> ErrorCode {
         not_here(&self.offline, key, ErrorCode::NotLeaderOrFollower)
+    }
+
+    /// Returns the code for an error of a replica, after handling a disk error.
+    pub(super) fn error_code(&mut self, cx: &Context, key: Key, error: ReplicaError) -> ErrorCode {
+        match error {
+            ReplicaError::Refused(code) => code,
+            ReplicaError::Io(error) => self.storage_failed(cx, key, error),
+        }
     }
 
     /// An error of a partition's log: its directory goes offline, unless it is only what the log says that is wrong

@@ -76,7 +76,7 @@ impl ReplicaManager {
         if self.background.log_tasks.next > cx.now {
             return;
         }
-        let config = cx.options.config.clone();
+        let config = &cx.options.config;
         if self.background.log_tasks.high_watermarks <= cx.now {
             self.background.log_tasks.high_watermarks = cx.now + config.replica_high_watermark_checkpoint_interval;
             self.in_each_dir(cx, |directory, logs| directory.checkpoint_high_watermarks(logs.iter()));
@@ -90,12 +90,13 @@ impl ReplicaManager {
             self.in_each_dir(cx, |directory, logs| directory.checkpoint_log_starts(logs.iter()));
         }
         if self.background.log_tasks.flush.is_some_and(|at| at <= cx.now) {
-            self.background.log_tasks.flush = flush_interval(&config).map(|interval| cx.now + interval);
+            self.background.log_tasks.flush = flush_interval(config).map(|interval| cx.now + interval);
             self.flush_dirty_logs(cx);
         }
         if self.background.log_tasks.retention <= cx.now {
             self.background.log_tasks.retention = cx.now + config.log_retention_check_interval;
-            self.delete_old_segments(cx);
+            let wall_clock_ms = cx.world.wall_clock_ms();
+            self.for_each_log(cx, |partition, env| partition.delete_old_segments(cx.now, env, wall_clock_ms));
             self.background.log_tasks.deleted_files = Some(cx.now);
         }
         if self.background.log_tasks.producer_expiration <= cx.now {
@@ -149,11 +150,6 @@ impl ReplicaManager {
             }
             Ok(())
         });
-    }
-
-    fn delete_old_segments(&mut self, cx: &Context) {
-        let wall_clock_ms = cx.world.wall_clock_ms();
-        self.for_each_log(cx, |partition, env| partition.delete_old_segments(cx.now, env, wall_clock_ms));
     }
 
     /// Each log has a task of its own for it in Kafka, which runs first an interval after the log was opened.

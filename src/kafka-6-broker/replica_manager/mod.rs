@@ -45,7 +45,7 @@ use crate::context::Context;
 use crate::controller::alter_partition::AlterPartitionManager;
 use crate::controller::assignments::AssignmentsManager;
 use crate::deadline::{CachedDeadline, HasDeadline};
-use crate::replica::{AlterPartitionResult, Effects, IsrProposal, Partition};
+use crate::replica::{AlterPartitionResult, Effects, IsrProposal, LeaderAppend, Partition};
 
 pub(crate) use self::coordinator_log::Logs;
 
@@ -111,6 +111,12 @@ pub(crate) enum Touched {
     HighWatermark,
     /// The ISR, the leader or several things changed, which concerns all requests.
     All,
+}
+
+impl Touched {
+    fn by(append: &LeaderAppend) -> Touched {
+        if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd }
+    }
 }
 
 impl ReplicaManager {

@@ -64,8 +64,8 @@ impl ReplicaManager {
                 (partition.partition_index, result)
             };
             // One that is asked for twice is answered once, with the error.
-            let mut told = BTreeSet::new();
-            let once = topic.partitions.iter().filter(|partition| told.insert(partition.partition_index));
+            let mut answered = BTreeSet::new();
+            let once = topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index));
             let responses: Vec<_> = once.map(of_partition).collect();
             // With read_committed it is the last stable offset, which others may be ahead of.
             let is_uncommitted = request.isolation_level == Isolation::ReadUncommitted.level();

@@ -15,7 +15,6 @@ use faultline_protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
 use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::produce_response::NodeEndpoint;
-use kafka_protocol::protocol::StrBytes;
 
 use super::log_dirs::not_here;
 use super::purgatory::Delayed;
@@ -24,7 +23,7 @@ use crate::Key;
 use crate::apis::PRODUCE_HAS_IDS;
 use crate::apis::quotas::Limited;
 use crate::context::Context;
-use crate::replica::{Acknowledgement, Environment, ReplicaError};
+use crate::replica::{Acknowledgement, ReplicaError};
 use crate::transactions::Verified;
 
 /// An acks=all request whose records wait for their replicas.
@@ -49,16 +48,16 @@ struct AppendedPartition {
 
 /// Why records are not appended. An idempotent producer tells by the log start what became of earlier ones; not every refusal
 /// has it (`ReplicaManager.appendToLocalLog`).
-struct Refusal {
+struct AppendFailure {
     error: ErrorCode,
     log_start: Offset,
     /// What is wrong with single records, by their index.
     records: Vec<(i32, String)>,
 }
 
-impl From<ErrorCode> for Refusal {
-    fn from(error: ErrorCode) -> Refusal {
-        Refusal { error, log_start: Offset(-1), records: Vec::new() }
+impl From<ErrorCode> for AppendFailure {
+    fn from(error: ErrorCode) -> AppendFailure {
+        AppendFailure { error, log_start: Offset(-1), records: Vec::new() }
     }
 }
 
@@ -69,19 +68,13 @@ impl DelayedProduce {
 
     /// Settles what can be settled; true once nothing is pending. A settled partition stays settled, even if others are
     /// still pending.
-    pub fn is_complete(
-        &mut self,
-        now: Time,
-        partitions: &Partitions,
-        offline: &BTreeSet<Key>,
-        env: &Environment,
-    ) -> bool {
+    pub fn is_complete(&mut self, cx: &Context, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
         for appended in self.appended.iter_mut().filter(|a| a.is_pending) {
             let acknowledgement = match partitions.get(&appended.key) {
                 Some(hosted) => hosted.partition.acknowledgement(appended.last_offset + 1),
                 // The replica has moved away, or its topic is gone (`ReplicaManager.getPartitionOrError`).
                 None => {
-                    let exists = env.image.topics.contains_key(&appended.key.0);
+                    let exists = cx.env.image.topics.contains_key(&appended.key.0);
                     let error =
                         if exists { ErrorCode::NotLeaderOrFollower } else { ErrorCode::UnknownTopicOrPartition };
                     Acknowledgement::Failed(not_here(offline, appended.key, error))
@@ -94,7 +87,7 @@ impl DelayedProduce {
             };
             appended.is_pending = false;
             self.response.topics[appended.at.0].partitions[appended.at.1].error = settled.err();
-            env.observe(now, appended.observation(-1, settled));
+            cx.observe(appended.observation(-1, settled));
         }
         self.appended.iter().all(|a| !a.is_pending)
     }
@@ -103,18 +96,12 @@ impl DelayedProduce {
 impl AppendedPartition {
     /// The response to its request.
     fn observation(&self, required_acks: i16, settled: Result<(), ErrorCode>) -> Observation {
-        let partition = self.partition;
-        match settled {
-            Ok(()) => Observation::Response(
-                partition,
-                ResponseEvent::Acknowledged {
-                    required_acks,
-                    base_offset: self.base_offset,
-                    last_offset: self.last_offset,
-                },
-            ),
-            Err(error) => Observation::Response(partition, ResponseEvent::Refused { error_code: error.code() }),
-        }
+        let AppendedPartition { partition, base_offset, last_offset, .. } = *self;
+        let event = match settled {
+            Ok(()) => ResponseEvent::Acknowledged { required_acks, base_offset, last_offset },
+            Err(error) => ResponseEvent::Refused { error_code: error.code() },
+        };
+        Observation::Response(partition, event)
     }
 }
 
@@ -146,7 +133,7 @@ impl ReplicaManager {
         }
         let deadline = cx.now + duration_of(request.timeout_ms);
         let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline });
-        if delayed.is_complete(cx.now, &self.partitions, &self.offline, &cx.env) {
+        if delayed.is_complete(cx, &self.partitions, &self.offline) {
             return self.finish_produce(cx, delayed, net);
         }
         self.delay(Delayed::Produce(delayed));
@@ -187,7 +174,7 @@ impl ReplicaManager {
                         appended.push(AppendedPartition { at, ..partition });
                     }
                     Err(_) if has_no_name => response.error = Some(ErrorCode::UnknownTopicId),
-                    Err(Refusal { error, log_start, records }) => {
+                    Err(AppendFailure { error, log_start, records }) => {
                         (response.error, response.log_start) = (Some(error), log_start);
                         if !records.is_empty() {
                             rejections.push(Rejection { at, message: rejection_message(error, &records), records });
@@ -214,7 +201,7 @@ impl ReplicaManager {
         key: Option<Key>,
         verified: &Verified,
         records: Option<&Bytes>,
-    ) -> Result<AppendedPartition, Refusal> {
+    ) -> Result<AppendedPartition, AppendFailure> {
         if !(-1..=1).contains(&acks) {
             return Err(ErrorCode::InvalidRequiredAcks.into());
         }
@@ -230,14 +217,13 @@ impl ReplicaManager {
         }
         let appender = Appender { guard: verified.of(key)?, ..Appender::CLIENT };
         let hosted = &mut self.partitions[&key];
-        let wall_clock_ms = cx.world.wall_clock_ms();
-        match hosted.partition.append_as_leader(cx.now, &cx.env, records, (appender, acks), wall_clock_ms) {
+        let (partition, wall_clock_ms) = (*hosted.partition.topic_partition(), cx.world.wall_clock_ms());
+        match hosted.partition.append_as_leader(cx.now, &cx.env, records, appender, acks, wall_clock_ms) {
             Ok(append) => {
-                let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
-                self.touched.push((key, touched));
+                self.touched.push((key, Touched::by(&append)));
                 Ok(AppendedPartition {
                     key,
-                    partition: *hosted.partition.topic_partition(),
+                    partition,
                     at: (0, 0),
                     base_offset: append.appended.base_offset,
                     last_offset: append.appended.last_offset,
@@ -249,7 +235,6 @@ impl ReplicaManager {
                 if error == ErrorCode::OutOfOrderSequenceNumber
                     && let Ok(Header { crc, .. }) = Header::parse(records)
                 {
-                    let partition = *hosted.partition.topic_partition();
                     cx.observe(Observation::Response(partition, ResponseEvent::OutOfSequence { crc }));
                 }
                 let is_known = !matches!(
@@ -260,9 +245,8 @@ impl ReplicaManager {
                         | ErrorCode::CorruptMessage
                 );
                 let log_start = if is_known { hosted.partition.log().log_start() } else { Offset(-1) };
-                let partition = *hosted.partition.topic_partition();
                 let bad = bad_records(records, &partition, hosted.partition.log().config(), error, wall_clock_ms);
-                Err(Refusal { error, log_start, records: bad })
+                Err(AppendFailure { error, log_start, records: bad })
             }
             Err(ReplicaError::Io(error)) => Err(self.storage_failed(cx, key, error).into()),
         }
@@ -329,27 +313,17 @@ fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
     let mut leaders = Vec::new();
     for TopicResponse { topic, partitions, .. } in &mut response.topics {
         for partition in partitions {
-            if partition.error != Some(ErrorCode::NotLeaderOrFollower) {
-                continue;
-            }
-            let state = cx.env.image.topic(topic.as_str()).and_then(|t| t.partitions.get(&partition.index));
-            if let Some(state) = state {
+            if partition.error == Some(ErrorCode::NotLeaderOrFollower)
+                && let Some(state) = cx.env.image.topic(topic).and_then(|t| t.partitions.get(&partition.index))
+            {
                 leaders.push(state.leader);
                 partition.current_leader = Some((state.leader, state.leader_epoch));
             }
         }
     }
-    leaders.sort();
-    leaders.dedup();
-    let registered = leaders.iter().filter_map(|id| cx.env.image.brokers.get(id));
-    response.node_endpoints = registered
-        .map(|broker| {
-            NodeEndpoint::default()
-                .with_node_id(broker.id.0.into())
-                .with_host(StrBytes::from_string(broker.endpoint.host.clone()))
-                .with_port(i32::from(broker.endpoint.port))
-        })
-        .collect();
+    response.node_endpoints = cx.map_endpoints(leaders, |id, host, port| {
+        NodeEndpoint::default().with_node_id(id.0.into()).with_host(host).with_port(port)
+    });
 }
 
 /// What is wrong with each record of a batch that a log refused with this error (`LogValidator.validateRecord`).

@@ -185,7 +185,7 @@ impl ReplicaManager {
         Some(match self.purgatory.get_mut(id)? {
             Delayed::Fetch(fetch) if touched == Touched::HighWatermark && fetch.is_from_follower() => false,
             Delayed::Fetch(fetch) => fetch.is_complete(&self.partitions, sends_too_much),
-            Delayed::Produce(produce) => produce.is_complete(cx.now, &self.partitions, &self.offline, &cx.env),
+            Delayed::Produce(produce) => produce.is_complete(cx, &self.partitions, &self.offline),
             Delayed::DeleteRecords(delete) => delete.is_complete(&self.partitions, &cx.env),
             Delayed::Markers(markers) => markers.is_complete(&self.partitions, &self.offline),
         })

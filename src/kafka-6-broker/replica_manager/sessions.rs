@@ -174,7 +174,7 @@ impl FetchSessions {
                 let all = std::mem::take(&mut response.partitions);
                 response.topics.clear();
                 for (key, partition) in keys.into_iter().zip(all) {
-                    if session.has_news(&key, &partition) {
+                    if session.must_respond(&key, &partition) {
                         let (name, id, _) = key;
                         match response.topics.last_mut().filter(|topic| topic.name == name && topic.id == id) {
                             Some(topic) => topic.partitions += 1,
@@ -219,10 +219,10 @@ impl FetchSessions {
 
 impl FetchSession {
     /// Whether the fetcher has to hear of this partition, and notes that it does (`maybeUpdateResponseData`).
-    fn has_news(&mut self, key: &Named, response: &PartitionResponse) -> bool {
+    fn must_respond(&mut self, key: &Named, response: &PartitionResponse) -> bool {
         let Some(cached) = self.partitions.get_mut(key) else { return false };
         let has_records = !response.records.is_empty();
-        let has_news = has_records
+        let must_respond = has_records
             || response.error.is_some()
             || response.preferred_read_replica.is_some()
             || response.diverging_epoch.is_some()
@@ -232,7 +232,7 @@ impl FetchSession {
         if has_records && let Some(cached) = self.partitions.shift_remove(key) {
             self.partitions.insert(key.clone(), cached);
         }
-        has_news
+        must_respond
     }
 }
 
@@ -291,18 +291,18 @@ mod tests {
         let mut sessions = FetchSessions::new(Rng::seed_from_u64(0));
         let mut first = request((0, INITIAL_EPOCH), &[0, 1]);
         let in_session = sessions.begin(Time::ZERO, 12, &mut first).unwrap().unwrap();
-        let mut told = response(&first, &[5, 6]);
-        sessions.finish(Time::ZERO, in_session, &mut told);
-        let id = told.session_id;
-        assert!(id > 0 && told.partitions.len() == 2);
+        let mut sent = response(&first, &[5, 6]);
+        sessions.finish(Time::ZERO, in_session, &mut sent);
+        let id = sent.session_id;
+        assert!(id > 0 && sent.partitions.len() == 2);
 
         let mut second = request((id, 1), &[]);
         let in_session = sessions.begin(Time::ZERO, 12, &mut second).unwrap().unwrap();
         assert_eq!(second.partitions.len(), 2);
-        let mut told = response(&second, &[5, 7]);
-        sessions.finish(Time::ZERO, in_session, &mut told);
-        assert_eq!(told.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>(), [1]);
-        assert_eq!((told.topics.len(), told.topics[0].partitions), (1, 1));
+        let mut sent = response(&second, &[5, 7]);
+        sessions.finish(Time::ZERO, in_session, &mut sent);
+        assert_eq!(sent.partitions.iter().map(|partition| partition.index).collect::<Vec<_>>(), [1]);
+        assert_eq!((sent.topics.len(), sent.topics[0].partitions), (1, 1));
 
         let refused = |sessions: &mut FetchSessions, session, version| {
             sessions.begin(Time::ZERO, version, &mut request(session, &[])).err()

@@ -21,7 +21,7 @@ use super::{Partitions, ReplicaManager, Touched};
 use crate::Key;
 use crate::context::Context;
 use crate::groups::Groups;
-use crate::replica::{Acknowledgement, ReplicaError};
+use crate::replica::Acknowledgement;
 
 /// `request.timeout.ms` of the broker.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -159,15 +159,10 @@ impl ReplicaManager {
             let batch = end.batch(producer.0, producer.1, wall_ms);
             let appender = Appender { transaction_version, ..Appender::COORDINATOR };
             let partition = &mut self.partitions[&key].partition;
-            match partition.append_as_leader(cx.now, &cx.env, &batch, (appender, ACKS_ALL), wall_ms) {
-                Ok(append) => {
-                    let touched = if append.high_watermark_advanced { Touched::All } else { Touched::LogEnd };
-                    self.touched.push((key, touched));
-                    append.appended.last_offset + 1
-                }
-                Err(ReplicaError::Refused(error)) => return Err(error),
-                Err(ReplicaError::Io(error)) => return Err(self.storage_failed(cx, key, error)),
-            }
+            let append = partition.append_as_leader(cx.now, &cx.env, &batch, appender, ACKS_ALL, wall_ms);
+            let append = append.map_err(|error| self.error_code(cx, key, error))?;
+            self.touched.push((key, Touched::by(&append)));
+            append.appended.last_offset + 1
         };
         let (offset, (producer_id, _), is_commit) = (end + -1, producer, marker.is_commit);
         let partition = *self.partitions[&key].partition.topic_partition();

@@ -175,9 +175,7 @@ impl Transactions {
         let topic = host.cx.env.image.topic_ids.get(TRANSACTION_TOPIC).copied();
         if topic != self.topic {
             for partition in self.coordinator.partitions().collect::<Vec<_>>() {
-                self.coordinate(host, |coordinator, moment, _| {
-                    coordinator.on_resignation(moment, partition);
-                });
+                self.coordinate(host, |coordinator, moment, _| coordinator.on_resignation(moment, partition));
             }
             self.topic = topic;
         }

@@ -6,7 +6,7 @@ use faultline_coordinator::{TopicAndPartition, TransactionRequest, TransactionRe
 use faultline_log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
 use faultline_protocol::ErrorCode;
 use faultline_protocol::coordinators::{BUMPS_EPOCH, OFFSETS_TOPIC, partition_for};
-use faultline_protocol::wire::{RequestFrame, message_of};
+use faultline_protocol::wire::message_of;
 use faultline_server::ReplyTo;
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use kafka_protocol::messages::add_partitions_to_txn_response::{
@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Adding, Transactions, Waiting};
-use crate::apis::Malformed;
+use crate::apis::{Incoming, Malformed};
 use crate::context::Host;
 use crate::groups::Groups;
 
@@ -39,10 +39,9 @@ impl Transactions {
         &mut self,
         host: &mut Host<'_>,
         groups: &Groups,
-        key: ApiKey,
-        to: ReplyTo,
-        frame: &RequestFrame,
+        incoming: &Incoming,
     ) -> Result<bool, Malformed> {
+        let &Incoming { key, to, ref frame } = incoming;
         match key {
             ApiKey::InitProducerId => self.handle_init_producer_id(host, to, &frame.body()?),
             ApiKey::AddPartitionsToTxn => self.handle_add_partitions(host, to, frame.body()?),

@@ -145,7 +145,7 @@ impl Transactions {
     pub fn verify_commit(&mut self, host: &mut Host<'_>, groups: &mut Groups, key: Key, commit: TransactionalCommit) {
         const ADDS_PARTITIONS: i16 = 5;
         const KNOWS_ABORTABLE: i16 = 4;
-        let (api_version, request) = (commit.to.api_version, &commit.request);
+        let (api_version, request) = (commit.incoming.to.api_version, &commit.request);
         let verifying = Verifying {
             transactional_id: request.transactional_id.0.clone(),
             producer: (request.producer_id.0, request.producer_epoch),
