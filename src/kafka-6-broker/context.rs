@@ -1,8 +1,11 @@
 //! The facilities that all parts of a broker share.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use faultline_config::BrokerConfig;
 use faultline_protocol::observe::{ClientObserver, Observation, Observer};
-use faultline_protocol::{BrokerEpoch, BrokerId};
+use faultline_protocol::{BrokerEpoch, BrokerId, TopicPartition};
 use faultline_server::metadata::{MetadataImage, PartitionState};
 use faultline_server::{Connections, ReplyTo};
 use faultline_world::{Endpoint, Time, World};
@@ -18,6 +21,12 @@ use crate::{BrokerOptions, Key};
 /// `num.io.threads`
 const IO_THREADS: usize = 8;
 
+/// The most partitions that a broker remembers although the metadata does not know them. Clients name a few such
+/// partitions after a topic is created or deleted. A thousand is far more than that, and costs about a megabyte.
+pub(crate) const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
+/// `Topic.MAX_NAME_LENGTH`
+pub(crate) const TOPIC_NAME_LENGTH_MAX: usize = 249;
+
 /// The clock, configuration, metadata and client connections of a broker.
 pub(crate) struct Context {
     /// The time at which the current event began.
@@ -30,6 +39,8 @@ pub(crate) struct Context {
     pub env: Environment,
     pub connections: Connections,
     pub client_observer: Option<ClientObserver>,
+    /// The partitions that were interned although the metadata did not know them.
+    unknown_partitions: RefCell<BTreeSet<TopicPartition>>,
 }
 
 impl Context {
@@ -47,6 +58,7 @@ impl Context {
             },
             connections: Connections::new(world.disk(), IO_THREADS),
             client_observer: None,
+            unknown_partitions: RefCell::default(),
             world,
             options,
         }
@@ -58,6 +70,22 @@ impl Context {
 
     pub fn has_quotas(&self) -> bool {
         !self.env.image.client_quotas.is_empty()
+    }
+
+    /// Interns a partition that a client has named. A [`TopicPartition`] is never freed, so this returns `None` for
+    /// an unknown partition once [`UNKNOWN_PARTITIONS_MAX`] is reached. The limit counts only this broker's own calls,
+    /// so a trace does not depend on other runs in the process.
+    pub fn intern_partition(&self, topic: &str, index: i32) -> Option<TopicPartition> {
+        if self.env.image.topic(topic).is_some_and(|topic| topic.partitions.contains_key(&index)) {
+            return Some(TopicPartition::new(topic, index));
+        }
+        let mut unknown = self.unknown_partitions.borrow_mut();
+        if unknown.len() == UNKNOWN_PARTITIONS_MAX || topic.len() > TOPIC_NAME_LENGTH_MAX {
+            return None;
+        }
+        let partition = TopicPartition::new(topic, index);
+        unknown.insert(partition);
+        Some(partition)
     }
 
     /// The state of a partition according to the metadata.

@@ -5,6 +5,7 @@ mod log_dirs;
 mod log_start;
 mod read_replicas;
 mod transactions;
+mod unknown_partitions;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -29,7 +29,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
 use super::security::TOPIC_OPERATIONS;
-use crate::context::Host;
+use crate::context::{Host, TOPIC_NAME_LENGTH_MAX};
 
 /// `max.request.partition.size.limit`
 const DESCRIBED_PARTITIONS_MAX: i32 = 2_000;
@@ -400,7 +400,6 @@ fn described_partition(
 
 /// `Topic.validate`
 fn is_valid_topic_name(name: &str) -> bool {
-    const LENGTH_MAX: usize = 249;
     let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    !name.is_empty() && name != "." && name != ".." && name.len() <= LENGTH_MAX && name.chars().all(is_legal)
+    !matches!(name, "" | "." | "..") && name.len() <= TOPIC_NAME_LENGTH_MAX && name.chars().all(is_legal)
 }

@@ -8,9 +8,9 @@ mod responses;
 use std::collections::BTreeSet;
 
 use faultline_coordinator::{GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata};
+use faultline_protocol::Offset;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_protocol::observe::{GroupEvent, Observation};
-use faultline_protocol::{Offset, TopicPartition};
 use faultline_server::ReplyTo;
 use faultline_server::metadata::ImageChanges;
 use faultline_world::{Disk, Time, World};
@@ -117,8 +117,7 @@ impl Groups {
         let done = replicas.with_logs(cx, OFFSETS_TOPIC, self.topic, ACKS_LEADER, |logs| {
             act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
         });
-        for event in self.coordinator.take_news() {
-            let (group, event) = event_of(event);
+        for (group, event) in self.coordinator.take_news().into_iter().filter_map(|event| event_of(cx, event)) {
             cx.observe(Observation::Group(group.to_string(), event));
         }
         done
@@ -213,8 +212,8 @@ impl Groups {
 }
 
 /// Translates an event of the coordinator into the group's id and an event of the trace.
-fn event_of(event: GroupNews) -> (StrBytes, GroupEvent) {
-    match event {
+fn event_of(cx: &Context, event: GroupNews) -> Option<(StrBytes, GroupEvent)> {
+    Some(match event {
         GroupNews::Deleted(group) => (group, GroupEvent::Deleted),
         GroupNews::UnawaitedSync(group) => (group, GroupEvent::UnawaitedSync),
         GroupNews::RefusedJoin(group) => (group, GroupEvent::RefusedJoin),
@@ -222,11 +221,11 @@ fn event_of(event: GroupNews) -> (StrBytes, GroupEvent) {
         GroupNews::AssignmentAwaitsClock(group) => (group, GroupEvent::AssignmentAwaitsClock),
         GroupNews::Downgraded { group, generation } => (group, GroupEvent::Downgraded { generation }),
         GroupNews::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
-            let partition = TopicPartition::new(&topic, partition);
+            let partition = cx.intern_partition(&topic, partition)?;
             (group, GroupEvent::OffsetExpired { partition, offset: Offset(offset), is_rebalancing })
         }
         GroupNews::Unclaimed { group, topic, partition } => {
-            (group, GroupEvent::Unclaimed { partition: TopicPartition::new(&topic, partition) })
+            (group, GroupEvent::Unclaimed { partition: cx.intern_partition(&topic, partition)? })
         }
-    }
+    })
 }

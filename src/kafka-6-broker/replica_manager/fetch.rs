@@ -16,7 +16,7 @@ use super::sessions::InSession;
 use super::{Hosted, Partitions, ReplicaManager};
 use crate::Key;
 use crate::apis::quotas::Limited;
-use crate::context::Context;
+use crate::context::{Context, UNKNOWN_PARTITIONS_MAX};
 use crate::replica::{Effects, FetchProgress, FetchedData, ReadRequest, Reader, ReplicaError, end_of_records};
 
 /// A fetch that waits for data.
@@ -60,6 +60,11 @@ impl Fetch {
     /// Each partition that exists, with what is asked of it.
     fn reads(&self) -> impl Iterator<Item = (Key, &ReadRequest)> {
         self.partitions.iter().filter_map(|asked| Some((asked.key.ok()?, &asked.read)))
+    }
+
+    fn has_too_many_unknown(&self) -> bool {
+        self.partitions.len() > UNKNOWN_PARTITIONS_MAX
+            && self.partitions.iter().filter(|asked| asked.key.is_err()).count() > UNKNOWN_PARTITIONS_MAX
     }
 
     fn is_from_follower(&self) -> bool {
@@ -113,7 +118,14 @@ impl ReplicaManager {
         };
         let wait = duration_of(request.max_wait_ms);
         let mut fetch = self.resolve(cx, to.api_version, request);
-        fetch.session = session.map(Box::new);
+        // Each request may add partitions to its session, so one with too many unknown partitions ends here.
+        fetch.session = match session {
+            Some(session) if fetch.has_too_many_unknown() => {
+                self.sessions.close(&session);
+                None
+            }
+            session => session.map(Box::new),
+        };
         let may_wait = !wait.is_zero() && fetch.bytes_min > 0;
         let is_idle = may_wait && self.note_idle_fetch(cx, &fetch);
         if !is_idle {

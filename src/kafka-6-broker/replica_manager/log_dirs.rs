@@ -254,8 +254,9 @@ impl ReplicaManager {
                         (Some(dir), _) if self.log_dirs.id(dir).is_none() => Err(ErrorCode::KafkaStorageError),
                         (Some(dir), Some(key)) => self.move_replica(cx, key, dir),
                         (Some(dir), None) => {
-                            let partition = TopicPartition::new(topic.name.as_str(), *index);
-                            self.background.moves.preferred.insert(partition, dir);
+                            if let Some(partition) = cx.intern_partition(&topic.name, *index) {
+                                self.background.moves.preferred.insert(partition, dir);
+                            }
                             Err(ErrorCode::ReplicaNotAvailable)
                         }
                     };

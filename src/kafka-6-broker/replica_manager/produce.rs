@@ -179,11 +179,10 @@ impl ReplicaManager {
                         if !records.is_empty() {
                             rejections.push(Rejection { at, message: rejection_message(error, &records), records });
                         }
-                        let partition = TopicPartition::new(topic, data.index);
-                        cx.observe(Observation::Response(
-                            partition,
-                            ResponseEvent::Refused { error_code: error.code() },
-                        ));
+                        if let Some(partition) = cx.intern_partition(topic, data.index) {
+                            let event = ResponseEvent::Refused { error_code: error.code() };
+                            cx.observe(Observation::Response(partition, event));
+                        }
                     }
                 }
                 partitions.push(response);

@@ -187,6 +187,13 @@ impl FetchSessions {
         }
     }
 
+    /// Forgets a session. The response then has no session id, so the fetcher continues with full requests.
+    pub fn close(&mut self, session: &InSession) {
+        if let InSession::Known { id, .. } = session {
+            self.by_id.remove(id);
+        }
+    }
+
     fn new_id(&mut self) -> i32 {
         loop {
             let id = self.rng.random_range(1..i32::MAX);
