@@ -1,8 +1,8 @@
 //! The broker: one process that owns its partitions' replicas, serves clients and other brokers, fetches from
 //! leaders, and follows the controller's metadata.
 //!
-//! [`Broker`] handles one event at a time, synchronously. It holds the event loop, the dispatch of requests (`apis`) and
-//! the polling of its own connections (`channels`). All other state belongs to parts with private fields:
+//! [`Broker`] handles one event at a time, synchronously. It holds the event loop, the dispatch of requests (`apis`)
+//! and the polling of its own connections (`channels`). All other state belongs to parts with private fields:
 //!
 //! - `replica_manager` owns the partitions, log directories, waiting requests and fetchers. It leaves every decision
 //!   about a single partition to [`replica`].
@@ -48,17 +48,17 @@ use self::transactions::Transactions;
 pub use self::apis::admin::creatable_topic;
 pub use faultline_server::metadata::CLUSTER_ID;
 
-/// What a broker is started with.
+/// The settings with which a broker starts.
 #[derive(Clone, Debug)]
 pub struct BrokerOptions {
     pub cluster_id: String,
     pub id: BrokerId,
-    /// Where it listens; advertised to clients and brokers as it is.
+    /// The address on which the broker listens. It also advertises this address to clients and brokers.
     pub listen: HostPort,
-    /// Node ids and addresses of all controllers (`controller.quorum.voters`).
+    /// The node ids and addresses of all controllers (`controller.quorum.voters`).
     pub controllers: Vec<(BrokerId, HostPort)>,
     pub config: BrokerConfig,
-    /// The log directories (`log.dirs`), relative to the machine's disk: at least one.
+    /// The log directories (`log.dirs`), relative to the machine's disk. There must be at least one.
     pub log_dirs: Vec<String>,
     /// `broker.rack`
     pub rack: Option<String>,

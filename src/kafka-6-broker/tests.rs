@@ -44,7 +44,7 @@ const TOPIC: &str = "orders";
 
 type Observations = Arc<Mutex<Vec<(Time, String, Observation)>>>;
 
-/// What a test's client asks of the laboratory.
+/// A fault that a test's client asks for.
 #[derive(Clone, Debug)]
 enum Order {
     Kill(i32),
@@ -56,7 +56,7 @@ enum Order {
     Heal,
 }
 
-/// What a test is run with, and what it left behind.
+/// The digest and the observations of a finished test.
 struct Outcome {
     digest: u64,
     observed: Vec<(Time, String, Observation)>,

@@ -1,5 +1,5 @@
-//! Metadata, DescribeCluster, DescribeTopicPartitions, and topics that are created because somebody asks for them
-//! (`KafkaApis`, `AutoTopicCreationManager`).
+//! Serves Metadata, DescribeCluster, DescribeTopicPartitions and FindCoordinator (`KafkaApis`). These requests may
+//! create missing topics (`AutoTopicCreationManager`).
 
 use std::collections::BTreeSet;
 
@@ -34,9 +34,9 @@ use crate::context::{Host, TOPIC_NAME_LENGTH_MAX};
 /// `max.request.partition.size.limit`
 const DESCRIBED_PARTITIONS_MAX: i32 = 2_000;
 
-/// From this version on Metadata may ask for topics by id.
+/// From this version on, Metadata may ask for topics by id.
 const METADATA_KNOWS_IDS: i16 = 12;
-/// Versions in which Metadata tells what a client may do with the cluster; DescribeCluster does it since.
+/// In these versions, Metadata lists a client's operations on the cluster. Later, only DescribeCluster does.
 const METADATA_HAS_CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 /// Describes the cluster to clients.
@@ -135,7 +135,7 @@ impl Admin {
         host.respond::<DescribeClusterRequest>(to, &response);
     }
 
-    /// What a KRaft broker reports as the controller: any broker will forward (`getRandomAliveBrokerId`).
+    /// A KRaft broker names any live broker as the controller, because all forward (`getRandomAliveBrokerId`).
     fn some_alive_broker(&mut self, host: &Host<'_>) -> BrokerId {
         let alive: Vec<BrokerId> = alive_brokers(&host.cx.env.image).map(|b| b.id).collect();
         if alive.is_empty() {
@@ -145,7 +145,7 @@ impl Admin {
     }
 }
 
-/// Topics that do not exist. Creation takes a while: clients ask again until it is done.
+/// Describes topics that do not exist, and may start to create them. Clients retry until they exist.
 fn missing_topics(host: &mut Host<'_>, names: Vec<TopicName>, may_create: bool) -> Vec<MetadataResponseTopic> {
     let mut responses = Vec::with_capacity(names.len());
     let mut create = Vec::new();
@@ -179,7 +179,7 @@ pub(crate) fn handle_describe_topic_partitions(
     let names: BTreeSet<&str> =
         if is_all { image.topic_ids.keys().map(String::as_str).collect() } else { asked.collect() };
     if from_partition < 0 || (!is_all && request.cursor.is_some() && !names.contains(from)) {
-        // As Kafka's `getErrorResponse`: every topic with the error.
+        // Every topic gets the error, as in Kafka's `getErrorResponse`.
         let rejected = request.topics.iter().map(|topic| {
             DescribeTopicPartitionsResponseTopic::default()
                 .with_error_code(ErrorCode::InvalidRequest.code())
@@ -224,7 +224,7 @@ pub(crate) fn handle_describe_topic_partitions(
 }
 
 pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request: &FindCoordinatorRequest) {
-    /// From this version on a request may ask for several (KIP-699).
+    /// From this version on, a request may ask for several coordinators (KIP-699).
     const SEVERAL: i16 = 4;
     let mut response = FindCoordinatorResponse::default();
     if to.api_version < SEVERAL {
@@ -264,7 +264,7 @@ pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request:
     host.respond::<FindCoordinatorRequest>(to, &response);
 }
 
-/// The leader of the key's partition of the coordinators' topic, which is made on the first request.
+/// The leader of the key's partition in the coordinator's topic. The first request creates that topic.
 fn find_coordinator(host: &mut Host<'_>, key_type: i8, key: &str) -> Result<BrokerRegistration, ErrorCode> {
     const GROUP: i8 = 0;
     const TRANSACTION: i8 = 1;
@@ -353,7 +353,7 @@ fn metadata_partition(
     state: &PartitionState,
     api_version: i16,
 ) -> MetadataResponsePartition {
-    // Version 0 names only the replicas that are alive, and calls the rest an error.
+    // Version 0 lists only live replicas, and reports an error if one is missing.
     let named = |ids: &[BrokerId]| -> Vec<_> {
         let is_named = |id: &&BrokerId| api_version > 0 || image.is_active(**id);
         ids.iter().filter(is_named).map(|id| id.0.into()).collect()
@@ -378,7 +378,7 @@ fn metadata_partition(
         .with_offline_replicas(offline)
 }
 
-/// [`metadata_partition`] and the eligible leader replicas (KIP-966).
+/// The result of [`metadata_partition`], with the eligible leader replicas (KIP-966).
 fn described_partition(
     image: &MetadataImage,
     index: i32,

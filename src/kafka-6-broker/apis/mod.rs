@@ -1,4 +1,4 @@
-//! Dispatch: which API in which versions, and who handles it (`KafkaApis.handle`, `ApiVersionManager`).
+//! Lists the served APIs and dispatches each request to its handler (`KafkaApis.handle`, `ApiVersionManager`).
 
 pub(crate) mod admin;
 pub(crate) mod quotas;
@@ -25,7 +25,7 @@ use crate::Broker;
 use crate::context::{Context, Host};
 use crate::transactions::Verified;
 
-/// APIs that we serve: key, lowest and highest version.
+/// The served APIs, each with its lowest and highest version.
 const SERVED: [(ApiKey, i16, i16); 61] = [
     (ApiKey::Produce, 3, 13),
     (ApiKey::Fetch, 4, 18),
@@ -238,7 +238,7 @@ fn node(cx: &Context) -> Node<'_> {
     Node { served: &SERVED, cluster_id, id, image: &cx.env.image, config: &cx.file_config }
 }
 
-/// The settings that are no part of its `BrokerConfig`.
+/// The broker's settings that are not in its `BrokerConfig`.
 fn identity(cx: &Context) -> Vec<(&'static str, String)> {
     let options = &cx.options;
     let dirs = options.log_dirs.iter().map(|dir| cx.world.disk().volume(dir).path);

@@ -1,4 +1,4 @@
-//! Client quotas: a client that exceeds its quota has to pause (`ClientQuotaManager`, `ClientQuotasImage`).
+//! A client that exceeds its quota has to pause (`ClientQuotaManager`, `ClientQuotasImage`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::security::ANONYMOUS;
 use crate::context::Context;
 
-/// What is limited, by the key of its quota: bytes in a second.
+/// The traffic that a quota limits, in bytes per second.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Limited {
     Produced,
@@ -36,7 +36,7 @@ impl Limited {
 const WINDOWS: usize = 11;
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// Bytes by window (`Rate`).
+/// The bytes counted in each recent window (`Rate`).
 #[derive(Default)]
 pub(crate) struct Rate {
     windows: VecDeque<(Time, f64)>,
@@ -57,19 +57,19 @@ impl Rate {
         }
     }
 
-    /// How long the client has to pause to come down to `bound` bytes a second (`QuotaUtils.throttleTime`).
+    /// The pause that brings the rate down to `bound` bytes per second (`QuotaUtils.throttleTime`).
     fn pause(&self, now: Time, bound: f64) -> Duration {
         let Some((first, _)) = self.windows.front() else { return Duration::ZERO };
         let elapsed = now.since(*first);
-        // A new client is measured over nearly all windows too, so that it may begin with a burst.
+        // A new client is also measured over nearly all windows, so it may begin with a burst.
         let full = (elapsed.as_secs_f64() / WINDOW.as_secs_f64()) as u32;
         let window = elapsed + WINDOW * (WINDOWS as u32 - 1).saturating_sub(full);
         let rate = self.windows.iter().map(|(_, bytes)| bytes).sum::<f64>() / window.as_secs_f64();
         if rate <= bound { Duration::ZERO } else { window.mul_f64((rate - bound) / bound) }
     }
 
-    /// Whether more than `bound` bytes a second have passed since the oldest window began (`SimpleRate`). The first window counts
-    /// as a whole one.
+    /// Whether the rate since the start of the oldest window exceeds `bound` bytes per second (`SimpleRate`). The first
+    /// window counts in full.
     #[inline]
     pub fn exceeds(&self, now: Time, bound: u64) -> bool {
         !self.windows.is_empty() && self.recent_exceed(now, bound)
@@ -90,8 +90,8 @@ pub(crate) struct ClientQuotas {
 }
 
 impl ClientQuotas {
-    /// Counts bytes of a client against its quota. Returns the milliseconds that it has to pause; its connection is silent
-    /// for as long.
+    /// Counts a client's bytes against its quota. Returns its pause in milliseconds, and mutes its connection for that
+    /// long.
     pub fn throttle(&mut self, cx: &mut Context, to: ReplyTo, limited: Limited, bytes: usize) -> i32 {
         let now = cx.world.now();
         let (client_id, _) = cx.connections.client(to.conn);
@@ -104,7 +104,7 @@ impl ClientQuotas {
         if pause_ms > 0 {
             cx.connections.throttle(to.conn, now + pause);
             if limited == Limited::Fetched {
-                // The records are not sent: the client fetches them again.
+                // The records are not sent, so the client fetches them again.
                 rate.record(now, -(bytes as f64));
             }
         }
@@ -112,7 +112,7 @@ impl ClientQuotas {
     }
 }
 
-/// The quota that counts for a client, with whose traffic counts for it: the most special one
+/// The most specific quota that applies to a client, and the entity whose traffic it limits
 /// (`DefaultQuotaCallback.quotaLimit`).
 fn quota_of(
     quotas: &BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
@@ -134,7 +134,7 @@ fn quota_of(
     None
 }
 
-/// DescribeClientQuotas
+/// Responds to DescribeClientQuotas.
 pub(crate) fn describe(
     quotas: &BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
     request: &DescribeClientQuotasRequest,

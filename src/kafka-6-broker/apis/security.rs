@@ -1,5 +1,5 @@
-//! Responds to requests about security as a cluster without it does: there is no authorizer, no credential, no SASL and no token
-//! (`AclApis`, `KafkaApis.allowTokenRequests`). Also lists what clients may do: everything.
+//! Responds to security requests like a cluster that has no authorizer, credentials, SASL or tokens (`AclApis`,
+//! `KafkaApis.allowTokenRequests`). Every client may do everything.
 
 use faultline_protocol::ErrorCode;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -19,20 +19,20 @@ use kafka_protocol::protocol::StrBytes;
 use super::{Incoming, Malformed};
 use crate::context::Host;
 
-/// All operations that there are on a kind of resource, one bit for each `AclOperation` (`AclEntry.supportedOperations`).
+/// All operations on a kind of resource, with one bit for each `AclOperation` (`AclEntry.supportedOperations`).
 pub(crate) const TOPIC_OPERATIONS: i32 = 3_576;
 pub(crate) const GROUP_OPERATIONS: i32 = 3_400;
 
-/// The user that every client is without authentication (`KafkaPrincipal.ANONYMOUS`).
+/// The principal of every client, because there is no authentication (`KafkaPrincipal.ANONYMOUS`).
 pub(crate) const ANONYMOUS: &str = "ANONYMOUS";
 
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
-/// Handles a request about security; false if `key` is none.
+/// Handles a request about security. Returns false for any other API.
 pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result<bool, Malformed> {
-    let &Incoming { key, to, ref frame } = incoming;
     const TOKENS_REFUSED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
     const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
+    let &Incoming { key, to, ref frame } = incoming;
     let (kind, name) = (StrBytes::from_static_str("User"), StrBytes::from_static_str(ANONYMOUS));
     let no_authorizer = Some(StrBytes::from_static_str(NO_AUTHORIZER));
     match key {
@@ -117,7 +117,7 @@ pub(crate) fn handle_request(host: &mut Host<'_>, incoming: &Incoming) -> Result
     Ok(true)
 }
 
-/// There are no credentials to delete, and no listener that would ask for new ones.
+/// Rejects every change, because the broker has no credentials and no SASL listener.
 fn alter_credentials(request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
     let result = |user: StrBytes, error: ErrorCode, message: &'static str| {
         AlterUserScramCredentialsResult::default()

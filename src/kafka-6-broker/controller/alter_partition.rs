@@ -1,5 +1,4 @@
-//! ISR changes on their way to the controller: one AlterPartition request at a time, batched
-//! (`AlterPartitionManager`).
+//! Sends ISR changes to the controller in batches, with one request in flight at a time (`AlterPartitionManager`).
 
 use std::time::Duration;
 
@@ -16,15 +15,15 @@ use crate::channels::Wakeup;
 use crate::context::Context;
 use crate::replica::{AlterPartitionResult, CommittedIsr, IsrProposal};
 
-/// After an error that concerns the whole request (`AlterPartitionManager`'s 50 ms).
+/// The backoff after an error of the whole request (`AlterPartitionManager`).
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 pub(crate) struct AlterPartitionManager {
     channel: ControllerChannel<()>,
     request_timeout: Duration,
-    /// At most one proposal for each partition; it stays here until it is answered.
+    /// Each partition has at most one proposal, which stays here until the controller decides it.
     outstanding: IndexMap<Key, IsrProposal>,
-    /// What the request in flight holds.
+    /// The partitions and proposal ids of the request in flight.
     in_flight: Option<Vec<(Key, u64)>>,
     retry_at: Option<Time>,
 }
@@ -48,13 +47,13 @@ impl AlterPartitionManager {
         Time::earliest([self.channel.rpc.deadline(), self.retry_at.filter(|_| self.in_flight.is_none())])
     }
 
-    /// Whether something is pending, and no request under way.
+    /// Whether a proposal is pending and a request may be sent now.
     pub fn may_send(&self, now: Time) -> bool {
         let must_wait = self.in_flight.is_some() || self.retry_at.is_some_and(|at| at > now);
         !must_wait && !self.outstanding.is_empty()
     }
 
-    /// Sends all that is pending.
+    /// Sends all outstanding proposals.
     pub fn send_pending(&mut self, cx: &Context, net: &mut Endpoint) {
         self.retry_at = None;
         let mut request = AlterPartitionRequest::default()

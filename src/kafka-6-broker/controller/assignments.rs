@@ -1,5 +1,5 @@
-//! Tells the controller which log directory each replica is in, where it does not know (`AssignmentsManager`, KIP-858):
-//! one AssignReplicasToDirs at a time.
+//! Reports the log directories of replicas to the controller (`AssignmentsManager`, KIP-858). One AssignReplicasToDirs
+//! request is in flight at a time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use crate::Key;
 use crate::channels::Wakeup;
 use crate::context::Context;
 
-/// First backoff after a failure (`AssignmentsManager`: exponential from 100 ms to 10 s; here fixed).
+/// The backoff after a failure. Kafka's `AssignmentsManager` starts with it and doubles it up to 10 s.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) struct AssignmentsManager {
     channel: ControllerChannel<()>,
     request_timeout: Duration,
-    /// What the controller has to be told.
+    /// The assignments that have not been sent yet.
     pending: BTreeMap<Key, Uuid>,
     in_flight: BTreeMap<Key, Uuid>,
     retry_at: Option<Time>,
@@ -45,17 +45,17 @@ impl AssignmentsManager {
         Time::earliest([self.channel.rpc.deadline(), self.retry_at])
     }
 
-    /// The replica is in this directory.
+    /// Queues the report that a replica is in this directory.
     pub fn assign(&mut self, key: Key, directory: Uuid) {
         self.pending.insert(key, directory);
     }
 
-    /// Whether something is pending, and no request under way.
+    /// Whether an assignment is pending and a request may be sent now.
     pub fn may_send(&self, now: Time) -> bool {
         !self.pending.is_empty() && self.in_flight.is_empty() && self.retry_at.is_none_or(|at| at <= now)
     }
 
-    /// Sends all that is pending.
+    /// Sends all pending assignments.
     pub fn send_pending(&mut self, cx: &Context, net: &mut Endpoint) {
         self.retry_at = None;
         assert!(self.in_flight.is_empty(), "one AssignReplicasToDirs request is in flight at a time");

@@ -1,5 +1,5 @@
-//! Requests that the controller decides: the broker hands them on in an envelope, and hands the responses back
-//! (`ForwardingManager`, KIP-590). A new one must be [`Rejectable`], and needs a line in `requests.rs`.
+//! Forwards requests to the controller in an envelope, and returns its responses (`ForwardingManager`, KIP-590). A
+//! forwarded request must be [`Rejectable`], and needs a line in `apis/mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,21 +20,21 @@ use crate::apis::admin::creatable_topic;
 use crate::channels::Wakeup;
 use crate::context::Context;
 
-/// How long a forwarded request is tried (the forwarding channel's `retryTimeoutMs`).
+/// The time limit for retrying a request (the forwarding channel's `retryTimeoutMs`).
 const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The broker's `request.timeout.ms`, sent in the CreateTopics request for automatic topics.
 const REQUEST_TIMEOUT_MS: i32 = 30_000;
 
-/// Who asks for something, and for what.
+/// The source of a request.
 enum Origin {
     Client {
         incoming: Incoming,
-        /// Responds if the controller has not, in time.
+        /// Responds with REQUEST_TIMED_OUT when the controller has not responded in time.
         time_out: fn(&Incoming, &mut Connections, &mut Endpoint),
     },
-    /// Topics that a client asked for and that did not exist, and the request that creates them.
+    /// The missing topics that a client asked for, and the request that creates them.
     AutoCreation(Vec<TopicName>, Bytes),
-    /// The broker itself, for the producers that ask it for ids.
+    /// The broker needs a new block of producer ids.
     ProducerIds(AllocateProducerIdsRequest),
 }
 
@@ -48,10 +48,10 @@ pub(crate) struct ForwardingManager {
     request_timeout: Duration,
     next_id: u64,
     in_flight: BTreeMap<u64, Call>,
-    /// What a controller has refused that is not active, and until when it waits.
+    /// The requests that an inactive controller has rejected. They are retried at `held_until`.
     held: Vec<Call>,
     held_until: Option<Time>,
-    /// Topics being created automatically.
+    /// The topics that are being created automatically.
     creating: BTreeSet<TopicName>,
     pub producer_ids: ProducerIdManager,
 }
@@ -83,7 +83,8 @@ impl ForwardingManager {
         self.begin(now, Origin::Client { incoming: incoming.clone(), time_out: time_out::<R> }, net);
     }
 
-    /// Asks the controller to create those topics that are not being created already (`DefaultAutoTopicCreationManager`).
+    /// Asks the controller to create those topics that are not being created already
+    /// (`DefaultAutoTopicCreationManager`).
     pub fn auto_create(&mut self, cx: &Context, mut names: Vec<TopicName>, net: &mut Endpoint) {
         names.retain(|name| self.creating.insert(name.clone()));
         if names.is_empty() {

@@ -1,4 +1,4 @@
-//! Registration, heartbeats, controlled shutdown (`BrokerLifecycleManager`).
+//! Registers the broker, sends its heartbeats and runs a controlled shutdown (`BrokerLifecycleManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use crate::replica_manager::ReplicaManager;
 /// `BrokerState`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BrokerState {
-    /// Catching up with the cluster's metadata.
+    /// The broker is catching up with the cluster's metadata.
     Starting,
-    /// Caught up, waiting to be unfenced.
+    /// The broker has caught up and waits to be unfenced.
     Recovery,
     Running,
-    /// Leadership is being moved away.
+    /// The controller is moving the leaders away.
     PendingControlledShutdown,
 }
 
@@ -40,32 +40,32 @@ enum Call {
 
 /// While starting, the next heartbeat follows soon, so that a start without recovery is quick.
 const STARTING_INTERVAL: Duration = Duration::from_millis(10);
-/// The second heartbeat of a controlled shutdown: most are over by then.
+/// The delay before the second heartbeat of a controlled shutdown. Most shutdowns are complete by then.
 const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
-/// How long to look for the active controller (`NodeToControllerRequestThread.doWork`).
+/// The backoff after NOT_CONTROLLER (`NodeToControllerRequestThread.doWork`).
 const CONTROLLER_BACKOFF: Duration = Duration::from_millis(100);
-/// First backoff after a failure, doubled up to the session timeout.
+/// The first backoff after a failure. It doubles up to the session timeout.
 const RESEND_BACKOFF: Duration = Duration::from_millis(100);
-/// How long a controlled shutdown may take (`Server.shutdown`'s timeout).
+/// The time limit of a controlled shutdown (`Server.shutdown`).
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) struct BrokerLifecycleManager {
     channel: ControllerChannel<Call>,
-    /// Tells this run of the process from every other.
+    /// The unique id of this run of the process.
     incarnation: Uuid,
     /// The log directories that were online when the broker was started.
     directories: Vec<Uuid>,
-    /// Those that failed since; until when the controller must know of it, where it does not.
+    /// The log directories that have failed since the start.
     offline_dirs: BTreeMap<Uuid, OfflineDir>,
     previous_broker_epoch: BrokerEpoch,
-    /// Up to where the broker has acted on the metadata, while that is less than it has read.
+    /// The offset that heartbeats report while an image is partly published.
     applied_offset: Option<i64>,
     state: BrokerState,
     is_registered: bool,
     is_ready_to_unfence: bool,
     is_in_flight: bool,
     send_at: Option<Time>,
-    /// When the call in flight was first made.
+    /// The time of the first attempt of the request in flight.
     called_at: Time,
     is_next_immediate: bool,
     failed_attempts: u32,
@@ -77,13 +77,14 @@ pub(crate) struct BrokerLifecycleManager {
     rng: Rng,
 }
 
-/// A log directory that failed, and what the controller knows of it.
+/// The progress of reporting a failed log directory. The broker stops if `deadline` passes first
+/// (`log.dir.failure.timeout.ms`).
 #[derive(Clone, Copy, Debug)]
 enum OfflineDir {
     Unknown {
         deadline: Time,
     },
-    /// Named in the heartbeat in flight, or in one whose response was lost.
+    /// A heartbeat has named the directory, but no response has arrived.
     Sent {
         deadline: Time,
     },
@@ -98,7 +99,7 @@ impl OfflineDir {
         }
     }
 
-    /// A heartbeat that names it is sent.
+    /// The broker is sending a heartbeat that names the directory.
     fn on_sent(&mut self) {
         if let OfflineDir::Unknown { deadline } = *self {
             *self = OfflineDir::Sent { deadline };
@@ -146,7 +147,7 @@ impl BrokerLifecycleManager {
             shut_down_by: None,
             session_timeout: config.broker_session_timeout,
             heartbeat_interval: config.broker_heartbeat_interval,
-            // The channel's retryTimeoutMs: a response that comes later than that is of no use.
+            // This is the channel's retryTimeoutMs. A later response is useless.
             request_timeout: config.controller_socket_timeout.min(config.broker_session_timeout / 2),
             rng,
         }
@@ -165,7 +166,7 @@ impl BrokerLifecycleManager {
         self.state == BrokerState::PendingControlledShutdown
     }
 
-    /// The first metadata is published: we can serve as soon as the controller unfences us.
+    /// The first image is published, so the broker can serve as soon as the controller unfences it.
     pub fn set_ready_to_unfence(&mut self, now: Time) {
         if self.state == BrokerState::Recovery && !self.is_ready_to_unfence {
             self.is_ready_to_unfence = true;

@@ -1,7 +1,7 @@
-//! The metadata log, fetched from the controller and made true here (`KafkaRaftClient` as an observer,
-//! `MetadataLoader`, `BrokerMetadataPublisher`, `ReplicaManager.applyDelta`).
+//! Fetches the metadata log from the controller, and publishes the resulting image to the replicas (`KafkaRaftClient`
+//! as an observer, `MetadataLoader`, `BrokerMetadataPublisher`).
 //!
-//! Other than Kafka's, a broker keeps only the image in memory and fetches the log again after a restart.
+//! Unlike Kafka, the broker keeps only the image, in memory. It fetches the log again after a restart.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -38,54 +38,52 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 pub(crate) struct MetadataLoader {
     rpc: RpcClient<()>,
     controllers: Vec<(BrokerId, PeerId)>,
-    /// Which of them is asked, and which one is known to be active.
+    /// The indexes of the controller to fetch from, and of the one last known to be active.
     asked: usize,
     active: usize,
     is_in_flight: bool,
-    /// What we lack is only in this snapshot of the controller's, which is being fetched.
+    /// The snapshot being fetched, because the controller's log no longer has the missing records.
     download: Option<Download>,
     retry_at: Option<Time>,
     /// The controller's epoch, -1 until it is known.
     controller_epoch: i32,
-    /// What the image has and the broker has not acted on.
+    /// The changes of the image that are not published yet.
     unpublished: ImageChanges,
-    /// The image has all that was committed when we asked last.
+    /// The image has reached the controller's high watermark.
     is_caught_up: bool,
-    /// The image was built from nothing: what we host and it does not name is stray.
+    /// The image was rebuilt, so any local replica that it does not list is a stray.
     is_rebuilt: bool,
     is_published: bool,
     publishing: Option<Publishing>,
-    /// Last offset of the last image that the broker has acted on.
+    /// The last offset of the last published image.
     published_offset: i64,
 }
 
-/// A snapshot of the metadata (KIP-630), as far as it has arrived.
+/// The part of a metadata snapshot that has arrived (KIP-630).
 struct Download {
-    /// It stands for the log before `end`, whose last record is of `epoch`.
+    /// The snapshot replaces the log before `end`, whose last record has the epoch `epoch`.
     end: Offset,
     epoch: LeaderEpoch,
     content: BytesMut,
 }
 
-/// An image that the broker is acting on. Each new log costs several fsyncs, so that a topic with many partitions would keep
-/// everybody else waiting for seconds: this is done bit by bit, with time for others between.
+/// An image that is being published. Each new log costs several fsyncs, so a large topic would block clients for
+/// seconds. The broker therefore publishes in steps, and serves requests in between.
 struct Publishing {
     changes: ImageChanges,
-    /// What is to be dropped, then led, then followed.
+    /// The remaining partitions: first those to drop, then those to lead, then those to follow.
     partitions: VecDeque<Key>,
-    /// Those of which we had no replica before.
+    /// The topics of which this broker had no replica before.
     new_topics: BTreeSet<Uuid>,
     resume_at: Time,
 }
 
-/// How long the broker acts on an image before others get their turn. In a simulation that takes no time, so there all is
-/// done at once.
+/// The longest step of publishing. In a simulation publishing takes no time, so it needs only one step.
 const PUBLISHING_MAX: Duration = Duration::from_millis(10);
-/// The longest turn of the others.
+/// The longest pause between two steps.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// How long the others get their turn after the broker has acted on an image for `spent`: as long, unless the whole process was
-/// suspended meanwhile.
+/// A pause lasts as long as the step before it. The limit matters when the process was suspended during that step.
 fn pause_after(spent: Duration) -> Duration {
     spent.min(PAUSE_MAX)
 }
@@ -117,7 +115,7 @@ impl MetadataLoader {
         Time::earliest([self.rpc.deadline(), self.retry_at, resume_at])
     }
 
-    /// The broker has acted on a complete image once.
+    /// Whether the broker has published its first complete image.
     pub fn is_published(&self) -> bool {
         self.is_published
     }
@@ -127,8 +125,8 @@ impl MetadataLoader {
         self.publishing.as_ref().map(|_| self.published_offset)
     }
 
-    /// Whether some logs of a new topic are still to be created here. Each takes several fsyncs. Meanwhile, clients that
-    /// do not retry would fail with NOT_LEADER_OR_FOLLOWER, and records with acks=0 would be lost.
+    /// Whether some logs of a new topic are still to be created here. Each takes several fsyncs. Meanwhile, clients
+    /// that do not retry would fail with NOT_LEADER_OR_FOLLOWER, and records with acks=0 would be lost.
     pub fn is_being_created(&self, cx: &Context, replicas: &ReplicaManager, topic: &TopicImage) -> bool {
         let mut led = topic.partitions.iter().filter(|(_, state)| state.leader == cx.env.id);
         self.publishing.as_ref().is_some_and(|publishing| publishing.new_topics.contains(&topic.id))
@@ -234,7 +232,7 @@ impl MetadataLoader {
         self.published_offset = image.next_offset - 1;
     }
 
-    /// Applies the committed part of a response to the image; false if it has to be asked for again, later.
+    /// Applies the committed records of a response to the image. Returns false if the fetch must be retried later.
     fn replay(&mut self, env: &mut Environment, data: &PartitionData) -> bool {
         self.controller_epoch = self.controller_epoch.max(data.current_leader.leader_epoch);
         if data.error_code != 0 {
@@ -254,19 +252,19 @@ impl MetadataLoader {
         };
         for (offset, epoch, record) in &records {
             let is_new = offset.0 >= env.image.next_offset;
-            // What is not committed may yet be taken back.
+            // An uncommitted record may still be truncated.
             let is_committed = offset.0 < data.high_watermark;
             if is_new && is_committed {
                 env.image.apply(*offset, *epoch, record, &mut self.unpublished);
             }
         }
-        // A new leader does not know at first what is committed.
+        // A new leader does not know the high watermark at first.
         let is_known = data.high_watermark >= 0;
         self.is_caught_up |= is_known && env.image.next_offset >= data.high_watermark;
         true
     }
 
-    /// Takes the next piece of a snapshot, and the image with the last one; false if there is something wrong with it.
+    /// Adds a piece to the snapshot, and replaces the image after the last one. Returns false if it is invalid.
     fn continue_download(&mut self, env: &mut Environment, mut download: Download, reply: &Reply) -> bool {
         let response = reply.decode::<FetchSnapshotRequest>().ok().filter(|response| response.error_code == 0);
         let partition = response.and_then(|r| r.topics.into_iter().next()?.partitions.into_iter().next());
@@ -287,7 +285,7 @@ impl MetadataLoader {
         true
     }
 
-    /// Our image holds what the controller's log does not: start over from its beginning.
+    /// The image has diverged from the controller's log, so the broker fetches the log again from its start.
     fn forget_metadata(&mut self, env: &mut Environment) {
         env.image = MetadataImage::default();
         self.unpublished = ImageChanges { broker_configs: true, ..ImageChanges::default() };
@@ -295,8 +293,8 @@ impl MetadataLoader {
         self.is_rebuilt = true;
     }
 
-    /// Whom to ask next (`KafkaRaftClient.maybeHandleCommonResponse`): the leader that the response names, or else any other
-    /// controller.
+    /// Schedules a retry with the leader that the response names, or else with the next controller
+    /// (`KafkaRaftClient.maybeHandleCommonResponse`).
     fn look_for_leader(&mut self, now: Time, response: Option<&PartitionData>) {
         let named =
             response.map(|data| &data.current_leader).filter(|leader| leader.leader_epoch >= self.controller_epoch);

@@ -1,5 +1,4 @@
-//! InitProducerId without a transactional id, and the block of producer ids that this broker gives out
-//! (`RPCProducerIdManager`).
+//! The blocks of producer ids that this broker gives out (`RPCProducerIdManager`).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -7,14 +6,14 @@ use std::time::Duration;
 use faultline_world::Time;
 use kafka_protocol::messages::AllocateProducerIdsResponse;
 
-/// `ProducerIdManager.RetryBackoffMs`: after the controller refused a block.
+/// The backoff after the controller has rejected a request for a block (`ProducerIdManager.RetryBackoffMs`).
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The ids at hand. They end with the process: who starts again asks for a new block.
+/// The ids are kept only in memory, so a restarted broker asks for a new block.
 #[derive(Default)]
 pub(crate) struct ProducerIdManager {
     current: Range<i64>,
-    /// Once this one is given out the next block is asked for: nine tenths into the current one.
+    /// Giving out this id, nine tenths into the block, triggers the request for the next block.
     prefetch_at: i64,
     next: Option<Range<i64>>,
     is_in_flight: bool,
@@ -22,7 +21,7 @@ pub(crate) struct ProducerIdManager {
 }
 
 impl ProducerIdManager {
-    /// The next id, if there is one. The flag says whether a block should be asked for now.
+    /// Returns the next id, if there is one, and whether the caller must ask for a block now.
     pub fn generate(&mut self, now: Time) -> (Option<i64>, bool) {
         if self.current.is_empty()
             && let Some(next) = self.next.take()
@@ -41,7 +40,7 @@ impl ProducerIdManager {
         (id, is_wanted && may_ask)
     }
 
-    /// The controller's response; `None`: there was none in time.
+    /// Applies the controller's response, or a timeout if `response` is `None`.
     pub fn on_block(&mut self, now: Time, response: Option<&AllocateProducerIdsResponse>) {
         let Some(response) = response else {
             self.is_in_flight = false;

@@ -1,6 +1,5 @@
-//! The broker's side of group coordination: finds coordinators, carries requests to
-//! [`coordinator`](faultline_coordinator) and responses back, appends what it decides, and tells it of elections and of the
-//! high watermark (`KafkaApis`, `BrokerMetadataPublisher.updateCoordinator`, `CoordinatorPartitionWriter`).
+//! Connects the group [`coordinator`](faultline_coordinator) to the broker. This module passes it requests, elections
+//! and high watermarks, and sends its responses (`KafkaApis`, `BrokerMetadataPublisher.updateCoordinator`).
 
 mod requests;
 mod responses;
@@ -25,31 +24,31 @@ use crate::context::{Context, Host};
 use crate::replica_manager::{Logs, ReplicaManager};
 use crate::{BrokerOptions, Key};
 
-/// acks=1: the group coordinator waits for the high watermark itself, so too few in-sync replicas delay what it writes, but
-/// never refuse it (`CoordinatorPartitionWriter.append`).
+/// The group coordinator waits for the high watermark itself. So too few in-sync replicas delay its writes, but never
+/// reject them (`CoordinatorPartitionWriter.append`).
 const ACKS_LEADER: i16 = 1;
 
 pub(crate) struct Groups {
     coordinator: GroupCoordinator,
     /// The id of `__consumer_offsets`, once it exists.
     topic: Option<Uuid>,
-    /// The coordinator was asked or told something: it may have responses.
+    /// The coordinator has been called, so it may have responses.
     has_output: bool,
     last_ticket: u64,
     waiting: FxHashMap<Ticket, Waiting>,
-    /// Requests whose parts different partitions answer.
+    /// The requests that concern several partitions.
     gathering: FxHashMap<u64, Gathering>,
 }
 
-/// Who waits for a response.
+/// The receiver of a response from the coordinator.
 enum Waiting {
-    /// All of a response but, perhaps, what was rejected before the coordinator was asked.
+    /// The whole response, which still lacks the partitions that the broker rejected itself.
     Whole(ReplyTo, Rejected),
-    /// A part of a response, by the key of its [`Gathering`].
+    /// A part of a response, with the key of its [`Gathering`].
     Part(u64),
 }
 
-/// Partitions of a request that do not exist, by topic.
+/// The partitions of a request that do not exist, by topic.
 type Rejected = Vec<(TopicName, Vec<i32>)>;
 
 /// A TxnOffsetCommit request that waits for the transaction's coordinator.
@@ -64,7 +63,7 @@ struct Gathering {
     key: ApiKey,
     /// The client asks what it may do with the groups.
     asks_operations: bool,
-    /// In the order of their tickets.
+    /// The parts, in the order of their tickets.
     parts: Vec<(Ticket, Option<Response>)>,
 }
 
@@ -80,7 +79,7 @@ impl Groups {
         }
     }
 
-    /// When the coordinator wants to be asked. Loading that waits for a stall of the disk to end has no time.
+    /// The coordinator's next timer. A load that waits for a stalled disk has none.
     pub fn deadline(&self, disk: &Disk) -> Option<Time> {
         let deadline = self.coordinator.deadline();
         if self.coordinator.is_loading() { Time::earliest([deadline, self.loaded_at(disk)]) } else { deadline }
@@ -106,7 +105,7 @@ impl Groups {
         ticket
     }
 
-    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends the responses.
+    /// Calls the coordinator with its logs, and observes its events. [`Groups::send_responses`] must follow.
     pub fn coordinate<T>(
         &mut self,
         cx: &Context,
@@ -143,8 +142,7 @@ impl Groups {
         }
     }
 
-    /// What new metadata means for the groups: elections, resignations, and deleted topics
-    /// (`BrokerMetadataPublisher.updateCoordinator`).
+    /// Applies new metadata: configurations, elections, resignations and deleted topics.
     pub fn on_metadata(&mut self, cx: &Context, replicas: &mut ReplicaManager, changes: &ImageChanges) {
         if changes.group_configs {
             let configs = cx.env.image.group_configs.iter();
@@ -154,7 +152,7 @@ impl Groups {
         }
         let topic = cx.env.image.topic_ids.get(OFFSETS_TOPIC).copied();
         if topic != self.topic {
-            // The topic was made, or deleted and perhaps made again.
+            // The topic was created, or deleted and perhaps created again.
             for partition in self.coordinator.partitions().collect::<Vec<_>>() {
                 self.coordinate(cx, replicas, |groups, clock, _| groups.on_resignation(clock, partition));
             }
@@ -180,13 +178,13 @@ impl Groups {
         }));
     }
 
-    /// How many partitions `__consumer_offsets` has, or will have.
+    /// The number of partitions that `__consumer_offsets` has, or will have.
     pub fn offsets_partitions(&self, cx: &Context) -> i32 {
         let existing = cx.partition_count(self.topic);
         existing.unwrap_or(self.coordinator.config().offsets_topic_num_partitions)
     }
 
-    /// Sends what the coordinator has answered.
+    /// Sends the coordinator's responses.
     pub fn send_responses(&mut self, host: &mut Host<'_>) {
         self.has_output = false;
         for (ticket, response) in self.coordinator.take_responses() {

@@ -1,4 +1,4 @@
-//! Requests about groups, taken apart for the coordinator (`KafkaApis`).
+//! Decodes requests about groups and passes them to the coordinator (`KafkaApis`).
 
 use std::collections::BTreeSet;
 
@@ -32,15 +32,15 @@ use crate::context::Host;
 
 /// Version 0 of JoinGroup knows one timeout only.
 const JOIN_HAS_REBALANCE_TIMEOUT: i16 = 1;
-/// From this version on a LeaveGroup names several members.
+/// From this version on, a LeaveGroup names several members.
 const LEAVE_NAMES_MEMBERS: i16 = 3;
-/// From this version on a SyncGroup says which protocol it is about.
+/// From this version on, a SyncGroup says which protocol it is about.
 const SYNC_NAMES_PROTOCOL: i16 = 5;
-/// From this version on an OffsetFetch asks for several groups (KIP-709).
+/// From this version on, an OffsetFetch asks for several groups (KIP-709).
 const FETCH_NAMES_GROUPS: i16 = 8;
 
 impl Groups {
-    /// Handles a request about groups; false if `key` is none.
+    /// Handles a request about groups. Returns false for any other API.
     pub fn handle_request(&mut self, host: &mut Host<'_>, incoming: &Incoming) -> Result<bool, Malformed> {
         let &Incoming { key, to, ref frame } = incoming;
         match key {
@@ -139,7 +139,7 @@ impl Groups {
         });
     }
 
-    /// Asks several partitions; their responses together are the response.
+    /// Sends a part of the request to each partition. The response is sent when all have responded.
     fn ask_all(&mut self, host: &mut Host<'_>, incoming: &Incoming, requests: &[(i32, GroupRequest)]) {
         let (to, key, asks_operations) = (incoming.to, incoming.key, asks_operations(incoming));
         if requests.is_empty() {
@@ -185,7 +185,7 @@ impl Groups {
         self.ask_coordinator(host, incoming, GroupRequest::Commit(request), rejected);
     }
 
-    /// The transaction's coordinator has answered.
+    /// Continues a transactional commit after its verification.
     pub fn commit_in_transaction(
         &mut self,
         host: &mut Host<'_>,
@@ -287,7 +287,7 @@ fn asks_operations(Incoming { key, frame, .. }: &Incoming) -> bool {
     }
 }
 
-/// A request of KIP-848. It is rejected while `group.version` is 0 (`KafkaApis.isConsumerGroupProtocolEnabled`).
+/// Decodes a request of KIP-848, and rejects it while `group.version` is 0 (`isConsumerGroupProtocolEnabled`).
 fn decode_in_group_version<R: Rejectable>(host: &mut Host<'_>, incoming: &Incoming) -> Result<Option<R>, Malformed> {
     let request: R = incoming.frame.body()?;
     if host.cx.env.image.level_of(GROUP_VERSION, &host.cx.file_config) == 0 {
@@ -297,13 +297,13 @@ fn decode_in_group_version<R: Rejectable>(host: &mut Host<'_>, incoming: &Incomi
     Ok(Some(request))
 }
 
-/// The name of a topic in a request that gives its id. One that does not exist gets a name that no topic can have.
+/// The name of the topic with this id. An unknown id gets a name that no topic can have.
 fn topic_named(host: &Host<'_>, id: Uuid) -> TopicName {
     let name = host.cx.env.image.topics.get(&id).map(|topic| topic.name.clone());
     TopicName(StrBytes::from_string(name.unwrap_or_else(|| format!("{UNKNOWN_ID}{id}"))))
 }
 
-/// Takes out the partitions that do not exist.
+/// Removes the partitions that do not exist, and returns them.
 fn take_unknown<'a, P: 'a>(
     host: &Host<'_>,
     topics: impl Iterator<Item = (&'a TopicName, &'a mut Vec<P>)>,

@@ -1,4 +1,4 @@
-//! The coordinator's responses in the version that was asked in.
+//! Encodes the coordinator's responses in the version of their request.
 
 use faultline_coordinator::Response;
 use faultline_protocol::newer::{OFFSET_COMMIT_HAS_IDS, OFFSET_FETCH_HAS_IDS, TXN_OFFSET_COMMIT_HAS_IDS};
@@ -21,19 +21,19 @@ use super::Rejected;
 use crate::apis::security::GROUP_OPERATIONS;
 use crate::context::Host;
 
-/// From this version on the protocol of a JoinGroup response may be null.
+/// From this version on, the protocol of a JoinGroup response may be null.
 const JOIN_PROTOCOL_IS_NULLABLE: i16 = 7;
 const LEAVE_NAMES_MEMBERS: i16 = 3;
-/// From this version on an unknown group is an error (KIP-1043); before, it is a dead one.
+/// From this version on, an unknown group is an error (KIP-1043). Older versions report it as dead.
 const DESCRIBE_KNOWS_NOT_FOUND: i16 = 6;
 const DELETION_HAS_REASONS: i16 = 3;
 /// Older producers do not expect COORDINATOR_LOAD_IN_PROGRESS after a TxnOffsetCommit (KAFKA-7296).
 const COMMIT_KNOWS_LOADING: i16 = 2;
 const FETCH_NAMES_GROUPS: i16 = 8;
-/// From this version on an OffsetFetch response has an error for all.
+/// From this version on, an OffsetFetch response has a top-level error.
 const FETCH_HAS_ERROR: i16 = 2;
 
-/// Adds the rejected partitions to a response: the types of these three have the same fields, and nothing in common.
+/// Adds the rejected partitions to a response. The three response types have equal fields but no common trait.
 macro_rules! add_rejected {
     ($response:ident, $rejected:ident, $module:ident::{$topic:ident, $partition:ident}) => {
         for (name, partitions) in $rejected {
@@ -52,7 +52,7 @@ macro_rules! add_rejected {
     };
 }
 
-/// Begins the name of a topic of which a request has an id that nobody knows.
+/// The prefix of the name that stands for an unknown topic id.
 pub(super) const UNKNOWN_ID: &str = "?";
 const UNKNOWN_TOPIC_ID: i16 = ErrorCode::UnknownTopicId.code();
 
@@ -126,7 +126,7 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
     }
 }
 
-/// The response to a request of `api_key` whose parts are all there.
+/// Responds to a request whose parts have all arrived.
 pub(super) fn respond_gathered(
     host: &mut Host<'_>,
     to: ReplyTo,
@@ -207,7 +207,7 @@ fn join_in_version(mut response: JoinGroupResponse, api_version: i16) -> JoinGro
     response
 }
 
-/// Below version 3 there was one member, whose error is that of the response.
+/// Below version 3 a request has one member, whose error becomes the top-level error.
 fn leave_in_version(response: LeaveGroupResponse, api_version: i16) -> LeaveGroupResponse {
     if api_version >= LEAVE_NAMES_MEMBERS {
         return response;
@@ -217,7 +217,7 @@ fn leave_in_version(response: LeaveGroupResponse, api_version: i16) -> LeaveGrou
     LeaveGroupResponse::default().with_error_code(error_code)
 }
 
-/// Below version 8 there was one group.
+/// Below version 8 a request has one group.
 fn fetch_in_version(mut groups: Vec<OffsetFetchResponseGroup>, api_version: i16) -> OffsetFetchResponse {
     if api_version >= FETCH_NAMES_GROUPS {
         return OffsetFetchResponse::default().with_groups(groups);

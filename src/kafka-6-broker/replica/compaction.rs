@@ -1,4 +1,4 @@
-//! Compaction of a replica's own log, which leader and followers do each for themselves.
+//! Compacts a replica's log. The leader and each follower do this independently.
 
 use faultline_log::{CleanError, Dirt, OFFSET_MAP_KEYS, Rewritten};
 use faultline_protocol::Offset;
@@ -9,7 +9,7 @@ use super::Environment;
 use super::partition::Partition;
 
 impl Partition {
-    /// Compacts what `dirt` found in our log; returns up to where it is clean now.
+    /// Compacts the range that `dirt` found, and returns the offset up to which the log is clean.
     pub fn clean(
         &mut self,
         now: Time,

@@ -1,4 +1,4 @@
-//! The follower's rules: what it asks its leader, and what it does with the responses (`AbstractFetcherThread`,
+//! The follower's rules for its requests to the leader and for the responses (`AbstractFetcherThread`,
 //! `ReplicaFetcherThread`).
 
 use std::io;
@@ -19,14 +19,14 @@ pub(super) struct FollowerState {
     pub fetch: Option<FetchState>,
 }
 
-/// Where a follower stands (`PartitionFetchState`).
+/// The position of a follower (`PartitionFetchState`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchState {
     /// The next offset to ask for.
     pub offset: Offset,
     /// The epoch of our last record, [`LeaderEpoch::NONE`] if we have none.
     pub last_fetched_epoch: LeaderEpoch,
-    /// How many records we lacked below the leader's high watermark when it last sent some; unknown before its first response.
+    /// The records missing below the leader's high watermark when it last sent some, or `None` before that.
     pub lag: Option<i64>,
     pub phase: FetchPhase,
 }
@@ -34,15 +34,15 @@ pub struct FetchState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchPhase {
     Ready,
-    /// Left out of fetches until then (`replica.fetch.backoff.ms`).
+    /// Fetches skip the partition until this time (`replica.fetch.backoff.ms`).
     DelayedUntil(Time),
-    /// Our offset is off the leader's log: ask where that begins and ends before fetching on.
+    /// The offset is outside the leader's log, so the follower must ask for that log's bounds first.
     OutOfRange,
-    /// Not fetched until the next leader epoch.
+    /// Fetches skip the partition until the next leader epoch.
     Failed,
 }
 
-/// What was asked in a fetch: a response counts only while this still holds.
+/// The epoch and offset of a fetch. Its response is ignored once they have changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AskedFetch {
     pub leader_epoch: LeaderEpoch,
@@ -66,27 +66,27 @@ pub struct LeaderOffsets {
     pub log_end: Offset,
 }
 
-/// What a response led to.
+/// The effect of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchOutcome {
-    /// It answers a request that we no longer ask.
+    /// The response belongs to an outdated request.
     Ignored,
-    /// Applied. `high_watermark_changed`: consumers waiting here may be served (KIP-392).
+    /// The response was applied. A changed high watermark may complete consumers' fetches here (KIP-392).
     Applied {
         appended: bool,
         high_watermark_changed: bool,
     },
     Truncated,
-    /// To be retried after `replica.fetch.backoff.ms`: the caller sets the delay.
+    /// The caller must delay the next fetch by `replica.fetch.backoff.ms`.
     Retry,
     /// The leader's offsets are needed first.
     OutOfRange,
-    /// Given up until the next leader epoch.
+    /// The follower stops until the next leader epoch.
     Failed,
 }
 
 impl Partition {
-    /// Where this follower stands; `None` on a leader and without one.
+    /// The position of this follower, or `None` if the replica leads or has no leader.
     pub fn fetch_state(&self) -> Option<&FetchState> {
         match &self.role {
             Role::Leader(_) => None,
@@ -120,20 +120,20 @@ impl Partition {
         Some(AskedFetch { leader_epoch: self.leader_epoch, offset: fetch.offset })
     }
 
-    /// A new leader epoch: from our own log end on (`initialFetchOffset`, `partitionFetchState`). `is_same_leader`: it
-    /// led in the epoch that we knew, too.
+    /// Starts to fetch from the local log end in a new leader epoch (`initialFetchOffset`, `partitionFetchState`).
+    /// `is_same_leader` says that the leader also led in the last epoch known here.
     pub(super) fn restart_fetching(&mut self, now: Time, env: &Environment, is_same_leader: bool) -> io::Result<()> {
         let has_leader = self.leader != BrokerId::NONE;
         let mut last_fetched_epoch = self.last_fetched_epoch();
-        // KAFKA-7164: "nothing changed", but there may have been another leader in between.
+        // KAFKA-7164: the leader is the same, but another one may have led in between.
         if is_same_leader && self.defects().has(Defect::SkipTruncationIfSameLeader) {
             last_fetched_epoch = LeaderEpoch::NONE;
         } else if has_leader
             && (self.log.epochs().latest().is_none()
-                // Before KIP-101: whatever the leader's log holds.
+                // Before KIP-101, a follower truncated regardless of the leader's log.
                 || self.defects().has(Defect::TruncateToHw))
         {
-            // No epoch to find the divergence with: only what is below the high watermark is sure to be the leader's.
+            // Without an epoch, only the records below the high watermark are sure to match the leader's.
             self.truncate(now, env, self.log.high_watermark(), TruncationReason::HighWatermark)?;
         }
         let offset = self.log.log_end();
@@ -143,9 +143,9 @@ impl Partition {
         Ok(())
     }
 
-    /// The epoch of our last record, by which the leader sees where our logs part.
+    /// The epoch of the last record, from which the leader finds where the logs diverge.
     fn last_fetched_epoch(&self) -> LeaderEpoch {
-        // Before KIP-101 followers had no epochs to tell; KIP-595 made the leader look at every fetch.
+        // Before KIP-101 followers sent no epochs. Since KIP-595 the leader checks the epoch in every fetch.
         if self.defects().has(Defect::TruncateToHw) || self.defects().has(Defect::NoLastFetchedEpoch) {
             return LeaderEpoch::NONE;
         }
@@ -160,15 +160,15 @@ impl Partition {
     }
 
     fn still_asks(&self, asked: AskedFetch) -> bool {
-        // A response that was on its way while leadership or our log changed belongs to another log (v3_5:1022).
-        // v3_5:281: the fetch continues, although the leader epoch that it was sent in is over.
+        // A response is outdated if the leader epoch or the log changed while it was in flight. With the defect, the
+        // fetch continues although its leader epoch is over.
         let is_same_session =
             self.leader_epoch == asked.leader_epoch || self.defects().has(Defect::KeepOldFetchSession);
         let Some(fetch) = self.fetch_state() else { return false };
         is_same_session && fetch.offset == asked.offset || self.defects().has(Defect::AcceptStaleFetchResponse)
     }
 
-    /// Applies the leader's response to `asked` (`processFetchRequest`). `wall_clock_ms`: when it is appended.
+    /// Applies the leader's response to `asked` (`processFetchRequest`). `wall_clock_ms` is the time of the append.
     pub fn on_fetch_response(
         &mut self,
         now: Time,
@@ -182,7 +182,7 @@ impl Partition {
         }
         match data.error {
             None => match data.diverging_epoch {
-                // Nothing else is taken from such a response: its high watermark may lie in what we truncate.
+                // The rest of this response is ignored, because its high watermark may lie in the truncated range.
                 Some((epoch, end)) => self.truncate_on_divergence(now, env, epoch, end),
                 None => self.append_fetched(now, env, data, wall_clock_ms),
             },
@@ -195,7 +195,7 @@ impl Partition {
         }
     }
 
-    /// The leader knows a later epoch: wait for the metadata that tells us of it (`onPartitionFenced`).
+    /// The leader knows a later epoch, so the follower waits for new metadata (`onPartitionFenced`).
     fn on_fenced(&mut self) -> FetchOutcome {
         self.set_phase(FetchPhase::Failed);
         FetchOutcome::Failed
@@ -211,9 +211,9 @@ impl Partition {
         let appended = match self.append_as_follower(now, env, &data.records, wall_clock_ms) {
             Ok(appended) => appended,
             Err(AppendError::Io(error)) => return Err(error),
-            // A bad batch may be a passing state of the leader's log: try again.
+            // A bad batch may be a temporary state of the leader's log, so the follower retries.
             Err(AppendError::Batch(_)) => return Ok(FetchOutcome::Retry),
-            // Of producers only leaders say something.
+            // Only a leader rejects a batch because of its producer.
             Err(
                 error @ (AppendError::TooLarge { .. }
                 | AppendError::BeyondSegment { .. }
@@ -243,7 +243,7 @@ impl Partition {
             fetch.lag = Some((data.high_watermark.0 - fetch.offset.0).max(0));
         }
         let before = self.log.high_watermark();
-        // The leader's word, as far as our log reaches. It may be lower than ours: a new leader's often is.
+        // The follower adopts the leader's high watermark, up to its own log end. A new leader's is often lower.
         let high_watermark_changed = self.log.set_high_watermark(data.high_watermark) != before;
         if high_watermark_changed {
             self.observe_high_watermark(now, env, None);
@@ -263,7 +263,7 @@ impl Partition {
             return Ok(false);
         }
         let result = match self.log.append_as_follower(records, wall_clock_ms) {
-            // The leader's log start lies within the batch: an empty log may begin earlier.
+            // The leader's log start lies within the batch, so an empty log may begin earlier.
             Err(AppendError::OutOfOrder { got, log_end }) if got < log_end && self.log.log_start() == log_end => {
                 self.start_anew_at(now, env, got)?;
                 self.log.append_as_follower(records, wall_clock_ms)
@@ -285,8 +285,8 @@ impl Partition {
         Ok(true)
     }
 
-    /// Cuts what the leader does not have (`truncateOnFetchResponse`). One response may not suffice: the next
-    /// fetch tells of the next divergence.
+    /// Truncates the records that the leader does not have (`truncateOnFetchResponse`). This can take several rounds,
+    /// because the next fetch may reveal another divergence.
     fn truncate_on_divergence(
         &mut self,
         now: Time,
@@ -296,7 +296,7 @@ impl Partition {
     ) -> io::Result<FetchOutcome> {
         let (log_end, high_watermark) = (self.log.log_end(), self.log.high_watermark());
         let to = if self.defects().has(Defect::OfleV0) {
-            // KIP-101's response is an offset alone: that our records below it are of another epoch cannot be seen.
+            // KIP-101's response has only an offset, so it cannot show that the records below it have another epoch.
             leader_end.min(log_end)
         } else {
             truncation_offset(self.log.epochs(), log_end, high_watermark, leader_epoch, leader_end)
@@ -307,8 +307,7 @@ impl Partition {
         Ok(FetchOutcome::Truncated)
     }
 
-    /// Our offset was off the leader's log; now we know its bounds (`fetchOffsetAndTruncate`). `asked` is the
-    /// fetch that failed.
+    /// Moves an out-of-range offset into the leader's log (`fetchOffsetAndTruncate`). `asked` is the fetch that failed.
     pub fn on_leader_offsets(
         &mut self,
         now: Time,
@@ -320,17 +319,17 @@ impl Partition {
             return Ok(FetchOutcome::Ignored);
         }
         if leader.log_end < self.log.log_end() {
-            // An unclean election: we hold more than the new leader ever had.
+            // After an unclean election, the follower has more records than the new leader.
             self.truncate(now, env, leader.log_end, TruncationReason::OutOfRange)?;
         } else if leader.log_start > self.log.log_end() {
-            // The leader has deleted what would follow our log.
+            // The leader has deleted the records that would follow this log.
             self.start_anew_at(now, env, leader.log_start)?;
         }
         self.fetch_on_from_log_end();
         Ok(FetchOutcome::Truncated)
     }
 
-    /// An empty log from there on, the high watermark included (`UnifiedLog.truncateFullyAndStartAt`).
+    /// Empties the log and restarts it at an offset, with its high watermark (`UnifiedLog.truncateFullyAndStartAt`).
     fn start_anew_at(&mut self, now: Time, env: &Environment, to: Offset) -> io::Result<()> {
         assert!(!self.is_leader(), "a leader never truncates");
         let from = self.log.log_start();
@@ -341,7 +340,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Asking for the leader's offsets failed.
+    /// Handles a failed request for the leader's offsets.
     pub fn on_leader_offsets_refused(&mut self, asked: AskedFetch, error: ErrorCode) -> FetchOutcome {
         if !self.still_asks(asked) {
             return FetchOutcome::Ignored;
@@ -362,7 +361,7 @@ impl Partition {
     fn truncate(&mut self, now: Time, env: &Environment, to: Offset, reason: TruncationReason) -> io::Result<()> {
         assert!(!self.is_leader(), "a leader never truncates");
         let (from, high_watermark) = (self.log.log_end(), self.log.high_watermark());
-        // Even if no record goes: an epoch that began at our log end without a record must be forgotten.
+        // This runs even if no record is removed, because an empty epoch at the log end must be forgotten.
         self.log.truncate_to(to)?;
         if self.log.log_end() != from {
             self.observe_truncated(now, env, from, reason);
@@ -379,8 +378,8 @@ impl Partition {
     }
 }
 
-/// Where to cut a log that parts from its leader's, whose largest epoch up to our last one is `leader_epoch` and
-/// ends at `leader_end` (`getOffsetTruncationState`, KIP-101, KIP-279).
+/// The offset at which to truncate a diverged log. `leader_epoch` is the leader's largest epoch up to the follower's
+/// last one, and ends at `leader_end` (`getOffsetTruncationState`, KIP-101, KIP-279).
 pub fn truncation_offset(
     epochs: &EpochCache,
     log_end: Offset,
@@ -388,7 +387,7 @@ pub fn truncation_offset(
     leader_epoch: LeaderEpoch,
     leader_end: Offset,
 ) -> Offset {
-    // The leader knows no epoch as old as ours: only what is committed is sure to be shared.
+    // The leader knows no epoch this old, so only committed records are sure to be shared.
     if leader_end < Offset::ZERO {
         return high_watermark;
     }
@@ -396,7 +395,7 @@ pub fn truncation_offset(
         return leader_end.min(log_end);
     }
     match epochs.end_offset_for(leader_epoch, log_end) {
-        // We do not know the leader's epoch: everything after our largest one below it is ours alone (KIP-279).
+        // The follower lacks the leader's epoch, so nothing after its largest earlier epoch is shared (KIP-279).
         Some((epoch, end)) if epoch != leader_epoch => end.min(log_end),
         Some((_, end)) => end.min(leader_end).min(log_end),
         None => leader_end.min(log_end),

@@ -5,11 +5,11 @@ use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Partitio
 /// An ISR that the leader asks the controller for (AlterPartition).
 #[derive(Clone, Debug, PartialEq)]
 pub struct IsrProposal {
-    /// Tells this proposal from every other of this partition on this broker.
+    /// A number that is unique among this partition's proposals on this broker.
     pub id: u64,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// Members with the broker epoch of their last fetch, [`BrokerEpoch::NONE`] if there was none (KIP-903).
+    /// The members, each with the broker epoch of its last fetch or [`BrokerEpoch::NONE`] (KIP-903).
     pub isr: Vec<(BrokerId, BrokerEpoch)>,
 }
 
@@ -27,11 +27,11 @@ pub type AlterPartitionResult = Result<CommittedIsr, ErrorCode>;
 /// The leader's view of the ISR.
 #[derive(Clone, Debug, PartialEq)]
 pub enum IsrState {
-    /// As the controller has it (`CommittedPartitionState`).
+    /// The ISR matches the controller's (`CommittedPartitionState`).
     Committed(Vec<BrokerId>),
-    /// A replica was proposed; whether it is in we do not know (`PendingExpandIsr`).
+    /// The leader has proposed to add a replica, and does not know the result (`PendingExpandIsr`).
     PendingExpand { committed: Vec<BrokerId>, maximal: Vec<BrokerId>, proposal: u64 },
-    /// Removals were proposed; whether they are out we do not know (`PendingShrinkIsr`).
+    /// The leader has proposed to remove replicas, and does not know the result (`PendingShrinkIsr`).
     PendingShrink { committed: Vec<BrokerId>, proposal: u64 },
 }
 
@@ -44,7 +44,7 @@ impl IsrState {
         }
     }
 
-    /// Every replica that may be in the ISR: a proposed addition counts, a proposed removal does not yet.
+    /// Every replica that may be in the ISR. That includes proposed additions and unconfirmed removals.
     pub fn maximal_isr(&self) -> &[BrokerId] {
         match self {
             IsrState::Committed(isr) => isr,

@@ -13,9 +13,9 @@ use super::read::ReadRequest;
 use super::remote::RemoteReplica;
 use super::{Environment, ReplicaError};
 
-/// What a leader knows beyond its log.
+/// The state that only a leader has.
 pub(super) struct LeaderState {
-    /// Our log end when this leader epoch began.
+    /// The log end at the start of this leader epoch.
     pub epoch_start: Offset,
     /// The other assigned replicas.
     pub remotes: Vec<RemoteReplica>,
@@ -36,27 +36,27 @@ impl LeaderState {
         usize::try_from(min_insync_replicas).unwrap_or(0).min(self.remotes.len() + 1)
     }
 
-    /// May this replica be proposed for the ISR, as far as the cluster metadata says (`isReplicaIsrEligible`)?
+    /// Whether the cluster metadata allows this replica into the ISR (`isReplicaIsrEligible`).
     fn is_isr_eligible(&self, env: &Environment, id: BrokerId, defects: Defects) -> bool {
         let stored_epoch = self.remote(id).and_then(|r| r.broker_epoch);
         env.image.brokers.get(&id).is_some_and(|broker| {
             !broker.fenced
                 && !broker.in_controlled_shutdown
-                // KIP-903: what we know of its log is about the incarnation that is registered now.
+                // KIP-903: the follower's progress must come from the incarnation that is registered now.
                 && (stored_epoch.is_some_and(|e| e == BrokerEpoch::NONE || e == broker.epoch)
                     || defects.has(Defect::IsrCheckTwoReads))
         })
     }
 }
 
-/// A producer's record set, appended; or found to be appended already (no batches).
+/// The result of an append. It has no batches if the records were duplicates.
 #[derive(Debug)]
 pub struct LeaderAppend {
     pub appended: Appended,
     pub high_watermark_advanced: bool,
 }
 
-/// How far an acks=all produce request has come (`checkEnoughReplicasReachOffset`).
+/// The progress of an acks=all produce request (`checkEnoughReplicasReachOffset`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Acknowledgement {
     Waiting,
@@ -84,7 +84,7 @@ impl Partition {
         self.leader_state().map(|l| &l.isr)
     }
 
-    /// Where this leader's epoch began; `None` on a follower.
+    /// The offset at which this leader's epoch began, or `None` on a follower.
     pub fn leader_epoch_start(&self) -> Option<Offset> {
         self.leader_state().map(|l| l.epoch_start)
     }
@@ -110,7 +110,7 @@ impl Partition {
         if !self.is_leader() {
             return Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower));
         }
-        // acks=all promises min.insync.replicas copies: refuse what cannot get them.
+        // acks=all promises min.insync.replicas copies, so the leader rejects records that cannot get them.
         if required_acks == -1 && self.is_under_min_isr() {
             return Err(ReplicaError::Refused(ErrorCode::NotEnoughReplicas));
         }
@@ -140,7 +140,7 @@ impl Partition {
     /// Whether an acks=all produce request that ends before `required_offset` can be answered.
     pub fn acknowledgement(&self, required_offset: Offset) -> Acknowledgement {
         let Some(leader) = self.leader_state() else {
-            // Another leads now, and our record may be none of its.
+            // Another broker leads now, and its log may not have the record.
             if self.defects().has(Defect::AckFromDeposedLeader) {
                 return Acknowledgement::Done;
             }
@@ -156,9 +156,8 @@ impl Partition {
         Acknowledgement::Done
     }
 
-    /// Advances the high watermark as far as the replicas allow (`maybeIncrementLeaderHW`): to the smallest log
-    /// end among the maximal ISR and those who may soon join it. `follower`: whose fetch is the reason to look. True if it
-    /// advanced.
+    /// Advances the high watermark to the smallest log end in the maximal ISR and among followers that may soon join
+    /// (`maybeIncrementLeaderHW`). `follower` is the one whose fetch caused the check. Returns true if it advanced.
     pub(super) fn maybe_advance_high_watermark(
         &mut self,
         now: Time,
@@ -166,8 +165,8 @@ impl Partition {
         follower: Option<BrokerId>,
     ) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        // Strict min ISR (KIP-966): below min.insync.replicas nothing new becomes visible, so that the eligible
-        // leader replicas, who left the ISR before, still hold all that is.
+        // Below min.insync.replicas nothing new becomes visible (KIP-966). So the eligible leader replicas, which left
+        // the ISR earlier, still have every visible record.
         if self.is_under_min_isr() && !self.defects().has(Defect::CommitBelowMinIsr) {
             return false;
         }
@@ -179,13 +178,13 @@ impl Partition {
             }
             // KIP-497: a proposed member may already be elected, so it counts although it is not confirmed.
             let is_in_maximal_isr = leader.isr.maximal_isr().contains(&remote.id);
-            // Without waiting for a follower that keeps up, it would chase the high watermark and never join.
+            // The leader waits for a follower that keeps up. Otherwise it would never reach the high watermark.
             let is_about_to_join = || {
                 remote.is_caught_up(log_end, now, env.replica_lag_time_max)
                     && leader.is_isr_eligible(env, remote.id, self.defects())
             };
             let counts = if self.defects().has(Defect::HwIsrCommitted) {
-                // Before KIP-497 was got right (AsyncIsr.tla): who is not confirmed does not count.
+                // An early design of KIP-497 ignored unconfirmed members (AsyncIsr.tla).
                 leader.isr.isr().contains(&remote.id)
             } else {
                 is_in_maximal_isr || is_about_to_join()
@@ -201,9 +200,9 @@ impl Partition {
         advances
     }
 
-    /// Takes note of a follower's fetch (`updateFollowerFetchState`): its log end, perhaps its way into the ISR,
-    /// perhaps a higher high watermark; its log start. A follower for which nothing is left counts as caught up: what is
-    /// taken for its log end is `fetchOffsetMetadata` of what it was served. `leader_log_end` is our log end then.
+    /// Records a follower's log end and log start, which may expand the ISR or raise the high watermark
+    /// (`updateFollowerFetchState`). A follower with nothing left to read counts as caught up, because its log end is
+    /// taken from the read (`fetchOffsetMetadata`). `leader_log_end` is the log end at that read.
     pub(super) fn update_follower_fetch_state(
         &mut self,
         now: Time,
@@ -255,14 +254,14 @@ impl Partition {
         Some(proposal)
     }
 
-    /// Whether a follower outside the ISR whose log ends there belongs into it (`isFollowerInSync`).
+    /// Whether a follower with this log end may join the ISR (`isFollowerInSync`).
     fn may_join_isr(&self, leader: &LeaderState, follower: BrokerId, log_end: Offset) -> bool {
         leader.isr.in_flight().is_none()
             && !leader.isr.isr().contains(&follower)
-            // A member of the ISR can be elected, and must then have all that consumers have seen (v3_5:526).
+            // A member of the ISR can be elected, so it must have every record that consumers have seen.
             && (log_end >= self.log.high_watermark() || self.defects().has(Defect::IsrJoinBelowHw))
-            // Our high watermark may lag behind the previous leader's: up to where our epoch begins, everything may be
-            // committed (KAFKA-7128, v3_5:528).
+            // The high watermark may lag behind the previous leader's, so any record before this epoch may be committed
+            // (KAFKA-7128).
             && (log_end >= leader.epoch_start || self.defects().has(Defect::IsrNoLeso))
     }
 
@@ -283,7 +282,7 @@ impl Partition {
             return Effects::default();
         }
         let proposal = self.propose(env, &remaining);
-        // Until the controller has confirmed it, who is to go may still be elected (KIP-497).
+        // A removed replica may still be elected until the controller confirms the removal (KIP-497).
         let acts_on_it = self.defects().has(Defect::HwIsrBeforeCommit);
         let committed = if acts_on_it { remaining } else { committed };
         if let Some(leader) = self.leader_state_mut() {
@@ -303,7 +302,7 @@ impl Partition {
             }
             let known = self.leader_state().and_then(|l| l.remote(id)).and_then(|r| r.broker_epoch);
             let (known, registered) = (known.unwrap_or(BrokerEpoch::NONE), env.image.brokers.get(&id).map(|b| b.epoch));
-            // KAFKA-15221: the second read. A new incarnation may have come since the first.
+            // KAFKA-15221: the epoch is read a second time, and the broker may have restarted since the first.
             let registered = registered.unwrap_or(BrokerEpoch::NONE);
             if registered != known && self.defects().has(Defect::IsrCheckTwoReads) { registered } else { known }
         };
@@ -315,8 +314,8 @@ impl Partition {
         }
     }
 
-    /// The controller's response to `proposal` (`submitAlterPartition`, `handleAlterPartitionUpdate`,
-    /// `handleAlterPartitionError`). [`Effects::isr_proposal`] asks for another try.
+    /// Applies the controller's response to `proposal` (`submitAlterPartition`, `handleAlterPartitionUpdate`,
+    /// `handleAlterPartitionError`). [`Effects::isr_proposal`] asks for a retry.
     pub fn on_alter_partition(
         &mut self,
         now: Time,
@@ -324,7 +323,7 @@ impl Partition {
         proposal: IsrProposal,
         result: AlterPartitionResult,
     ) -> Effects {
-        // Metadata has overtaken the response: it speaks of a state that is gone.
+        // Newer metadata arrived first, so the response is outdated.
         if self.isr_state().and_then(IsrState::in_flight) != Some(proposal.id) {
             return Effects::default();
         }
@@ -349,17 +348,17 @@ impl Partition {
 
     fn on_isr_refused(&mut self, now: Time, env: &Environment, proposal: IsrProposal, error: ErrorCode) -> Effects {
         match error {
-            // The controller vouches that our partition epoch is current and that nothing was applied: only
-            // then is it safe to fall back to the committed ISR.
+            // The controller confirms that the partition epoch is current and that nothing was applied. Only then is it
+            // safe to fall back to the committed ISR.
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {
                 if let Some(leader) = self.leader_state_mut() {
                     leader.isr = IsrState::Committed(leader.isr.isr().to_vec());
                 }
-                // The other error is our own: an older proposal was still under way.
+                // The other error comes from this broker, when an older proposal was still in flight.
                 self.observe_isr_view(now, env, error == ErrorCode::IneligibleReplica);
                 Effects::default()
             }
-            // Our state is out of date: stay pending, which is the strictest view, until metadata comes.
+            // The leader's state is outdated. It stays pending, the strictest view, until metadata arrives.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::FencedLeaderEpoch
@@ -392,7 +391,7 @@ impl Partition {
     }
 }
 
-/// Kafka's error for a record set that the log refuses.
+/// Kafka's error for a record set that the log rejects.
 fn refused_or_failed(error: AppendError) -> ReplicaError {
     match error {
         AppendError::Batch(error) => ReplicaError::Refused(error.error_code()),

@@ -1,5 +1,5 @@
-//! Where a partition's log begins: retention, DeleteRecords and the low watermark on a leader; a follower follows its
-//! leader (`Partition.deleteRecordsOnLeader`, `lowWatermarkIfLeader`).
+//! The log start offset. On a leader, retention and DeleteRecords move it, and a follower adopts its leader's
+//! (`Partition.deleteRecordsOnLeader`, `lowWatermarkIfLeader`).
 
 use std::io;
 
@@ -11,7 +11,7 @@ use faultline_world::Time;
 use super::partition::Partition;
 use super::{Environment, ReplicaError};
 
-/// `DeleteRecordsRequest.HIGH_WATERMARK`: delete everything that is committed.
+/// This offset deletes every committed record (`DeleteRecordsRequest.HIGH_WATERMARK`).
 const UP_TO_HIGH_WATERMARK: Offset = Offset(-1);
 
 impl Partition {
@@ -23,9 +23,9 @@ impl Partition {
         Ok(())
     }
 
-    /// Deletes the records below `up_to` (-1: the high watermark) on this leader. Returns the offset that all live
-    /// replicas have to reach. OFFSET_OUT_OF_RANGE: it lies beyond the high watermark;
-    /// POLICY_VIOLATION: the topic is compacted only.
+    /// Deletes the records below `up_to` on this leader, or below the high watermark for -1. Returns the offset that
+    /// all live replicas must reach. Fails with OFFSET_OUT_OF_RANGE above the high watermark, and with POLICY_VIOLATION
+    /// if the topic is only compacted.
     pub fn delete_records(&mut self, now: Time, env: &Environment, up_to: Offset) -> Result<Offset, ReplicaError> {
         if !self.is_leader() {
             return Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower));
@@ -53,7 +53,7 @@ impl Partition {
         Some(others.fold(self.log.log_start(), Offset::min))
     }
 
-    /// Our log begins no earlier than our leader's (`ReplicaFetcherThread.processPartitionData`).
+    /// Raises the log start to the leader's (`ReplicaFetcherThread.processPartitionData`).
     pub(super) fn follow_log_start(
         &mut self,
         now: Time,

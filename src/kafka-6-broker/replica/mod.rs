@@ -1,10 +1,9 @@
-//! One partition's replica on this broker: what Kafka's `Partition` decides as leader and, as follower, what
-//! its `ReplicaFetcherThread` decides.
+//! One partition's replica on this broker. It makes the decisions of Kafka's `Partition` as a leader, and those of
+//! `ReplicaFetcherThread` as a follower.
 //!
-//! Plain synchronous code: state, time and an input go in; the new state, its [`Effects`] and observations come
-//! out. The only I/O is the calls to [`Log`](faultline_log::Log). The broker shell moves the bytes: it routes
-//! requests here, answers them, and carries ISR proposals to the controller.
-//! One place per rule: every guard that replication rests on is one line with its reason.
+//! The code is synchronous. It takes state, time and an input, and produces new state, [`Effects`] and observations.
+//! Its only I/O is the calls to [`Log`](faultline_log::Log). The replica manager routes requests here, responds to
+//! them, and sends ISR proposals to the controller. Each rule of replication is in one place, with its reason.
 
 mod compaction;
 mod follower;
@@ -32,20 +31,20 @@ pub use leader::{Acknowledgement, LeaderAppend};
 pub use partition::{Effects, Partition, Transition};
 pub use read::{FetchProgress, FetchedData, OffsetAndTimestamp, ReadRequest, Reader, end_of_records};
 
-/// A log end offset that the leader does not know (Kafka's `UNKNOWN_OFFSET`): below every real one.
+/// A log end offset that the leader does not know (Kafka's `UNKNOWN_OFFSET`). It is below every real one.
 pub const UNKNOWN_OFFSET: Offset = Offset(-1);
 
-/// What one broker's partitions share: who we are, what we know of the cluster, and who listens.
+/// The broker's identity, metadata and observer, which all its partitions share.
 pub struct Environment {
     pub id: BrokerId,
-    /// Name in observations: `broker-1`.
+    /// The name in observations, such as `broker-1`.
     pub machine: Name,
     pub observer: Observer,
     /// The epoch of our registration, [`BrokerEpoch::NONE`] until there is one.
     pub broker_epoch: BrokerEpoch,
     /// `replica.lag.time.max.ms`
     pub replica_lag_time_max: Duration,
-    /// The committed metadata as far as we have it (`KRaftMetadataCache`).
+    /// The committed metadata that the broker has fetched (`KRaftMetadataCache`).
     pub image: MetadataImage,
 }
 
@@ -55,13 +54,13 @@ impl Environment {
     }
 }
 
-/// Why a request on a partition fails.
+/// The failure of a request on a partition.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicaError {
-    /// Refused with this code: the caller reports it, nothing has changed.
+    /// The request was rejected with this code, and nothing has changed.
     #[error("refused: {0}")]
     Refused(ErrorCode),
-    /// The disk failed: the broker stops (KIP-112 with one log directory).
+    /// The disk failed, so the log directory goes offline (KIP-112).
     #[error(transparent)]
     Io(#[from] io::Error),
 }

@@ -24,13 +24,13 @@ pub struct Partition {
     pub(super) log: Log,
     /// `min.insync.replicas` of the topic.
     pub(super) min_insync_replicas: i32,
-    /// [`BrokerId::NONE`]: there is none, or we do not know it yet.
+    /// [`BrokerId::NONE`] if there is no leader, or it is not known yet.
     pub(super) leader: BrokerId,
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) partition_epoch: PartitionEpoch,
     pub(super) role: Role,
     pub(super) proposals: u64,
-    /// What we knew of our followers when we led last: for [`Defect::KeepOldFollowerState`].
+    /// The followers' state from the last leadership, kept for [`Defect::KeepOldFollowerState`].
     former_remotes: Vec<RemoteReplica>,
 }
 
@@ -39,26 +39,26 @@ pub(super) enum Role {
     Follower(FollowerState),
 }
 
-/// What the broker has to do after a partition changed.
+/// The work that a change of a partition leaves to the broker.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Effects {
     /// Waiting fetches and produce requests may be complete now.
     pub high_watermark_advanced: bool,
-    /// A follower's log start offset moved: DeleteRecords requests may be complete now.
+    /// A follower's log start offset moved, so DeleteRecords requests may be complete now.
     pub low_watermark_advanced: bool,
-    /// To be sent to the controller.
+    /// A proposal to send to the controller.
     pub isr_proposal: Option<IsrProposal>,
 }
 
-/// What a state change from the metadata log did.
+/// The effect of a new state from the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
 pub enum Transition {
-    /// Older than what we have.
+    /// The state is older than the replica's.
     Stale,
     BecameLeader(Effects),
-    /// Follower now; `is_new_leader_epoch`: fetching starts again.
+    /// The replica follows now. In a new leader epoch it starts to fetch again.
     BecameFollower {
         is_new_leader_epoch: bool,
     },
@@ -81,7 +81,7 @@ impl Partition {
         }
     }
 
-    /// Known defects that are on; they come with the log's configuration.
+    /// The planted defects, which come with the log's configuration.
     pub(super) fn defects(&self) -> Defects {
         self.log.config().defects
     }
@@ -106,7 +106,7 @@ impl Partition {
         (&self.topic_partition, &mut self.log)
     }
 
-    /// Continues with another log, which holds the same.
+    /// Continues with another log that has the same records.
     pub fn replace_log(&mut self, log: Log) {
         let before = std::mem::replace(&mut self.log, log);
         self.log.inherit_producers(before);
@@ -148,7 +148,7 @@ impl Partition {
             Role::Leader(leader) => leader,
             Role::Follower(_) => LeaderState::new(),
         };
-        // Vanlightly's CHECK at v3_5:346: what was known of a follower in an earlier leadership says nothing now.
+        // A follower's progress from an earlier leadership is no longer valid (`Replica.resetReplicaState`).
         let former = std::mem::take(&mut self.former_remotes);
         let keeps_old_state = is_new_leader && !former.is_empty() && self.defects().has(Defect::KeepOldFollowerState);
         if keeps_old_state {
@@ -160,8 +160,8 @@ impl Partition {
                 leader.remotes.push(RemoteReplica::new(id));
             }
         }
-        // The state that AlterPartition's response told us of comes once more with the metadata. It knows nothing of what
-        // we have proposed since, and the controller may be about to grant that (KIP-497).
+        // The metadata repeats the state from an AlterPartition response. It does not include later proposals, which
+        // the controller may be about to accept (KIP-497).
         let is_known = !is_new_leader_epoch && state.partition_epoch == self.partition_epoch;
         if !is_known || self.defects().has(Defect::EqualEpochDropsPending) {
             leader.isr = IsrState::Committed(state.isr.clone());
@@ -172,8 +172,8 @@ impl Partition {
         if is_new_leader_epoch {
             self.leader_epoch = state.leader_epoch;
             leader.epoch_start = self.log.log_end();
-            // Leaders may follow each other without a record: a follower with records of a later epoch than any
-            // of ours must still find where ours begins, or it truncates to the wrong offset (KIP-279).
+            // An epoch may have no records. A follower with records of a later epoch than any here must still find
+            // where this epoch begins, or it truncates to the wrong offset (KIP-279).
             self.log.assign_epoch_start(state.leader_epoch)?;
             for remote in &mut leader.remotes {
                 remote.reset(
@@ -187,7 +187,7 @@ impl Partition {
         }
         self.role = Role::Leader(leader);
         self.observe_isr(now, env);
-        // The ISR may be down to us alone.
+        // The leader may now be the only member of the ISR.
         let high_watermark_advanced = self.maybe_advance_high_watermark(now, env, None);
         Ok(Transition::BecameLeader(Effects { high_watermark_advanced, ..Effects::default() }))
     }
@@ -203,8 +203,8 @@ impl Partition {
             self.role = Role::Follower(FollowerState::default());
         }
         if is_new_leader_epoch {
-            // Even with the same leader, a new epoch may have another log: fetching starts again with our own last
-            // epoch, so that the leader finds where we diverge (KAFKA-7164).
+            // Even the same leader may have another log in a new epoch. So fetching starts again with the last local
+            // epoch, and the leader finds any divergence (KAFKA-7164).
             self.restart_fetching(now, env, is_same_leader)?;
             env.observe(
                 now,

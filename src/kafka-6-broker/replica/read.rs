@@ -10,12 +10,12 @@ use faultline_world::{BytesList, Time};
 use super::partition::{Effects, Partition};
 use super::{Environment, ReplicaError};
 
-/// Who reads.
+/// The sender of a fetch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reader {
-    /// Another replica, up to our log end.
+    /// Another replica, which may read up to the log end.
     Follower { id: BrokerId, epoch: BrokerEpoch },
-    /// A consumer. `only_leader`: its version knows no follower fetching (KIP-392).
+    /// A consumer. `only_leader` is set if its version cannot fetch from followers (KIP-392).
     Consumer { only_leader: bool, isolation: Isolation },
 }
 
@@ -35,7 +35,7 @@ impl Reader {
     }
 }
 
-/// What is asked of one partition.
+/// The request for one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadRequest {
     pub offset: Offset,
@@ -46,31 +46,31 @@ pub struct ReadRequest {
     /// A follower's log start offset; below zero for a consumer.
     pub log_start: Offset,
     pub bytes_max: usize,
-    /// Return the first batch whatever its size (KIP-74).
+    /// The first batch is returned even if it exceeds the limit (KIP-74).
     pub at_least_one: bool,
 }
 
-/// What a fetch yields from one partition.
+/// The result of a fetch from one partition.
 #[derive(Clone, Debug)]
 pub struct FetchedData {
     pub records: BytesList,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start: Offset,
-    /// Those with records here, for a consumer that reads committed ones only.
+    /// The aborted transactions with records in this result, for a read_committed consumer.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// The reader's log parts from ours: the largest epoch of ours up to its last one, and where that ends.
+    /// The reader's log has diverged. This is the largest local epoch up to the reader's last one, and its end.
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
-    /// Whom a consumer shall read from instead (KIP-392).
+    /// The replica that the consumer should read from instead (KIP-392).
     pub preferred_read_replica: Option<BrokerId>,
 }
 
-/// What a waiting fetch would get now (`DelayedFetch.tryComplete`).
+/// The progress of a waiting fetch (`DelayedFetch.tryComplete`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FetchProgress {
-    /// Bytes to be had.
+    /// This many bytes are available.
     Bytes(usize),
-    /// An error, a divergence, or an offset beyond what can be read: answer at once.
+    /// The fetch must complete at once, because of an error, a divergence or an unreadable offset.
     Decided,
 }
 
@@ -84,8 +84,8 @@ pub struct OffsetAndTimestamp {
 }
 
 impl Partition {
-    /// Serves one fetch. `update_fetch_state` is false for the second read of a fetch that had to wait: its
-    /// offset was noted when it came.
+    /// Serves one fetch. `update_fetch_state` is false for the second read of a delayed fetch, because the first read
+    /// recorded its offset.
     pub fn fetch(
         &mut self,
         now: Time,
@@ -102,7 +102,7 @@ impl Partition {
             }
         };
         if !self.leader_state().is_some_and(|l| l.remotes.iter().any(|r| r.id == id)) {
-            // It may know of a reassignment that we do not know yet: it shall retry.
+            // The follower may know of a reassignment that this broker has not seen yet, so it must retry.
             let has_epoch = request.current_leader_epoch.is_some();
             let error = if has_epoch { ErrorCode::UnknownLeaderEpoch } else { ErrorCode::NotLeaderOrFollower };
             return Err(ReplicaError::Refused(error));
@@ -117,7 +117,7 @@ impl Partition {
         Ok((data, effects))
     }
 
-    /// Whether the reader has all there is. One that asks for what was deleted has not, although nothing is left for it.
+    /// Whether the reader has every record. A reader whose offset was deleted is not idle, even if the log is empty.
     pub fn is_idle(&self, reader: Reader, request: &ReadRequest) -> bool {
         request.offset == self.log.log_end() && self.fetch_progress(reader, request, 1) == FetchProgress::Bytes(0)
     }
@@ -144,7 +144,7 @@ impl Partition {
         Ok(data)
     }
 
-    /// The end of what may be read; `None`: by a replica, which sees all.
+    /// The end of the readable records. Without an isolation level the reader is a replica, which sees all.
     fn readable_end(&self, isolation: Option<Isolation>) -> Offset {
         match isolation {
             None => self.log.log_end(),
@@ -156,24 +156,24 @@ impl Partition {
         }
     }
 
-    /// How far a consumer at `offset` may read.
+    /// The offset up to which a consumer at `offset` may read.
     fn consumers_bound(&self, offset: Offset, isolation: Isolation) -> Offset {
         let high_watermark = self.readable_end(Some(isolation));
-        // KAFKA-9835: found to be at the end of what is visible, and then sized by what has come in meanwhile.
+        // KAFKA-9835: the reader was at the visible end, but the read was sized by records that arrived later.
         if offset == high_watermark && self.defects().has(Defect::ReadHwTwice) {
             return self.log.log_end();
         }
         high_watermark
     }
 
-    /// Is the reader's view of the leadership ours (`localLogWithEpochOrThrow`)?
+    /// Checks the reader's view of the leadership (`localLogWithEpochOrThrow`).
     pub(super) fn check_readable(&self, epoch: Option<LeaderEpoch>, requires_leader: bool) -> Result<(), ReplicaError> {
-        // Before KIP-320 nobody said which leader it took us for.
+        // Before KIP-320, requests had no leader epoch.
         let is_ours =
             |epoch: &LeaderEpoch| *epoch == self.leader_epoch || !self.defects().has(Defect::FetchNoEpochCheck);
         let epoch = epoch.filter(is_ours);
         match epoch {
-            // The reader missed a leader change, or we did (KIP-320).
+            // Either the reader or this broker has missed a leader change (KIP-320).
             Some(epoch) if epoch < self.leader_epoch => Err(ReplicaError::Refused(ErrorCode::FencedLeaderEpoch)),
             Some(epoch) if epoch > self.leader_epoch => Err(ReplicaError::Refused(ErrorCode::UnknownLeaderEpoch)),
             _ if requires_leader && !self.is_leader() => Err(ReplicaError::Refused(ErrorCode::NotLeaderOrFollower)),
@@ -201,10 +201,10 @@ impl Partition {
         })
     }
 
-    /// Does the reader's log end, (`last_fetched_epoch`, `offset`), lie on our log (KIP-595, truncation on fetch)?
+    /// Checks whether the reader's last epoch and offset match this log (KIP-595, truncation on fetch).
     fn diverging_epoch(&self, request: &ReadRequest) -> Result<Option<(LeaderEpoch, Offset)>, ReplicaError> {
         let Some(last_fetched_epoch) = request.last_fetched_epoch else { return Ok(None) };
-        // Before KIP-320 a follower truncated when it learnt of an epoch, and one that had not yet learnt was served.
+        // Before KIP-320, a follower truncated only when it learned of a new epoch, and was served until then.
         let is_of_our_epoch = request.current_leader_epoch == Some(self.leader_epoch);
         if !is_of_our_epoch && self.defects().has(Defect::FetchNoEpochCheck) {
             return Ok(None);
@@ -215,13 +215,13 @@ impl Partition {
         if request.offset < self.log.log_start() {
             return Err(ReplicaError::Refused(ErrorCode::OffsetOutOfRange));
         }
-        // KIP-101's response has no epoch in it that could be compared (KIP-279).
+        // KIP-101's response has no epoch to compare (KIP-279).
         let is_earlier_epoch = epoch < last_fetched_epoch && !self.defects().has(Defect::OfleV0);
         let diverges = is_earlier_epoch || end < request.offset;
         Ok(diverges.then_some((epoch, end)))
     }
 
-    /// How far a fetch that waits for `bytes_wanted` has come.
+    /// The progress of a fetch that waits for `bytes_wanted`.
     pub fn fetch_progress(&self, reader: Reader, request: &ReadRequest, bytes_wanted: usize) -> FetchProgress {
         if self.check_readable(request.current_leader_epoch, reader.requires_leader()).is_err() {
             return FetchProgress::Decided;
@@ -243,7 +243,7 @@ impl Partition {
         }
     }
 
-    /// ListOffsets -1: the end of what the asker may read. `isolation` is that of a consumer; a replica sees all.
+    /// The end of the readable records, for ListOffsets -1. Only a consumer has an `isolation`.
     pub fn latest_offset(
         &self,
         epoch: Option<LeaderEpoch>,
@@ -258,7 +258,7 @@ impl Partition {
         Ok(OffsetAndTimestamp { offset, timestamp_ms: -1, leader_epoch: Some(self.leader_epoch) })
     }
 
-    /// ListOffsets -2 and -4.
+    /// The log start, for ListOffsets -2 and -4.
     pub fn earliest_offset(
         &self,
         epoch: Option<LeaderEpoch>,
@@ -269,8 +269,8 @@ impl Partition {
         Ok(OffsetAndTimestamp { offset, timestamp_ms: -1, leader_epoch: self.log.epochs().epoch_at(offset) })
     }
 
-    /// ListOffsets by timestamp: the first record at or after it; -3: the record with the largest one (KIP-734).
-    /// `None`: there is none that the asker may read.
+    /// The first record at or after a timestamp, or for -3 the record with the largest one (KIP-734). Returns `None` if
+    /// the reader may not read any such record.
     pub fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,
@@ -305,8 +305,8 @@ impl Partition {
     }
 
     fn check_offsets_available(&self) -> Result<(), ReplicaError> {
-        // A new leader's high watermark may lag behind its predecessor's: answering would let the end of the
-        // partition go backwards for those who saw it (KIP-207).
+        // A new leader's high watermark may lag behind its predecessor's. A response now could move the end of the
+        // partition backwards for clients (KIP-207).
         match self.leader_epoch_start() {
             Some(start) if start > self.log.high_watermark() && !self.defects().has(Defect::ListoffsetsRawHw) => {
                 Err(ReplicaError::Refused(ErrorCode::OffsetNotAvailable))

@@ -1,4 +1,4 @@
-//! What a leader knows of one follower (Kafka's `Replica` and `ReplicaState`).
+//! The leader's view of one follower (Kafka's `Replica` and `ReplicaState`).
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use super::{Environment, UNKNOWN_OFFSET};
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct RemoteReplica {
     pub id: BrokerId,
-    /// The offset it fetched from last: everything below is on its log.
+    /// The offset of the follower's last fetch. It has every record below that.
     pub log_end: Offset,
     /// Its log start offset, as its last fetch says.
     pub log_start: Offset,
-    /// Our log end when it fetched last.
+    /// The leader's log end at the follower's last fetch.
     last_fetch_leader_log_end: Offset,
     last_fetch: Option<Time>,
-    /// The latest time at which it was known to have everything the leader had then. `None`: never.
+    /// The last time at which the follower had all of the leader's records, if it ever did.
     last_caught_up: Option<Time>,
-    /// The broker epoch in its last fetch. `None`: no fetch yet in this leadership.
+    /// The broker epoch in its last fetch, or `None` before its first fetch in this leadership.
     pub broker_epoch: Option<BrokerEpoch>,
 }
 
@@ -36,12 +36,12 @@ impl RemoteReplica {
         }
     }
 
-    /// At the log end, or it was within the last `lag_time_max` (`ReplicaState.isCaughtUp`).
+    /// Whether the follower is at the log end, or was within `lag_time_max` (`ReplicaState.isCaughtUp`).
     pub fn is_caught_up(&self, leader_log_end: Offset, now: Time, lag_time_max: Duration) -> bool {
         self.log_end == leader_log_end || self.last_caught_up.is_some_and(|t| now.since(t) <= lag_time_max)
     }
 
-    /// How long ago it was known to be caught up (`ReplicaView.timeSinceLastCaughtUpMs`).
+    /// The time since the follower was last caught up (`ReplicaView.timeSinceLastCaughtUpMs`).
     pub fn behind_since(&self, now: Time) -> Duration {
         self.last_caught_up.map_or(Duration::MAX, |at| now.since(at))
     }
@@ -61,8 +61,8 @@ impl RemoteReplica {
         if offset >= leader_log_end {
             self.last_caught_up = self.last_caught_up.max(Some(now));
         } else if offset >= self.last_fetch_leader_log_end {
-            // It now has what the leader had at its previous fetch, so it was caught up then: a follower of a
-            // busy leader never reaches the log end, and still is in sync.
+            // The follower has what the leader had at its previous fetch, so it was caught up then. This keeps a busy
+            // leader's follower in sync, although it never reaches the log end.
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
         self.log_end = offset;

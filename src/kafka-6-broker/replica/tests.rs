@@ -1,7 +1,7 @@
 //! Golden scripts for the replicas of one partition: how they lead, follow and part.
 //!
-//! Brokers 1, 2, … have a log each. A record is a letter: `0:ab|c 2:d` is a log with records of leader epochs 0 and 2, and
-//! its high watermark after `b`; deleted records are dots. Time stands still except for `advance`.
+//! Brokers 1, 2, … have a log each. A record is a letter: `0:ab|c 2:d` is a log with records of leader epochs 0 and 2,
+//! and its high watermark after `b`; deleted records are dots. Time stands still except for `advance`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ struct Bench {
     now: Time,
     clusters: i32,
     nodes: BTreeMap<i32, Node>,
-    /// Whom the controller elected last.
+    /// The leader that the controller elected last.
     leader: i32,
     leader_epoch: i32,
     partition_epoch: i32,
@@ -56,7 +56,7 @@ struct Node {
     _directory: LogDirectory,
 }
 
-/// What a replica told its observer.
+/// The observations of a replica.
 struct Told {
     high_watermark: Offset,
     truncations: Vec<String>,
@@ -269,7 +269,8 @@ impl Bench {
         self.nodes.values_mut().for_each(|node| node.partition.end_delay(self.now));
     }
 
-    /// `elect LEADER [isr=1,2] [to=1,3]`: the brokers `to` hear of it. `epoch=` and `partition-epoch=`, if not the next.
+    /// `elect LEADER [isr=1,2] [to=1,3]`: the brokers `to` hear of it. `epoch=` and `partition-epoch=`, if not the
+    /// next.
     fn elect(&mut self, args: &Args<'_>) {
         let all: Vec<i32> = self.nodes.keys().copied().collect();
         self.leader = args.at(1);
@@ -402,7 +403,8 @@ impl Bench {
         }
     }
 
-    /// `claim FOLLOWER OFFSET [start=0] [epoch=N]`: the leader hears that the follower's log ends there, whatever it holds.
+    /// `claim FOLLOWER OFFSET [start=0] [epoch=N]`: the leader hears that the follower's log ends there, whatever it
+    /// holds.
     fn claim(&mut self, args: &Args<'_>) {
         let epoch = self.nodes.get(&args.at(1)).map_or(BrokerEpoch::NONE, |node| node.env.broker_epoch);
         let request = ReadRequest {

@@ -1,6 +1,5 @@
-//! Which log is compacted when (`LogCleaner.CleanerThread`, `LogCleanerManager.grabFilthiestCompactedLog`): every
-//! `log.cleaner.backoff.ms` one log after another, the dirtiest first, until none is worth it. A compaction takes no
-//! simulated time.
+//! Schedules compaction (`LogCleaner.CleanerThread`, `LogCleanerManager.grabFilthiestCompactedLog`). Every
+//! `log.cleaner.backoff.ms`, the cleaner compacts all logs that need it, dirtiest first. That takes no simulated time.
 
 use faultline_log::{CleanError, Dirt};
 
@@ -10,10 +9,10 @@ use crate::Key;
 use crate::context::Context;
 
 impl ReplicaManager {
-    /// Compacts what is worth it.
+    /// Compacts every log that is worth cleaning.
     pub(super) fn clean_logs(&mut self, cx: &Context) {
         let wall_clock_ms = cx.world.wall_clock_ms();
-        // Another task of this moment may have lost the last log directory.
+        // An earlier task of this event may have halted the broker.
         while !self.is_closed {
             let cleaned = match self.filthiest_log(wall_clock_ms) {
                 Ok(None) => return,

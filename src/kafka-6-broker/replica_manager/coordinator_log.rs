@@ -1,4 +1,4 @@
-//! A coordinator's hands on the broker's logs (`CoordinatorPartitionWriter`).
+//! Gives the coordinators access to the broker's logs (`CoordinatorPartitionWriter`).
 
 use std::io;
 
@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::replica::ReplicaError;
 
 impl ReplicaManager {
-    /// Whether this broker leads a partition of a coordinator's topic, and the leader epoch. `None`: it does not exist.
+    /// Returns whether this broker leads a partition, and its leader epoch, if the partition exists.
     pub fn leadership(&self, cx: &Context, key: Key) -> Option<(bool, LeaderEpoch)> {
         let state = cx.partition_state(key)?;
         let has_taken_over = || self.partitions.get(&key).is_some_and(|hosted| hosted.partition.is_leader());

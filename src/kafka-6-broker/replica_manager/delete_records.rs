@@ -1,5 +1,5 @@
-//! DeleteRecords (`KafkaApis.handleDeleteRecordsRequest`, `ReplicaManager.deleteRecords`, `DelayedDeleteRecords`): the
-//! leader moves its log start offset at once and answers when all live replicas have followed.
+//! Serves DeleteRecords. The leader moves its log start offset at once, and responds when all live replicas have
+//! followed (`ReplicaManager.deleteRecords`, `DelayedDeleteRecords`).
 
 use faultline_protocol::{ErrorCode, Offset, duration_of};
 use faultline_server::{Connections, ReplyTo};
@@ -29,7 +29,7 @@ pub(super) struct DelayedDeleteRecords {
 
 struct Pending {
     key: Key,
-    /// Position of its result: topic, partition.
+    /// The indexes of its topic and its partition in the response.
     at: (usize, usize),
     required: Offset,
     is_done: bool,
@@ -40,7 +40,7 @@ impl DelayedDeleteRecords {
         self.pending.iter().map(|p| p.key)
     }
 
-    /// Settles what can be settled; true once nothing is pending.
+    /// Decides each partition that can be decided. Returns true once none is pending.
     pub fn is_complete(&mut self, partitions: &Partitions, env: &Environment) -> bool {
         for pending in self.pending.iter_mut().filter(|p| !p.is_done) {
             let low_watermark = match partitions.get(&pending.key) {
@@ -88,7 +88,7 @@ impl ReplicaManager {
                     .with_low_watermark(INVALID_LOW_WATERMARK);
                 match self.delete_on_leader(cx, id.map(|id| (id, asked.partition_index)), Offset(asked.offset)) {
                     Ok((key, required)) => {
-                        // What remains if the request expires.
+                        // The response keeps this error if the request expires.
                         result.error_code = ErrorCode::RequestTimedOut.code();
                         let at = (response.topics.len(), results.len());
                         pending.push(Pending { key, at, required, is_done: false });
@@ -113,7 +113,7 @@ impl ReplicaManager {
 
     fn delete_on_leader(&mut self, cx: &Context, key: Option<Key>, up_to: Offset) -> Result<(Key, Offset), ErrorCode> {
         let key = self.known_partition(cx, key)?;
-        // Nobody deletes records of an internal topic (`ReplicaManager.deleteRecordsOnLocalLog`).
+        // Clients may not delete records of an internal topic (`ReplicaManager.deleteRecordsOnLocalLog`).
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException);
         }

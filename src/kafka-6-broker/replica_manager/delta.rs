@@ -53,7 +53,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether we have a replica's log, or know that its directory has failed.
+    /// Whether the broker has a replica's log, or knows that its directory has failed.
     pub fn is_here(&self, key: Key) -> bool {
         self.partitions.contains_key(&key) || self.offline.contains(&key)
     }
@@ -82,7 +82,7 @@ impl ReplicaManager {
         match hosted.partition.apply(cx.now, &cx.env, state).in_dir(hosted.dir)? {
             Transition::Stale => {}
             Transition::BecameLeader(effects) => {
-                // The ISR or the epoch may have changed: waiting requests have to look again.
+                // The ISR or the epoch may have changed, so waiting requests must be checked again.
                 self.touched.push((key, Touched::All));
                 self.apply_effects(cx, key, effects);
             }
@@ -104,7 +104,7 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Takes up the partition's log, or creates it.
+    /// Claims the log that was found on disk, or creates one.
     fn ensure_hosted(&mut self, cx: &Context, key: Key) -> Result<(), DirFailure> {
         if self.is_here(key) {
             return Ok(());
@@ -121,7 +121,7 @@ impl ReplicaManager {
             }
             stray => {
                 if let Some((dir, _)) = stray {
-                    // Another topic of the same name, deleted while we were away.
+                    // The log belongs to an older topic of this name, which was deleted while the broker was down.
                     self.delete_log(dir, &topic_partition)?;
                 }
                 let preferred = self.background.moves.preferred.remove(&topic_partition);
@@ -148,7 +148,7 @@ impl ReplicaManager {
         }
     }
 
-    /// We are no replica of this partition any more, or it is gone.
+    /// Deletes a replica, because its partition was reassigned or deleted.
     fn drop_replica(&mut self, cx: &Context, key: Key) {
         self.fetchers.remove(key);
         self.offline.remove(&key);
@@ -162,8 +162,7 @@ impl ReplicaManager {
         self.or_fail(cx, deleted);
     }
 
-    /// Replicas that a complete image does not assign to us (`LogManager.recoverAbandonedFutureLogs`,
-    /// `updateStrayLogs`).
+    /// Deletes the replicas that a complete image does not assign to this broker (`LogManager.updateStrayLogs`).
     pub fn drop_strays(&mut self, cx: &Context) {
         let is_ours = |key: &Key| cx.partition_state(*key).is_some_and(|s| s.replicas.contains(&cx.env.id));
         let strays: Vec<Key> = self.partitions.keys().filter(|key| !is_ours(key)).copied().collect();
@@ -197,7 +196,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Tells the controller where a replica is, if that is not what it thinks (`maybeUpdateTopicAssignment`).
+    /// Reports a replica's directory if the metadata names another one (`maybeUpdateTopicAssignment`).
     fn maybe_assign(&mut self, cx: &Context, key: Key) {
         if cx.env.image.metadata_version() < MetadataVersion::DIRECTORIES {
             return;
@@ -206,7 +205,7 @@ impl ReplicaManager {
         let assigned = cx.partition_state(key).map(|state| state.directory_of(cx.env.id));
         let destination = self.background.moves.destination(key).and_then(|to| self.log_dirs.id(to));
         if destination.is_some() && assigned == destination {
-            // It is as good as there.
+            // The replica is about to finish its move to that directory.
             return;
         }
         match self.log_dirs.id(hosted.dir) {
@@ -216,8 +215,8 @@ impl ReplicaManager {
     }
 }
 
-/// A topic's overrides over what the broker gives. The controller has checked them: one that we do not know comes
-/// from a newer controller and leaves the others as they are.
+/// Applies a topic's overrides to the broker's defaults. The controller has validated them, so an unknown override
+/// comes from a newer controller and is skipped.
 fn effective_topic_config(topic: &TopicImage, config: &BrokerConfig) -> EffectiveTopicConfig {
     let mut overrides = TopicConfig::default();
     for (key, value) in &topic.config {

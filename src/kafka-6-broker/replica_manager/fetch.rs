@@ -1,5 +1,4 @@
-//! Fetch, of consumers and of followers (`KafkaApis.handleFetchRequest`, `ReplicaManager.fetchMessages`,
-//! `DelayedFetch`).
+//! Serves Fetch to consumers and followers (`KafkaApis.handleFetchRequest`, `ReplicaManager.fetchMessages`).
 
 use faultline_config::{Isolation, ReplicaSelector};
 use faultline_log::AbortedTransaction;
@@ -26,16 +25,16 @@ pub(super) struct DelayedFetch {
     pub deadline: Time,
 }
 
-/// A fetch request, resolved.
+/// A fetch request whose partitions have been looked up.
 struct Fetch {
     reader: Reader,
     bytes_max: usize,
     bytes_min: usize,
     /// The consumer's rack, if replicas are selected by it (KIP-392).
     rack: Option<StrBytes>,
-    /// Of the response.
+    /// The topics of the response.
     topics: Few<FetchedTopic>,
-    /// Those of all topics, one after another.
+    /// The partitions of all topics, in order.
     partitions: Few<Asked>,
     session: Option<Box<InSession>>,
 }
@@ -43,21 +42,21 @@ struct Fetch {
 /// One partition of a fetch request.
 struct Asked {
     index: i32,
-    /// Which it is, or why it is none.
+    /// The partition, or the error if it does not exist.
     key: Result<Key, ErrorCode>,
     read: ReadRequest,
 }
 
-/// What a read of all partitions came to.
+/// The result of reading all partitions.
 struct ReadOutcome {
     response: FetchResponse,
     bytes: usize,
-    /// An error or a divergence: the reader must hear of it at once.
+    /// The response has an error, a divergence or a preferred replica, so it must not wait.
     is_urgent: bool,
 }
 
 impl Fetch {
-    /// Each partition that exists, with what is asked of it.
+    /// The partitions that exist, each with its request.
     fn reads(&self) -> impl Iterator<Item = (Key, &ReadRequest)> {
         self.partitions.iter().filter_map(|asked| Some((asked.key.ok()?, &asked.read)))
     }
@@ -81,7 +80,7 @@ impl DelayedFetch {
         self.fetch.is_from_follower()
     }
 
-    /// Is there enough to answer, or something that must not wait? `sends_too_much`: throttled replicas get nothing now.
+    /// Whether the fetch has enough bytes or cannot wait. With `sends_too_much`, throttled replicas add no bytes.
     pub fn is_complete(&self, partitions: &Partitions, sends_too_much: bool) -> bool {
         let mut bytes = 0;
         for (key, request) in self.fetch.reads() {
@@ -96,7 +95,7 @@ impl DelayedFetch {
         bytes >= self.fetch.bytes_min
     }
 
-    /// A partition that alone has enough records for this fetch of a follower.
+    /// Finds a partition that alone has enough records for this follower's fetch.
     pub fn overdue(&self, partitions: &Partitions) -> Option<TopicPartition> {
         let Fetch { reader, bytes_min, .. } = self.fetch;
         self.fetch.reads().filter(|_| self.is_from_follower()).find_map(|(key, request)| {
@@ -139,14 +138,15 @@ impl ReplicaManager {
             }
         }
         let delayed = Box::new(DelayedFetch { to, fetch, deadline: cx.now + wait });
-        // Noting the follower's progress may have moved the very high watermark that is waited for.
+        // The follower's progress may have moved the high watermark that this fetch waits for.
         if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(cx)) {
             return self.finish_fetch(cx, delayed, net);
         }
         self.delay(Delayed::Fetch(delayed));
     }
 
-    /// Takes note of a follower that has all there is, without a read: most fetches are such. False: it is to be read for.
+    /// Records the fetch of a caught-up follower without a read, which is the common case. Returns false if a read is
+    /// needed.
     fn note_idle_fetch(&mut self, cx: &Context, fetch: &Fetch) -> bool {
         let Reader::Follower { id, epoch } = fetch.reader else { return false };
         let is_idle = |(key, request): (Key, &ReadRequest)| {
@@ -159,7 +159,7 @@ impl ReplicaManager {
         for (key, request) in fetch.reads() {
             has_any = true;
             let hosted = self.partitions.get_mut(&key).expect("looked at above");
-            // What is noted twice is the same.
+            // After an error the read records these fetches again, which is harmless.
             let Ok(effects) = hosted.partition.note_idle_fetch(cx.now, &cx.env, id, epoch, request) else {
                 return false;
             };
@@ -255,7 +255,7 @@ impl ReplicaManager {
             Err(error) => {
                 outcome.is_urgent = true;
                 let error = self.error_code(cx, key, error);
-                // As in Kafka, only the error of a partition that is unknown comes with an empty list.
+                // As in Kafka, only the error for an unknown partition comes with an empty list.
                 PartitionResponse { aborted_transactions: None, ..PartitionResponse::error(asked.index, error) }
             }
         }
@@ -324,7 +324,7 @@ impl ReplicaManager {
     }
 }
 
-/// Tells a reader that came to the wrong broker where the leader is (KIP-951).
+/// Names the current leader to a reader that fetched from the wrong broker (KIP-951).
 fn add_fetch_leader_hints(cx: &Context, fetch: &Fetch, response: &mut FetchResponse) {
     let mut leaders = Vec::new();
     for (asked, response) in fetch.partitions.iter().zip(&mut response.partitions) {

@@ -1,4 +1,4 @@
-//! Replication: one fetcher for each leader broker, with its own connection and one request in flight
+//! Replicates from leaders. Each leader broker has one fetcher, with its own connection and one request in flight
 //! (`ReplicaFetcherManager`, `ReplicaFetcherThread`, `RemoteLeaderEndPoint`).
 
 use std::collections::BTreeMap;
@@ -26,20 +26,20 @@ pub(super) struct Fetchers {
     rpc: RpcClient<Call>,
     by_leader: ByLeader,
     next_call: u64,
-    /// Fetchers that may have something to send.
+    /// The fetchers that may have something to send.
     ready: Vec<BrokerId>,
-    /// Empty between events: its memory serves the next.
+    /// A buffer that is empty between events, and kept to avoid an allocation.
     replies: Vec<Completion<Call>>,
 }
 
-/// Which request a completion belongs to. A fetcher that was stopped and started again has other numbers.
+/// The tag of a request. Numbers are never reused, so a restarted fetcher ignores old responses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Call {
     leader: BrokerId,
     number: u64,
 }
 
-/// In the order of their leaders. There are few: to look through them costs less than a tree.
+/// The fetchers, sorted by leader. There are few, so a linear search is faster than a tree.
 #[derive(Default)]
 struct ByLeader(Vec<Fetcher>);
 
@@ -65,12 +65,12 @@ impl ByLeader {
 struct Fetcher {
     leader: BrokerId,
     peer: PeerId,
-    /// In the order they are asked for; who got data goes to the end, so that none starves.
+    /// The order of the next request. A partition that received records moves to the end, so that none starves.
     partitions: Vec<Key>,
     in_flight: Option<InFlight>,
-    /// When a delay ends, if nothing can be fetched before.
+    /// The end of the earliest delay, when no partition can be fetched before it.
     wake_at: Option<Time>,
-    /// The disk is still at what the last response brought.
+    /// The disk is still writing the records of the last response.
     io_wait: Option<IoWait>,
 }
 
@@ -81,15 +81,15 @@ struct InFlight {
 
 enum Request {
     Fetch(Few<(Key, AskedFetch)>),
-    /// Where the leader's log ends, for partitions whose offset is out of its range.
+    /// Asks for the leader's log end, for partitions whose offset is out of range.
     LogEnd(Few<(Key, AskedFetch)>),
-    /// Where it starts, with where it ends.
+    /// Asks for the leader's log start. Each partition carries the log end from the previous response.
     LogStart(Vec<(Key, AskedFetch, Offset)>),
 }
 
 impl Fetchers {
     pub fn new(world: &World, options: &BrokerOptions) -> Fetchers {
-        // ReplicaFetcherBlockingSend reconnects at once: replica.fetch.backoff.ms is what holds it back.
+        // ReplicaFetcherBlockingSend reconnects at once. Only replica.fetch.backoff.ms delays a fetcher.
         let config = rpc_config(options, "fetcher-0", Duration::ZERO);
         Fetchers {
             rpc: RpcClient::new(config, world.rng("replica-fetchers")),
@@ -117,7 +117,7 @@ impl Fetchers {
         self.ready.push(leader);
     }
 
-    /// Fetches `key` from nobody.
+    /// Stops fetching `key`.
     pub fn remove(&mut self, key: Key) {
         for fetcher in &mut self.by_leader.0 {
             fetcher.partitions.retain(|other| *other != key);
@@ -127,14 +127,14 @@ impl Fetchers {
     /// Stops the fetchers that have nothing left to fetch (`shutdownIdleFetcherThreads`).
     pub fn stop_idle(&mut self, net: &mut Endpoint) {
         for idle in self.by_leader.0.extract_if(.., |fetcher| fetcher.partitions.is_empty()) {
-            // What was in flight belongs to nobody any more.
+            // The request in flight is dropped.
             self.rpc.disconnect(idle.peer, net, &mut Vec::new());
         }
     }
 }
 
 impl ReplicaManager {
-    /// Lets every idle fetcher ask for what there is to ask.
+    /// Lets every idle fetcher send its next request.
     pub(super) fn drive_fetchers(&mut self, cx: &Context, net: &mut Endpoint) {
         let fetches_too_much = self.fetches_too_much(cx);
         while let Some(leader) = self.fetchers.ready.pop() {
@@ -180,7 +180,8 @@ impl ReplicaManager {
                     })
                     .min();
                 if is_held_back {
-                    // As a thread without a request to send (`AbstractFetcherThread.maybeFetch`).
+                    // Kafka's thread also backs off when it has no request to send
+                    // (`AbstractFetcherThread.maybeFetch`).
                     let look_again_at = cx.now + cx.options.config.replica_fetch_backoff;
                     fetcher.wake_at = Time::earliest([fetcher.wake_at, Some(look_again_at)]);
                 }
@@ -223,7 +224,7 @@ impl ReplicaManager {
     pub fn poll_fetchers(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
         let mut replies = std::mem::take(&mut self.fetchers.replies);
         wakeup.poll_into(cx.now, &mut self.fetchers.rpc, net, &mut replies);
-        // There is one in flight for each leader: in which order they end says nothing.
+        // Each leader has one request in flight, so the order of the completions does not matter.
         while let Some(reply) = replies.pop() {
             let leader = reply.tag.leader;
             let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) else { continue };
@@ -234,7 +235,7 @@ impl ReplicaManager {
                 Ok(reply) => self.on_fetcher_response(cx, leader, in_flight.request, &reply, net),
                 Err(_) => self.delay_all(cx, leader),
             }
-            // The thread that fetches from this leader is the one that writes what it gets.
+            // In Kafka the fetcher's thread also writes the records, so the fetcher waits for the disk.
             let wait = cx.connections.disk().take_wait();
             if let Some(fetcher) = self.fetchers.by_leader.get_mut(leader) {
                 fetcher.io_wait = wait;
@@ -290,7 +291,7 @@ impl ReplicaManager {
         }
     }
 
-    /// For each partition asked for, the leader's response; a response that lacks it counts as an error.
+    /// The leader's result for each requested partition. A missing result counts as an error.
     fn list_offsets_responses(
         &self,
         asked: impl Iterator<Item = (Key, AskedFetch)>,
@@ -374,7 +375,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The whole request failed: none of the leader's partitions is asked for before the backoff is over.
+    /// The whole request failed, so all partitions of this leader wait for the backoff.
     #[cold]
     fn delay_all(&mut self, cx: &Context, leader: BrokerId) {
         let Some(fetcher) = self.fetchers.by_leader.get(leader) else { return };
@@ -386,8 +387,7 @@ impl ReplicaManager {
     }
 }
 
-/// In the order in which they are asked for: who was given something is behind the others, and the first one that has
-/// something is given a batch of whatever size (KIP-74).
+/// Keeps the order of `asked`, because only the first partition with records may exceed the size limit (KIP-74).
 fn fetch_request(cx: &Context, partitions: &Partitions, asked: &[(Key, AskedFetch)]) -> FollowerRequest {
     let Context { env, options, .. } = cx;
     let request = |(key, asked): &(Key, AskedFetch)| {

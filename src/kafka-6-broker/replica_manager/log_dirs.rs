@@ -1,9 +1,9 @@
-//! The broker's log directories, and what becomes of it when one fails (KIP-112, KIP-858: `LogManager`,
-//! `LogDirFailureChannel`, `ReplicaManager.handleLogDirFailure`).
+//! The broker's log directories and their failures (KIP-112, KIP-858: `LogManager`,
+//! `ReplicaManager.handleLogDirFailure`).
 //!
-//! An I/O error takes the whole directory offline: its partitions answer KAFKA_STORAGE_ERROR, the controller learns
-//! with the next heartbeat and elects other leaders. The first directory is the metadata log's, as is Kafka's default:
-//! without it, or without any, the broker halts. Nothing brings a directory back but a restart.
+//! An I/O error takes the whole directory offline until a restart. Its partitions then respond with
+//! KAFKA_STORAGE_ERROR. The next heartbeat reports the failure, and the controller elects other leaders. The broker
+//! halts if the first directory fails, because by default Kafka keeps its metadata log there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,14 +32,14 @@ use crate::controller::lifecycle::random_uuid;
 use crate::replica::ReplicaError;
 use crate::{BrokerOptions, Key};
 
-/// Which of the broker's log directories, in the order of `log.dirs`.
+/// The position of a log directory in `log.dirs`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct DirIndex(usize);
 
 /// The directory that holds the metadata log (`metadata.log.dir`).
 const METADATA_LOG_DIR: DirIndex = DirIndex(0);
 
-/// From this version on DescribeLogDirs says whether a directory is cordoned.
+/// From this version on, DescribeLogDirs says whether a directory is cordoned.
 const DESCRIPTION_SAYS_CORDONED: i16 = 5;
 
 pub(crate) struct LogDirs {
@@ -48,7 +48,7 @@ pub(crate) struct LogDirs {
 
 struct Dir {
     path: String,
-    /// None: offline.
+    /// `None` if the directory is offline.
     online: Option<LogDirectory>,
 }
 
@@ -72,8 +72,8 @@ impl<T> InDir<T> for io::Result<T> {
 }
 
 impl LogDirs {
-    /// Opens every directory and loads what is in it. One that cannot be read is offline from the start; an error if
-    /// none is left, or the metadata log's is gone.
+    /// Opens every directory and loads its logs. An unreadable directory is offline from the start. Fails if that is
+    /// the directory of the metadata log.
     pub(super) fn open(world: &World, options: &BrokerOptions) -> io::Result<(LogDirs, Vec<(DirIndex, LoadedLog)>)> {
         let mut ids = world.rng("directory-id");
         let (mut dirs, mut loaded) = (Vec::new(), Vec::new());
@@ -105,7 +105,7 @@ impl LogDirs {
         self.dirs[dir.0].online.as_mut()
     }
 
-    /// Ids of the directories that are online, in order, as registrations have them.
+    /// The sorted ids of the online directories, for the registration.
     pub fn online_ids(&self) -> Vec<Uuid> {
         let mut ids: Vec<Uuid> = self.online().map(|(_, directory)| directory.directory_id()).collect();
         ids.sort_unstable();
@@ -129,7 +129,7 @@ impl LogDirs {
         self.offline().next().is_some()
     }
 
-    /// The paths of those that are offline.
+    /// The paths of the offline directories.
     pub fn offline(&self) -> impl Iterator<Item = &str> {
         self.dirs.iter().filter(|dir| dir.online.is_none()).map(|dir| dir.path.as_str())
     }
@@ -142,8 +142,8 @@ impl LogDirs {
         if !self.has_offline() && epochs.all(|epoch| epoch == first) { first } else { BrokerEpoch::NONE }
     }
 
-    /// Where a new log goes: to the directory that it is assigned to, else to the preferred one, else to the one with the
-    /// fewest logs; None if none is online.
+    /// Picks the online directory for a new log: the assigned one, else the preferred one, else the one with the fewest
+    /// logs.
     fn for_new_log(&self, assigned: Uuid, preferred: Option<DirIndex>, partitions: &Partitions) -> Option<DirIndex> {
         let is_assigned = |(_, directory): &(DirIndex, &LogDirectory)| directory.directory_id() == assigned;
         let is_preferred = |(dir, _): &(DirIndex, &LogDirectory)| Some(*dir) == preferred;
@@ -171,12 +171,13 @@ impl ReplicaManager {
         !self.failed_dirs.is_empty()
     }
 
-    /// Takes the directories that have failed since the last call, each with the time by which the controller must know.
+    /// Takes the directories that have failed since the last call, each with the time by which the controller must
+    /// know.
     pub fn take_failed_dirs(&mut self) -> Vec<(Uuid, Time)> {
         std::mem::take(&mut self.failed_dirs)
     }
 
-    /// What is in each log directory (`ReplicaManager.describeLogDirs`).
+    /// Lists the logs in each directory (`ReplicaManager.describeLogDirs`).
     pub fn handle_describe_log_dirs(
         &mut self,
         cx: &mut Context,
@@ -232,7 +233,7 @@ impl ReplicaManager {
         cx.connections.respond_with(to, frame.into(), net);
     }
 
-    /// Replicas shall move to other directories. One that is not here yet is made there when it comes
+    /// Moves replicas to other directories. A replica that is not here yet will be created in its directory
     /// (`ReplicaManager.alterReplicaLogDirs`).
     pub fn handle_alter_replica_log_dirs(
         &mut self,
@@ -286,8 +287,8 @@ impl ReplicaManager {
         }
     }
 
-    /// An error of a partition's log: its directory goes offline, unless it is only what the log says that is wrong
-    /// (Kafka's CorruptRecordException, which leaves the directory alone).
+    /// Takes a log's directory offline after an I/O error. Corrupt data leaves the directory online, like Kafka's
+    /// CorruptRecordException.
     pub(super) fn storage_failed(&mut self, cx: &Context, key: Key, error: io::Error) -> ErrorCode {
         if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {
             tracing::warn!(broker = cx.env.id.0, %error, "a log cannot be read");
@@ -305,7 +306,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a directory and its partitions offline. No-op if it is.
+    /// Takes a directory and its partitions offline, unless it is offline already.
     #[cold]
     pub(super) fn fail_log_dir(&mut self, cx: &Context, DirFailure { dir, error }: DirFailure) {
         let Dir { path, online } = &mut self.log_dirs.dirs[dir.0];
@@ -329,9 +330,8 @@ impl ReplicaManager {
         self.failed_dirs.push((directory.directory_id(), cx.now + timeout));
     }
 
-    /// Which directory holds or shall hold the log of `key`; None if its directory is one of those that are offline: a
-    /// replica that is not new had a log, and the others do not have it. None too if the last directory failed just now:
-    /// the broker halts once it is through with what it is at.
+    /// Picks the directory for a replica whose log was not found. Returns `None` if no directory is online, or if the
+    /// replica is not new and an offline directory may hold its log.
     pub(super) fn dir_for(&self, assigned: Uuid, preferred: Option<DirIndex>, is_new: bool) -> Option<DirIndex> {
         if !is_new && self.log_dirs.has_offline() {
             return None;
@@ -340,7 +340,7 @@ impl ReplicaManager {
     }
 }
 
-/// The error of a request for a partition that is not here, or `otherwise`.
+/// KAFKA_STORAGE_ERROR if the partition's directory is offline, else `otherwise`.
 pub(super) fn not_here(offline: &BTreeSet<Key>, key: Key, otherwise: ErrorCode) -> ErrorCode {
     if offline.contains(&key) { ErrorCode::KafkaStorageError } else { otherwise }
 }

@@ -1,4 +1,4 @@
-//! The periodic care for the logs: checkpoints, flushes by time, retention, compaction, removal of deleted files
+//! The periodic tasks of the logs: checkpoints, timed flushes, retention, compaction and removal of deleted files
 //! (`LogManager.startup`, `ReplicaManager.startHighWatermarkCheckPointThread`).
 
 use std::collections::BTreeMap;
@@ -16,20 +16,20 @@ use super::{Hosted, Partitions, ReplicaManager};
 use crate::context::Context;
 use crate::replica::{Environment, Partition};
 
-/// When each task is due next.
+/// The time at which each task is due next.
 pub(super) struct LogTasks {
     high_watermarks: Time,
     recovery_points: Time,
     log_starts: Time,
     retention: Time,
     producer_expiration: Time,
-    /// `None`: never.
+    /// `None` if no further flush is scheduled.
     flush: Option<Time>,
-    /// When the first files of deleted segments go.
+    /// The time at which the first files of deleted segments are removed.
     deleted_files: Option<Time>,
-    /// `None`: never (`log.cleaner.enable`).
+    /// `None` if `log.cleaner.enable` is off.
     cleaner: Option<Time>,
-    /// The earliest of them.
+    /// The earliest of these times.
     next: Time,
 }
 
@@ -42,7 +42,7 @@ impl LogTasks {
             log_starts: first,
             retention: first,
             producer_expiration: now + config.producer_id_expiration_check_interval,
-            // By default it runs once: the next time is further away than a clock counts.
+            // By default this runs only once, because the default interval is too long for the clock.
             flush: Some(first),
             deleted_files: None,
             cleaner: config.log_cleaner_enable.then_some(now + config.log_cleaner_backoff),
@@ -71,7 +71,7 @@ fn flush_interval(config: &BrokerConfig) -> Option<Duration> {
 }
 
 impl ReplicaManager {
-    /// Does what is due.
+    /// Runs the tasks that are due.
     pub fn run_log_tasks(&mut self, cx: &Context) {
         if self.background.log_tasks.next > cx.now {
             return;
@@ -113,12 +113,12 @@ impl ReplicaManager {
         self.background.log_tasks.set_next();
     }
 
-    /// Due after every truncation, see [`LogDirectory::checkpoint_truncation`].
+    /// Must follow every truncation, see [`LogDirectory::checkpoint_truncation`].
     pub(super) fn checkpoint_truncation(&mut self, cx: &Context) {
         self.in_each_dir(cx, |directory, logs| directory.checkpoint_truncation(logs.iter()));
     }
 
-    /// Writes something into each log directory that is online; one where that fails is not any more.
+    /// Calls `write` for each online log directory. An error takes that directory offline.
     fn in_each_dir(&mut self, cx: &Context, write: impl Fn(&mut LogDirectory, LogsIn<'_>) -> io::Result<()>) {
         for dir in self.log_dirs.indexes() {
             let Some(directory) = self.log_dirs.get_mut(dir) else { continue };
@@ -128,7 +128,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Does something to each log of our partitions; the directory of one where that fails is offline then.
+    /// Calls `act` for each hosted partition. An error takes that partition's directory offline.
     fn for_each_log(&mut self, cx: &Context, mut act: impl FnMut(&mut Partition, &Environment) -> io::Result<()>) {
         let mut failed = Vec::new();
         for hosted in self.partitions.values_mut() {
@@ -152,7 +152,7 @@ impl ReplicaManager {
         });
     }
 
-    /// Each log has a task of its own for it in Kafka, which runs first an interval after the log was opened.
+    /// In Kafka each log has its own task for this, which first runs one interval after the log was opened.
     fn remove_expired_producers(&mut self, cx: &Context, expiration: Duration) {
         let (wall_clock_ms, expiration_ms) = (cx.world.wall_clock_ms(), expiration.as_millis() as i64);
         for Hosted { partition, .. } in self.partitions.values_mut() {

@@ -1,7 +1,8 @@
 //! All replicas of one broker, with their logs and the requests that wait for them (`ReplicaManager`, `LogManager`).
 //!
-//! The fields are private to this folder. `produce`, `fetch`, `offsets`, `delete_records` and `write_markers` each serve
-//! their APIs, and `coordinator_log` serves the coordinators. `delta` applies new metadata, and `fetchers` replicates.
+//! The fields are private to this folder. `produce`, `fetch`, `offsets`, `delete_records` and `write_markers` each
+//! serve their APIs, and `coordinator_log` serves the coordinators. `delta` applies new metadata, and `fetchers`
+//! replicates.
 
 mod cleaner;
 mod coordinator_log;
@@ -249,7 +250,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The end of an orderly stop: flush, checkpoint, leave the marker (`LogManager.shutdown`).
+    /// Flushes and checkpoints all logs, and writes the clean shutdown marker (`LogManager.shutdown`).
     pub fn shut_down(&mut self, cx: &Context) {
         for dir in self.log_dirs.indexes() {
             let Some(directory) = self.log_dirs.get_mut(dir) else { continue };
@@ -271,11 +272,11 @@ impl ReplicaManager {
     }
 }
 
-/// A compaction that a crash had interrupted, and that loading the log finished.
+/// Reports a compaction that a crash interrupted and that recovery finished.
 fn finished_swap(loaded: &LoadedLog) -> Option<Observation> {
     let Rewritten { from, to, batches } = loaded.recovery.finished_swap.clone()?;
     let partition = loaded.partition;
-    // When it began, and what it took out, is not known any more.
+    // Its start time and the tombstones that it removed are no longer known.
     Some(Observation::Log(
         partition,
         LogEvent::Compacted { from, to, batches, delete_retention_ms: 0, tombstones: Vec::new() },

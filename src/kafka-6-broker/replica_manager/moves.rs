@@ -1,9 +1,9 @@
-//! Replicas that move to another log directory of their broker (KIP-113, KIP-858: `ReplicaAlterLogDirsThread`,
+//! Moves replicas to another log directory of their broker (KIP-113, KIP-858: `ReplicaAlterLogDirsThread`,
 //! `Partition.maybeReplaceCurrentWithFutureReplica`).
 //!
-//! The broker copies the replica's log into a second one, the future replica. When the copy is complete, the broker tells the
-//! controller the new directory. Once the metadata names that directory, the copy replaces the old log. So if a directory
-//! fails, the replicas that go offline are those that the controller expects there.
+//! The broker copies the log into a future replica, and then reports the new directory to the controller. Once the
+//! metadata names that directory, the copy replaces the old log. So when a directory fails, the controller knows which
+//! replicas are offline.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::Key;
 use crate::apis::quotas::Rate;
 use crate::context::Context;
 
-/// What is copied at once (`replica.fetch.max.bytes`), and how soon the next piece follows.
+/// The size of one copied piece (`replica.fetch.max.bytes`), and the time between pieces.
 const STEP_BYTES: usize = 1 << 20;
 const STEP: Duration = Duration::from_millis(10);
 
@@ -32,9 +32,9 @@ struct Move {
 
 #[derive(Default)]
 pub(super) struct Moves {
-    /// One after another, so that each is through as soon as it can be.
+    /// The moves run one after another, so that each finishes as early as possible.
     moving: BTreeMap<Key, Move>,
-    /// Where replicas shall be that are not here yet (`LogManager.maybeUpdatePreferredLogDir`).
+    /// The directories for replicas that are not here yet (`LogManager.maybeUpdatePreferredLogDir`).
     pub preferred: BTreeMap<TopicPartition, DirIndex>,
     copied: Rate,
     resume_at: Option<Time>,
@@ -45,7 +45,7 @@ impl Moves {
         self.resume_at
     }
 
-    /// Where a replica is moving to.
+    /// The directory that a replica is moving to.
     pub fn destination(&self, key: Key) -> Option<DirIndex> {
         self.moving.get(&key).map(|moving| moving.to)
     }
@@ -55,14 +55,14 @@ impl Moves {
         self.moving.iter().filter(move |(_, moving)| moving.to == dir).map(|(key, moving)| (*key, &moving.log))
     }
 
-    /// A log directory has failed: what moved out of it or into it stays as it is.
+    /// Abandons the moves into and out of a log directory that has failed.
     pub fn forget_dir(&mut self, dir: DirIndex, offline: impl Fn(&Key) -> bool) {
         self.moving.retain(|key, moving| moving.to != dir && !offline(key));
     }
 }
 
 impl ReplicaManager {
-    /// Begins to move a replica, unless it is there or on its way (`ReplicaManager.alterReplicaLogDirs`).
+    /// Begins to move a replica, unless it is in `to` or moving there (`ReplicaManager.alterReplicaLogDirs`).
     pub(super) fn move_replica(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), ErrorCode> {
         if self.offline.contains(&key) {
             return Err(ErrorCode::KafkaStorageError);
@@ -143,7 +143,7 @@ impl ReplicaManager {
         if moving.log.is_copy_of(source) { self.promote(cx, key, to) } else { Ok(()) }
     }
 
-    /// The future replica has everything: it takes the place of the other one, once the metadata says so too.
+    /// Replaces the log with its complete copy, once the metadata names the new directory.
     fn promote(&mut self, cx: &Context, key: Key, to: DirIndex) -> Result<(), DirFailure> {
         let directory_id = self.log_dirs.id(to).expect("moves out of directories that fail are forgotten");
         let assigned = cx.partition_state(key);

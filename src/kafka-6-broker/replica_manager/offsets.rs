@@ -1,4 +1,4 @@
-//! ListOffsets and OffsetForLeaderEpoch (`ReplicaManager.fetchOffset`, `lastOffsetForLeaderEpoch`).
+//! Serves ListOffsets and OffsetForLeaderEpoch (`ReplicaManager.fetchOffset`, `lastOffsetForLeaderEpoch`).
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::ReplicaManager;
 use crate::context::Context;
 use crate::replica::{OffsetAndTimestamp, ReplicaError};
 
-/// Timestamps of ListOffsets that mean something else, and the first version that knows them.
+/// The special timestamps of ListOffsets, some with the first version that supports them.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: (i64, i16) = (-3, 7);
@@ -63,11 +63,11 @@ impl ReplicaManager {
                 };
                 (partition.partition_index, result)
             };
-            // One that is asked for twice is answered once, with the error.
+            // A partition that is requested twice gets a single error.
             let mut answered = BTreeSet::new();
             let once = topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index));
             let responses: Vec<_> = once.map(of_partition).collect();
-            // With read_committed it is the last stable offset, which others may be ahead of.
+            // With read_committed the result is the last stable offset, which may be behind the high watermark.
             let is_uncommitted = request.isolation_level == Isolation::ReadUncommitted.level();
             if request.replica_id.0 == CONSUMER_REPLICA_ID && is_uncommitted {
                 observe_latest(cx, topic, &responses);

@@ -1,4 +1,4 @@
-//! Produce (`KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`, `DelayedProduce`).
+//! Serves Produce (`KafkaApis.handleProduceRequest`, `ReplicaManager.appendRecords`, `DelayedProduce`).
 
 use std::collections::BTreeSet;
 
@@ -34,11 +34,11 @@ pub(super) struct DelayedProduce {
     pub deadline: Time,
 }
 
-/// One partition of a request, appended.
+/// A partition of a request whose records were appended.
 struct AppendedPartition {
     key: Key,
     partition: TopicPartition,
-    /// Position of its response: topic, partition.
+    /// The indexes of its topic and its partition in the response.
     at: (usize, usize),
     base_offset: Offset,
     last_offset: Offset,
@@ -46,12 +46,12 @@ struct AppendedPartition {
     is_pending: bool,
 }
 
-/// Why records are not appended. An idempotent producer tells by the log start what became of earlier ones; not every refusal
-/// has it (`ReplicaManager.appendToLocalLog`).
+/// A rejected append. An idempotent producer uses the log start to learn whether its earlier records were deleted. Some
+/// errors come without it (`ReplicaManager.appendToLocalLog`).
 struct AppendFailure {
     error: ErrorCode,
     log_start: Offset,
-    /// What is wrong with single records, by their index.
+    /// The errors of single records, by their index.
     records: Vec<(i32, String)>,
 }
 
@@ -66,8 +66,7 @@ impl DelayedProduce {
         self.appended.iter().map(|a| a.key)
     }
 
-    /// Settles what can be settled; true once nothing is pending. A settled partition stays settled, even if others are
-    /// still pending.
+    /// Decides each partition that can be decided, for good. Returns true once none is pending.
     pub fn is_complete(&mut self, cx: &Context, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
         for appended in self.appended.iter_mut().filter(|a| a.is_pending) {
             let acknowledgement = match partitions.get(&appended.key) {
@@ -94,7 +93,7 @@ impl DelayedProduce {
 }
 
 impl AppendedPartition {
-    /// The response to its request.
+    /// The observation of this partition's response.
     fn observation(&self, required_acks: i16, settled: Result<(), ErrorCode>) -> Observation {
         let AppendedPartition { partition, base_offset, last_offset, .. } = *self;
         let event = match settled {
@@ -106,8 +105,7 @@ impl AppendedPartition {
 }
 
 impl ReplicaManager {
-    /// Appends the records, and responds as soon as `acks` allows. `verified`: the result of asking the transaction's
-    /// coordinator.
+    /// Appends the records, and responds as soon as `acks` allows. `verified` comes from the transaction's coordinator.
     pub fn produce(
         &mut self,
         cx: &mut Context,
@@ -128,7 +126,7 @@ impl ReplicaManager {
             return self.respond_to_produce(cx, to, request.acks, &mut response, &appended, net);
         }
         for appended in &appended {
-            // What remains if the request expires.
+            // The response keeps this error if the request expires.
             response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
         }
         let deadline = cx.now + duration_of(request.timeout_ms);
@@ -205,7 +203,7 @@ impl ReplicaManager {
             return Err(ErrorCode::InvalidRequiredAcks.into());
         }
         let key = self.known_partition(cx, key)?;
-        // Kafka lets its admin clients do it.
+        // Kafka makes an exception for its admin clients.
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException.into());
         }
@@ -251,14 +249,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether a coordinator keeps its state there.
+    /// Whether a coordinator keeps its state in this partition.
     pub(super) fn is_of_coordinator(&self, key: Key) -> bool {
         self.coordinator_topics.contains(&Some(key.0))
     }
 
-    /// The partition if the metadata has it, whether or not we host it.
+    /// Returns the partition if this broker hosts it or the metadata knows it.
     pub(super) fn known_partition(&self, cx: &Context, key: Option<Key>) -> Result<Key, ErrorCode> {
-        // Mostly it is one of ours, which is found faster.
+        // Most requests are for hosted partitions, which are faster to find.
         key.filter(|key| self.partitions.contains_key(key) || cx.partition_state(*key).is_some())
             .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
@@ -284,7 +282,7 @@ impl ReplicaManager {
             response.throttle_ms = self.quotas.throttle(cx, to, Limited::Produced, bytes);
         }
         if acks == 0 {
-            // No response is expected: only a closed connection can tell the producer of an error.
+            // The producer expects no response, so only a closed connection can signal an error.
             let mut partitions = response.topics.iter().flat_map(|t| &t.partitions);
             if partitions.any(|p| p.error.is_some()) {
                 cx.connections.close(to.conn, net);
@@ -307,7 +305,7 @@ impl ReplicaManager {
     }
 }
 
-/// Tells a producer that came to the wrong broker where the leader is (KIP-951).
+/// Names the current leader to a producer that sent to the wrong broker (KIP-951).
 fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
     let mut leaders = Vec::new();
     for TopicResponse { topic, partitions, .. } in &mut response.topics {
@@ -325,7 +323,7 @@ fn add_leader_hints(cx: &Context, response: &mut ProduceResponse) {
     });
 }
 
-/// What is wrong with each record of a batch that a log refused with this error (`LogValidator.validateRecord`).
+/// Finds the records that made the log reject a batch with this error (`LogValidator.validateRecord`).
 fn bad_records(
     records: &Bytes,
     partition: &TopicPartition,
@@ -370,7 +368,7 @@ fn rejection_message(error: ErrorCode, records: &[(i32, String)]) -> String {
     )
 }
 
-/// What every produced record set must be (`ProduceRequest.validateRecords`); the log checks the batch itself.
+/// Checks the shape of a record set (`ProduceRequest.validateRecords`). The log checks the batch itself.
 fn validate_records(api_version: i16, records: &Bytes) -> Result<(), ErrorCode> {
     const MAGIC_AT: usize = 16;
     const ATTRIBUTES_AT: usize = 22;

@@ -1,5 +1,4 @@
-//! Requests that wait for something to happen on a partition, or for their time to run out
-//! (`DelayedOperationPurgatory`, `DelayedProduce`, `DelayedFetch`, `DelayedDeleteRecords`).
+//! Holds the requests that wait for a change of a partition, or for their timeout (`DelayedOperationPurgatory`).
 
 use faultline_protocol::observe::{Observation, ResponseEvent};
 use faultline_world::{Endpoint, Time};
@@ -58,16 +57,16 @@ impl Delayed {
     }
 }
 
-/// A connection has one request processed at a time, so there are hardly more operations than connections: to look through
-/// them costs less than a map and a tree.
+/// Each connection has one request in progress, so there are hardly more operations than connections. A linear search
+/// is then faster than a map and a tree.
 #[derive(Default)]
 pub(super) struct Purgatory {
     next_id: u64,
-    /// By id.
+    /// The operations, sorted by id.
     operations: Vec<Waiting>,
     /// The earliest of their deadlines.
     deadline: Option<Time>,
-    /// Operations that waited for a partition which is no longer here.
+    /// The operations that waited for a partition which is no longer here.
     orphans: Vec<u64>,
 }
 
@@ -137,7 +136,7 @@ impl ReplicaManager {
         self.purgatory.orphans.pop()
     }
 
-    /// Something changed on partition `key`: answers the requests that were waiting for it.
+    /// Responds to the requests that this change of a partition completes.
     pub fn complete_waiting(&mut self, cx: &mut Context, key: Key, touched: Touched, net: &mut Endpoint) {
         match touched {
             Touched::LogEnd => self.complete_list(cx, key, touched, |lists| &mut lists.fetch, net),
@@ -172,14 +171,14 @@ impl ReplicaManager {
         });
         if let Some(hosted) = self.partitions.get_mut(&key) {
             match list(&mut hosted.waiting) {
-                // Its memory serves the next.
+                // Reusing the list avoids an allocation.
                 list if list.is_empty() => *list = waiting,
                 list => list.append(&mut waiting),
             }
         }
     }
 
-    /// Whether an operation can be answered after this change; `None` if it was already.
+    /// Whether this change completes an operation. Returns `None` if the operation has finished already.
     fn is_complete(&mut self, cx: &Context, id: u64, touched: Touched) -> Option<bool> {
         let sends_too_much = self.sends_too_much(cx);
         Some(match self.purgatory.get_mut(id)? {
@@ -191,7 +190,7 @@ impl ReplicaManager {
         })
     }
 
-    /// The partition that operation `id` waited for is gone: look at what is left of it.
+    /// Checks an operation again after one of its partitions has gone.
     pub fn complete_orphan(&mut self, cx: &mut Context, id: u64, net: &mut Endpoint) {
         if self.is_complete(cx, id, Touched::All) == Some(true)
             && let Some(operation) = self.purgatory.remove(id)
@@ -200,10 +199,10 @@ impl ReplicaManager {
         }
     }
 
-    /// Answers the requests whose time has run out, with what there is.
+    /// Responds to the requests whose timeout has passed.
     pub fn expire_waiting(&mut self, cx: &mut Context, net: &mut Endpoint) {
         while let Some((id, operation)) = self.purgatory.pop_expired(cx.now) {
-            // Only a throttle makes a follower wait for records that are there, or an append within this very event.
+            // A follower waits for existing records only under a throttle, or if this event appended them.
             if let Delayed::Fetch(fetch) = &operation
                 && self.replication_rates.sent.is_unused()
                 && self.touched.is_empty()

@@ -1,5 +1,5 @@
-//! Incremental fetch sessions (KIP-227): a fetcher names its partitions once, and responses contain only those that changed
-//! (`FetchManager`, `FetchSession`, `FetchContext`).
+//! In an incremental fetch session, a fetcher names its partitions once, and responses contain only those that changed
+//! (KIP-227: `FetchManager`, `FetchSession`, `FetchContext`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,34 +22,34 @@ const EVICTED_AFTER: Duration = Duration::from_secs(120);
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
-/// From this version on topics have ids instead of names.
+/// From this version on, topics have ids instead of names.
 const HAS_IDS: i16 = 13;
 
-/// A partition by topic and index; only one of the topic's name and id is set.
+/// A partition by topic and index. Either the topic's name or its id is set.
 type Named = (TopicName, Uuid, i32);
 
-/// What a session remembers of a partition.
+/// The state of a partition in a session.
 struct Cached {
     request: PartitionRequest,
-    /// As the fetcher knows it.
+    /// The offsets that the fetcher last received.
     high_watermark: Offset,
     log_start: Offset,
 }
 
 struct FetchSession {
-    /// Of the next request.
+    /// The epoch that the next request must have.
     epoch: i32,
     has_ids: bool,
     is_of_follower: bool,
     created_at: Time,
     used_at: Time,
-    /// Those that had records last are at the end, so that the others get their turn.
+    /// A partition that returned records moves to the end, so that none starves.
     partitions: IndexMap<Named, Cached, FxBuildHasher>,
 }
 
-/// What a fetch has to do with sessions.
+/// The session of a fetch.
 pub(super) enum InSession {
-    /// Its response may begin one, for these partitions.
+    /// The response may start a session for these partitions.
     New { has_ids: bool, is_of_follower: bool, requests: Few<PartitionRequest> },
     /// The session expects this epoch in the next request.
     Known { id: i32, epoch: i32 },
@@ -79,7 +79,7 @@ impl FetchSessions {
         FetchSessions { rng, by_id: BTreeMap::new() }
     }
 
-    /// Completes a request that names only changes of its session. `None`: the fetch has no session.
+    /// Expands an incremental request to all partitions of its session. Returns `None` if the fetch has no session.
     ///
     /// Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn begin(
@@ -136,7 +136,7 @@ impl FetchSessions {
         Ok(Some(InSession::Known { id, epoch: session.epoch }))
     }
 
-    /// Makes a response that of a session: leaves out what has no news, or begins the session.
+    /// Removes unchanged partitions from an incremental response, or starts a new session.
     pub fn finish(&mut self, now: Time, in_session: InSession, response: &mut FetchResponse) {
         let keys: Vec<Named> = {
             let indexes: Vec<i32> = response.partitions.iter().map(|partition| partition.index).collect();
@@ -203,7 +203,7 @@ impl FetchSessions {
         }
     }
 
-    /// Makes room for a session of so many partitions, if it may (`FetchSessionCacheShard.tryEvict`).
+    /// Whether a session of `size` partitions fits, after an eviction if needed (`FetchSessionCacheShard.tryEvict`).
     fn has_room(&mut self, now: Time, is_of_follower: bool, size: usize) -> bool {
         if self.by_id.len() < SESSIONS_MAX {
             return true;
@@ -225,7 +225,7 @@ impl FetchSessions {
 }
 
 impl FetchSession {
-    /// Whether the fetcher has to hear of this partition, and notes that it does (`maybeUpdateResponseData`).
+    /// Whether the response must include this partition. Also updates the cache (`maybeUpdateResponseData`).
     fn must_respond(&mut self, key: &Named, response: &PartitionResponse) -> bool {
         let Some(cached) = self.partitions.get_mut(key) else { return false };
         let has_records = !response.records.is_empty();

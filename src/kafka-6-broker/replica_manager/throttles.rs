@@ -1,6 +1,5 @@
-//! Replication that is held back on purpose, so that a reassignment leaves room for clients (KIP-73,
-//! `ReplicationQuotaManager`). A topic names its throttled replicas, and a broker has a rate for what it sends as their leader
-//! and one for what it fetches as a follower.
+//! Throttles replication, so that a reassignment leaves bandwidth for clients (KIP-73, `ReplicationQuotaManager`). A
+//! topic lists its throttled replicas. A broker has one rate as their leader and one as their follower.
 
 use faultline_config::ThrottledReplicas;
 use faultline_protocol::BrokerId;
@@ -24,7 +23,7 @@ impl Throttled {
     }
 }
 
-/// Bytes of throttled replicas, by the role in which this broker copied them.
+/// The traffic of throttled replicas, as their leader and as their follower.
 #[derive(Default)]
 pub(super) struct ReplicationRates {
     pub sent: Rate,
@@ -32,8 +31,8 @@ pub(super) struct ReplicationRates {
 }
 
 impl Hosted {
-    /// Whether a follower gets nothing of this partition while its leader is over its rate. One in the ISR gets all there is, or it
-    /// would soon leave it (`ReplicaManager.shouldLeaderThrottle`).
+    /// Whether the throttle applies to this reader. It never applies to a follower in the ISR, which would otherwise
+    /// soon drop out (`ReplicaManager.shouldLeaderThrottle`).
     pub(super) fn is_held_back(&self, reader: Reader) -> bool {
         let Reader::Follower { id, .. } = reader else { return false };
         self.throttled.as_leader && !self.partition.isr_state().is_some_and(|isr| isr.isr().contains(&id))
@@ -46,13 +45,13 @@ impl ReplicaManager {
         self.replication_rates.sent.exceeds(cx.now, cx.options.config.leader_replication_throttled_rate)
     }
 
-    /// Whether our throttled replicas fetched more than `follower.replication.throttled.rate`.
+    /// Whether throttled replicas have fetched more than `follower.replication.throttled.rate`.
     pub(super) fn fetches_too_much(&self, cx: &Context) -> bool {
         self.replication_rates.fetched.exceeds(cx.now, cx.options.config.follower_replication_throttled_rate)
     }
 
-    /// Counts what a response has for throttled replicas, those in the ISR too (`KafkaApis.sizeOfThrottledPartitions`).
-    /// Kafka's fetch sessions leave out partitions without records. If those counted, waiting followers could use up the rate.
+    /// Counts the bytes for throttled replicas, including those in the ISR (`KafkaApis.sizeOfThrottledPartitions`).
+    /// Empty partitions do not count, as in Kafka's fetch sessions. Otherwise idle followers could use up the rate.
     pub(super) fn count_replicated(&mut self, cx: &Context, api_version: i16, response: &FetchResponse) {
         let mut partitions = response.partitions.iter();
         let mut throttled = FetchResponse::default();

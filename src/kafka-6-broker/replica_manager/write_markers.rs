@@ -1,5 +1,5 @@
-//! WriteTxnMarkers (`KafkaApis.handleWriteTxnMarkersRequest`): the leader of partitions ends a producer's transaction there.
-//! The response waits until the markers are committed.
+//! Serves WriteTxnMarkers, which ends a producer's transaction in partitions that this broker leads. The response waits
+//! until the markers are committed (`KafkaApis.handleWriteTxnMarkersRequest`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -44,7 +44,7 @@ struct Written {
 }
 
 enum MarkerState {
-    /// Until everything below that offset is committed.
+    /// The marker waits until everything below this offset is committed.
     Waits(Key, Offset),
     Done(Option<ErrorCode>),
 }
@@ -57,7 +57,7 @@ impl DelayedMarkers {
         })
     }
 
-    /// Settles what can be settled; true once nothing is pending.
+    /// Decides each marker that can be decided. Returns true once none is pending.
     pub fn is_complete(&mut self, partitions: &Partitions, offline: &BTreeSet<Key>) -> bool {
         for written in &mut self.written {
             let MarkerState::Waits(key, required) = written.state else { continue };
@@ -131,8 +131,8 @@ impl ReplicaManager {
         self.delay(Delayed::Markers(Box::new(delayed)));
     }
 
-    /// Appends a marker; returns where the log ends then. In `__consumer_offsets` the group coordinator does it, for which
-    /// committed offsets count from there on.
+    /// Appends a marker and returns the new log end. In `__consumer_offsets` the group coordinator appends it, because
+    /// the marker also decides the transaction's offsets.
     fn write_marker(
         &mut self,
         cx: &Context,

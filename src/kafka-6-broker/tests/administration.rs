@@ -1,4 +1,4 @@
-//! What administrators ask a cluster, and what it then does.
+//! The requests of administrators, and their effects on the cluster.
 
 use faultline_config::features::{ELR_VERSION, GROUP_VERSION, TRANSACTION_VERSION};
 use faultline_server::metadata::{GROUP_RESOURCE, TOPIC_RESOURCE};
@@ -149,7 +149,8 @@ fn a_producer_over_its_quota_has_to_wait() {
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
         let pause = Duration::from_millis(response.throttle_time_ms as u64);
         assert!(pause > Duration::ZERO);
-        // The broker does not hear the client until then. The two responses may have been under way for different times.
+        // The broker does not hear the client until then. The two responses may have been under way for different
+        // times.
         let before = client.world.now();
         client.call(leader, 9, &MetadataRequest::default()).await.unwrap();
         assert!(client.world.now().since(before) >= pause - Duration::from_millis(100), "{pause:?}");

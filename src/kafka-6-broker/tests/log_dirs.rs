@@ -1,4 +1,4 @@
-//! What a broker does when one of its log directories fails, or the last one (KIP-112).
+//! A broker loses one of its log directories, or the last one (KIP-112).
 
 use faultline_protocol::observe::BrokerEvent;
 use faultline_world::sim::{DiskFault, DiskScope, FaultId};
@@ -12,8 +12,8 @@ const BROKER: i32 = 1;
 const STORAGE_ERROR: i16 = ErrorCode::KafkaStorageError.code();
 
 impl Client {
-    /// A topic with six partitions, half of them in either directory of each broker. Of those that broker 1 leads: its id,
-    /// one in `data-1`, one in `data-2`.
+    /// A topic with six partitions, half of them in either directory of each broker. Of those that broker 1 leads: its
+    /// id, one in `data-1`, one in `data-2`.
     async fn create_in_both_dirs(&mut self) -> (Uuid, i32, i32) {
         self.create_topic_of(6, &[]).await;
         let (mut topic_id, mut led) = (Uuid::nil(), Vec::new());

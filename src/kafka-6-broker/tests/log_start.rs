@@ -34,8 +34,7 @@ impl Client {
         (partition.error_code, partition.low_watermark)
     }
 
-    /// What a reader of the time from `from` to `until` gets: it begins where the first is found, and stops at the
-    /// first record that is not before the second.
+    /// Reads a time range, from the first record found for `from` up to the first record found for `until`.
     async fn read_between(&mut self, leader: i32, topic_id: Uuid, from: i64, until: i64) -> Vec<(i64, i64)> {
         let (_, start, _) = self.offset_at(leader, from).await;
         let (_, end, _) = self.offset_at(leader, until).await;

@@ -80,8 +80,8 @@ impl Client {
         panic!("the transaction does not end");
     }
 
-    /// What a read_committed consumer sees from the start: last stable offset, numbers, aborted transactions. Nothing of a
-    /// leader that has just died.
+    /// Reads from the start with read_committed. Returns last stable offset, numbers, aborted transactions. Nothing
+    /// of a leader that has just died.
     async fn read_committed(&mut self) -> (i64, Vec<i64>, usize) {
         let (topic_id, partition) = self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0).await;
         let request = fetch_request(topic_id, 0).with_isolation_level(1);
@@ -94,8 +94,8 @@ impl Client {
         (data.last_stable_offset, numbers, data.aborted_transactions.as_ref().map_or(0, Vec::len))
     }
 
-    /// Waits until it sees this. A coordinator that has just been elected may write a marker a second time, so offsets say
-    /// nothing.
+    /// Waits until it sees this. A coordinator that has just been elected may write a marker a second time, so offsets
+    /// say nothing.
     async fn reads_committed(&mut self, numbers: &[i64], aborted: usize) {
         let mut seen = (0, Vec::new(), 0);
         for _ in 0..400 {

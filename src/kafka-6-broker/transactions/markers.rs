@@ -1,5 +1,4 @@
-//! Markers on their way to the leaders of partitions (`TransactionMarkerChannelManager`): sent until they are written,
-//! wherever the leaders move.
+//! Sends markers to the leaders of partitions, and retries until they are written (`TransactionMarkerChannelManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +17,7 @@ use crate::BrokerOptions;
 use crate::channels::{Wakeup, rpc_config};
 use crate::context::Host;
 
-/// Until a marker is sent again that has no leader, or was not written. Kafka sends it again at once.
+/// The delay before retrying a marker that has no leader or was not written. Kafka retries at once.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const VERSION: i16 = 2;
 
@@ -42,10 +41,10 @@ pub(super) struct MarkerSender {
     retry_at: Option<Time>,
 }
 
-/// Where a partition's marker goes.
+/// The broker that must write a partition's marker.
 enum Destination {
     Leader(BrokerId),
-    /// There is none at the moment.
+    /// The partition has no active leader.
     Nowhere,
     /// The partition does not exist any more.
     Gone,
@@ -68,7 +67,7 @@ impl MarkerSender {
         Time::earliest([self.rpc.deadline(), self.retry_at])
     }
 
-    /// Takes on the markers of a transaction, to be sent at once.
+    /// Queues the markers of a transaction, to be sent at once.
     pub fn add(&mut self, markers: Markers) {
         let Markers { coordinator, transactional_id, producer, is_commit, transaction_version, partitions } = markers;
         self.retry_at = None;
@@ -84,7 +83,7 @@ impl MarkerSender {
 }
 
 impl Transactions {
-    /// Sends every marker that waits, unless it is too early for another try.
+    /// Sends every queued marker, unless a backoff is running.
     pub(super) fn send_markers(&mut self, host: &mut Host<'_>) {
         let sender = &mut self.markers;
         if sender.waiting.is_empty() || sender.retry_at.is_some_and(|at| at > host.cx.now) {
@@ -136,7 +135,7 @@ impl Transactions {
         }
     }
 
-    /// `TransactionMarkerRequestCompletionHandler`
+    /// Handles the leaders' responses (`TransactionMarkerRequestCompletionHandler`).
     pub fn poll_markers(&mut self, host: &mut Host<'_>, wakeup: &mut Wakeup<'_>) {
         for reply in wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net) {
             let Some(sent) = self.markers.in_flight.remove(&reply.tag) else { continue };
@@ -151,7 +150,7 @@ impl Transactions {
                     None | Some(ErrorCode::UnsupportedForMessageFormat | ErrorCode::UnsupportedVersion) => {
                         marked.push(pending);
                     }
-                    // The producer or the coordinator has a successor, who ends the transaction.
+                    // A newer producer or coordinator ends the transaction instead.
                     Some(error @ (ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced)) => {
                         let id = pending.transactional_id.as_str();
                         tracing::info!(id, %error, "a transaction is not ended any more");
@@ -175,7 +174,7 @@ fn destination(host: &Host<'_>, (topic, index): &TopicAndPartition) -> Destinati
     }
 }
 
-/// One marker for all partitions of a transaction.
+/// Builds a request with one marker for all partitions of each transaction.
 fn request_of(markers: &[Pending]) -> WriteMarkers {
     let of_transaction = markers.chunk_by(|a, b| a.transactional_id == b.transactional_id && a.producer == b.producer);
     let marker = |of_transaction: &[Pending]| {
@@ -197,7 +196,7 @@ fn request_of(markers: &[Pending]) -> WriteMarkers {
     WriteMarkers { markers: of_transaction.map(marker).collect() }
 }
 
-/// What became of a marker; one that the response does not name is taken for not written.
+/// The error for a marker. A marker that is missing from the response counts as not written.
 fn error_of(response: &WriteTxnMarkersResponse, pending: &Pending) -> Option<ErrorCode> {
     let (topic, index) = &pending.partition;
     let of_producer = response.markers.iter().filter(|marker| marker.producer_id.0 == pending.producer.0);

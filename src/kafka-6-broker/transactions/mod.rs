@@ -1,7 +1,6 @@
-//! The broker's side of transactions. As coordinator it carries requests to
-//! [`coordinator`](faultline_coordinator) and responses back (`requests`), and sends markers to the leaders of partitions
-//! (`markers`). As leader it writes them (`write_markers`), and asks the coordinator before it takes a transaction's first
-//! batch (`verification`).
+//! Connects the transaction [`coordinator`](faultline_coordinator) to the broker. `requests` passes it requests and
+//! sends its responses. `markers` sends its markers to the leaders of partitions. In `verification`, a leader asks the
+//! coordinator before it appends a transaction's first batch.
 
 mod markers;
 mod requests;
@@ -40,21 +39,21 @@ pub(crate) struct Transactions {
     coordinator: TransactionCoordinator,
     /// The id of `__transaction_state`, once it exists.
     topic: Option<Uuid>,
-    /// The coordinator was asked or told something: it may have responses and markers.
+    /// The coordinator has been called, so it may have responses and markers.
     has_output: bool,
     last_ticket: u64,
     waiting: BTreeMap<Ticket, Waiting>,
-    /// AddPartitionsToTxn requests of several transactions.
+    /// The AddPartitionsToTxn requests in progress. Each may have several transactions.
     adding: BTreeMap<u64, Adding>,
     markers: MarkerSender,
     verifications: Verifications,
     disk: Disk,
 }
 
-/// Who waits for a response.
+/// The receiver of a response from the coordinator.
 enum Waiting {
     Begin(ReplyTo),
-    /// One transaction of the request under this key, and its place there.
+    /// The key of an AddPartitionsToTxn request, and the position of the transaction in it.
     Add(u64, usize),
     AddOffsets(ReplyTo),
     End(ReplyTo),
@@ -103,7 +102,7 @@ impl Transactions {
         ticket
     }
 
-    /// Lets the coordinator do something, and carries out what it wants done. `settle` sends responses and markers.
+    /// Calls the coordinator with its logs, and observes its events. [`Transactions::send_output`] must follow.
     fn coordinate<T>(
         &mut self,
         host: &mut Host<'_>,
@@ -131,7 +130,7 @@ impl Transactions {
         done
     }
 
-    /// Sends what the coordinator has answered, and the markers that it wants written.
+    /// Sends the coordinator's responses and markers.
     pub fn send_output(&mut self, host: &mut Host<'_>) {
         self.has_output = false;
         let responses = self.coordinator.take_responses();
@@ -168,7 +167,7 @@ impl Transactions {
         self.send_markers(host);
     }
 
-    /// What new metadata means for the coordinator: its feature's level, elections and resignations.
+    /// Applies new metadata: the level of `transaction.version`, elections and resignations.
     pub fn on_metadata(&mut self, host: &mut Host<'_>, changes: &ImageChanges) {
         let level = host.cx.env.image.level_of(TRANSACTION_VERSION, &host.cx.file_config);
         self.coordinator.set_transaction_version(level);
@@ -188,7 +187,7 @@ impl Transactions {
         }
     }
 
-    /// How many partitions `__transaction_state` has, or will have.
+    /// The number of partitions that `__transaction_state` has, or will have.
     fn transaction_partitions(&self, host: &Host<'_>) -> i32 {
         let existing = host.cx.partition_count(self.topic);
         existing.unwrap_or(self.coordinator.config().topic_num_partitions)

@@ -1,4 +1,4 @@
-//! Requests about transactions, taken apart for the coordinator, and its responses (`KafkaApis`).
+//! Decodes requests about transactions for the coordinator, and encodes its responses (`KafkaApis`).
 
 use std::collections::BTreeSet;
 
@@ -25,16 +25,16 @@ use crate::apis::{Incoming, Malformed};
 use crate::context::Host;
 use crate::groups::Groups;
 
-/// From these versions on a request may be answered PRODUCER_FENCED; INVALID_PRODUCER_EPOCH before.
+/// From these versions on, a response may say PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH.
 const INIT_KNOWS_FENCED: i16 = 4;
 const OTHERS_KNOW_FENCED: i16 = 2;
-/// From this version on AddPartitionsToTxn is sent by brokers, and names several transactions.
+/// From this version on, AddPartitionsToTxn is sent by brokers, and names several transactions.
 const ADD_IS_FROM_BROKERS: i16 = 4;
-/// From this version on an EndTxn gives the producer a new epoch.
+/// From this version on, an EndTxn gives the producer a new epoch.
 const END_BUMPS_EPOCH: i16 = 5;
 
 impl Transactions {
-    /// Handles a request about transactions; false if `key` is none.
+    /// Handles a request about transactions. Returns false for any other API.
     pub fn handle_request(
         &mut self,
         host: &mut Host<'_>,
@@ -87,8 +87,8 @@ impl Transactions {
         Ok(true)
     }
 
-    /// A producer without a transactional id always gets a new id. It gets COORDINATOR_LOAD_IN_PROGRESS while the broker
-    /// waits for a block of ids, which the first producer triggers.
+    /// A producer without a transactional id always gets a new id. It gets COORDINATOR_LOAD_IN_PROGRESS while the
+    /// broker waits for a block of ids, which the first producer triggers.
     fn handle_init_producer_id(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &InitProducerIdRequest) {
         let had_id = request.producer_id.0 != NO_PRODUCER_ID;
         if had_id != (request.producer_epoch != NO_PRODUCER_EPOCH) {
@@ -191,7 +191,7 @@ impl Transactions {
         self.respond_added(host, id);
     }
 
-    /// One transaction of a request. If one of its partitions does not exist none is added.
+    /// Handles one transaction of a request. If one of its partitions does not exist, none is added.
     fn add_partitions(&mut self, host: &mut Host<'_>, id: u64, at: usize, transaction: AddPartitionsToTxnTransaction) {
         let image = &host.cx.env.image;
         let exists = |topic: &AddPartitionsToTxnTopic, index: i32| {
@@ -240,7 +240,7 @@ impl Transactions {
         }
     }
 
-    /// Answers an AddPartitionsToTxn request once nothing of it is pending.
+    /// Responds to an AddPartitionsToTxn request once all its transactions are done.
     fn respond_added(&mut self, host: &mut Host<'_>, id: u64) {
         let adding = &mut self.adding;
         if adding.get(&id).is_none_or(|adding| adding.outstanding > 0) {
@@ -256,7 +256,7 @@ impl Transactions {
     }
 }
 
-/// `KafkaApis.handleDescribeProducersRequest`: of any replica, whether it leads or not.
+/// Followers respond as well as leaders (`KafkaApis.handleDescribeProducersRequest`).
 fn handle_describe_producers(host: &mut Host<'_>, to: ReplyTo, request: &DescribeProducersRequest) {
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {

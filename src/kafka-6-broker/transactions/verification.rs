@@ -1,7 +1,6 @@
-//! A leader asks the coordinator before it takes a transaction's first batch (`AddPartitionsToTxnManager`,
-//! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`, KIP-890): whether the partition belongs to the transaction, or,
-//! for producers of `transaction.version` 2, that it shall from now on. So a batch that comes late cannot open a transaction
-//! that nobody will end.
+//! A leader asks the coordinator before it appends a transaction's first batch (`AddPartitionsToTxnManager`, KIP-890).
+//! The coordinator verifies that the partition is in the transaction, or adds it under `transaction.version` 2. So a
+//! delayed batch cannot open a transaction that nobody will end.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,19 +25,19 @@ use crate::{BrokerOptions, Key};
 
 const VERSION: i16 = 5;
 
-/// What the coordinator said of the partitions of one request. Of one that it was not asked about nothing is known.
+/// The result of the verification for each partition of one request.
 #[derive(Default)]
 pub(crate) struct Verified {
     partitions: Vec<(Key, Result<Option<VerificationGuard>, ErrorCode>)>,
 }
 
 impl Verified {
-    /// The guard to append with, or why nothing may be appended.
+    /// The guard for the append, or the error that forbids it. A partition that was not verified has no guard.
     pub fn of(&self, key: Key) -> Result<Option<VerificationGuard>, ErrorCode> {
         self.partitions.iter().find(|(of, _)| *of == key).map_or(Ok(None), |(_, verified)| *verified)
     }
 
-    /// Sets an error for each partition that the coordinator was asked about and has one for.
+    /// Applies the coordinator's errors to the partitions that it was asked about.
     fn note(&mut self, error_of: impl Fn(Key) -> Option<ErrorCode>) {
         for (key, verified) in self.partitions.iter_mut().filter(|(_, verified)| matches!(verified, Ok(Some(_)))) {
             if let Some(error) = error_of(*key) {
@@ -58,11 +57,11 @@ struct Verifying {
     subject: Subject,
     transactional_id: StrBytes,
     producer: (i64, i16),
-    /// The producer has `transaction.version` 2: the partitions are added.
+    /// The producer uses `transaction.version` 2, so the coordinator adds the partitions.
     adds: bool,
-    /// It knows TRANSACTION_ABORTABLE.
+    /// The producer understands TRANSACTION_ABORTABLE.
     knows_abortable: bool,
-    /// With the sequence of the first batch; -1: none.
+    /// The partitions, each with the sequence of its first batch, or -1.
     partitions: Vec<(Key, i32)>,
     since: Time,
     verified: Verified,
@@ -75,7 +74,7 @@ pub(super) struct Verifications {
     retry_backoff_max: Duration,
     in_flight: BTreeMap<u64, Verifying>,
     last_request: u64,
-    /// In the order of their times.
+    /// The requests to retry, earliest first.
     retries: Vec<(Time, Verifying)>,
 }
 
@@ -100,7 +99,7 @@ impl Verifications {
 }
 
 impl Transactions {
-    /// Asks about the transactional batches of a Produce request. False: it has none.
+    /// Starts to verify the transactional batches of a Produce request. Returns false if it has none.
     pub fn verify_produce(
         &mut self,
         host: &mut Host<'_>,
@@ -118,7 +117,7 @@ impl Transactions {
                 let header = data.records.as_ref().and_then(|records| Header::parse(records).ok());
                 let header = header.filter(|header| header.is_transactional() && header.producer_id >= 0);
                 if let (Some(id), Some(header)) = (id, header) {
-                    // A request is of one producer; another's batch is refused for want of a guard.
+                    // A request belongs to one producer. Another producer's batch gets no guard, so it is rejected.
                     let own = *producer.get_or_insert((header.producer_id, header.producer_epoch));
                     if own == (header.producer_id, header.producer_epoch) {
                         partitions.push(((id, data.index), header.base_sequence));
@@ -141,7 +140,7 @@ impl Transactions {
         true
     }
 
-    /// Asks about the partition of `__consumer_offsets` that a transactional commit goes to.
+    /// Starts to verify the partition of `__consumer_offsets` that a transactional commit writes to.
     pub fn verify_commit(&mut self, host: &mut Host<'_>, groups: &mut Groups, key: Key, commit: TransactionalCommit) {
         const ADDS_PARTITIONS: i16 = 5;
         const KNOWS_ABORTABLE: i16 = 4;
@@ -199,7 +198,7 @@ impl Transactions {
         verifications.rpc.send(host.cx.now, peer, VERSION, &request, verifications.request_timeout, tag, host.net);
     }
 
-    /// Where the coordinator of a transactional id is, as far as we know.
+    /// The address of the coordinator of a transactional id, according to the metadata.
     fn transaction_coordinator(&self, host: &Host<'_>, transactional_id: &str) -> Option<HostPort> {
         let topic = host.cx.env.image.topic(TRANSACTION_TOPIC)?;
         let partition = topic.partitions.get(&partition_for(transactional_id, self.transaction_partitions(host)))?;
@@ -214,7 +213,8 @@ impl Transactions {
             };
             note_verified(host, &mut verifying, reply.result.ok());
             let verifications = &mut self.verifications;
-            // The producer's last transaction is still ending. It would only ask again.
+            // The producer's last transaction is still ending. The broker retries, which saves the producer a round
+            // trip.
             let is_busy = |(_, verified): &(Key, _)| matches!(verified, Err(ErrorCode::ConcurrentTransactions));
             let may_retry = verifying.adds
                 && matches!(verifying.subject, Subject::Produce(..))
@@ -268,7 +268,7 @@ fn on_verified(host: &mut Host<'_>, groups: &mut Groups, verifying: Verifying) {
         Subject::Produce(to, request) => {
             for (_, verified) in &mut verified.partitions {
                 *verified = verified.map_err(|error| match error {
-                    // Errors of the coordinator that producers do not expect here; this one they retry.
+                    // Producers do not expect these errors here, but they retry NOT_ENOUGH_REPLICAS.
                     ErrorCode::NetworkException
                     | ErrorCode::CoordinatorLoadInProgress
                     | ErrorCode::CoordinatorNotAvailable
