@@ -32,7 +32,7 @@ use uuid::Uuid;
 use super::backoff::ExponentialBackoff;
 use super::delivery::RecordHeader;
 use super::error::ClientError;
-use super::group::{Action, CommitId, CommitResult, Group, GroupError, RebalanceEvent, View};
+use super::group::{Action, CommitId, CommitResult, Group, GroupError, RebalanceEvent, Step};
 use super::metadata::{LeaderAndEpoch, Metadata, MetadataConfig};
 use super::records::{Aborted, FetchedRecords};
 use super::subscription::{AssignedPartition, ConsumerError, FetchPosition, FetchState, PositionReset, Validated};
@@ -241,12 +241,12 @@ impl Consumer {
         is_sync: bool,
         net: &mut Endpoint,
     ) -> Option<CommitId> {
-        self.with_group(|group, view| group.commit(now, offsets, is_sync, net, &view)).flatten()
+        self.with_group(now, net, |group, step| group.commit(step, offsets, is_sync)).flatten()
     }
 
     /// Commits if that is automatic, and leaves the group. Continues until [`Consumer::is_closed`].
     pub fn close(&mut self, now: Time, net: &mut Endpoint) {
-        self.with_group(|group, view| group.close(now, net, view));
+        self.with_group(now, net, Group::close);
     }
 
     /// Whether a close is over; without a group there is nothing to wait for.
@@ -261,34 +261,34 @@ impl Consumer {
 
     /// The generation that we have joined, with an assignment of it or not yet, or the member epoch; -1: none.
     pub fn joined_generation(&self) -> i32 {
-        self.group.as_ref().map_or(-1, |group| group.joined_generation())
+        self.group.as_ref().map_or(-1, |group| group.membership().member().generation)
     }
 
     /// How often we have joined a generation (not a member epoch): two may have one number, if a coordinator did not get to
     /// store the first.
     pub fn joins(&self) -> u64 {
-        self.group.as_ref().map_or(0, |group| group.joins())
+        self.group.as_ref().map_or(0, |group| group.membership().joins())
     }
 
     /// When the request was sent that was answered with the generation or member epoch that we have joined.
     pub fn joined_asked_at(&self) -> Time {
-        self.group.as_ref().map_or(Time::ZERO, |group| group.joined_asked_at())
+        self.group.as_ref().map_or(Time::ZERO, |group| group.membership().member().generation_requested_at)
     }
 
     /// The generation whose assignment we have, or the member epoch; -1: none.
     pub fn generation(&self) -> i32 {
-        self.group.as_ref().map_or(-1, |group| group.generation())
+        self.group.as_ref().map_or(-1, |group| group.membership().synced_generation())
     }
 
     /// What a producer needs to commit offsets of this consumer in a transaction (`KafkaConsumer.groupMetadata`): the last
     /// membership, even if it is over. None without a group.
     pub fn group_metadata(&self) -> Option<&ConsumerGroupMetadata> {
-        self.group.as_ref().map(|group| group.metadata())
+        self.group.as_ref().map(|group| &group.membership().member().metadata)
     }
 
     /// Our member id; empty while there is none.
     pub fn member_id(&self) -> &str {
-        self.group.as_ref().map_or("", |group| group.member_id())
+        self.group.as_ref().map_or("", |group| &group.membership().member().id)
     }
 
     /// Whether a commit has not ended yet.
@@ -298,11 +298,11 @@ impl Consumer {
 
     /// What rebalances did since the last call. Revoked partitions go with the next poll.
     pub fn take_rebalances(&mut self) -> Vec<RebalanceEvent> {
-        self.group.as_mut().map(|group| group.take_events()).unwrap_or_default()
+        self.group.as_mut().map(|group| group.application().take_events()).unwrap_or_default()
     }
 
     pub fn take_group_errors(&mut self) -> Vec<GroupError> {
-        self.group.as_mut().map(|group| group.take_errors()).unwrap_or_default()
+        self.group.as_mut().map(|group| group.application().take_errors()).unwrap_or_default()
     }
 
     /// The commits that ended since the last call.
@@ -310,18 +310,22 @@ impl Consumer {
         self.group.as_mut().map(|group| group.take_commits()).unwrap_or_default()
     }
 
-    fn with_group<T>(&mut self, act: impl FnOnce(&mut Group, View<'_>) -> T) -> Option<T> {
+    fn with_group<T>(
+        &mut self,
+        now: Time,
+        net: &mut Endpoint,
+        act: impl FnOnce(&mut Group, &mut Step<'_>) -> T,
+    ) -> Option<T> {
         let group = self.group.as_mut()?;
-        Some(act(group, View { partitions: &self.partitions, metadata: &mut self.metadata }))
+        Some(act(group, &mut Step { now, net, partitions: &self.partitions, metadata: &mut self.metadata }))
     }
 
-    /// Does what the group wants of us.
-    fn follow_group(&mut self, net: &mut Endpoint) {
+    fn apply_group_actions(&mut self, net: &mut Endpoint) {
         let Some(actions) = self.group.as_mut().map(|group| group.take_actions()) else { return };
         for action in actions {
             match action {
                 Action::Assign(partitions) => self.assign(partitions, net),
-                Action::Committed(partition, Some((offset, epoch))) => {
+                Action::SeekCommitted(partition, offset, epoch) => {
                     self.metadata.update_last_seen_epoch(&partition.topic, partition.partition, epoch);
                     let leader = self.metadata.leader(&partition.topic, partition.partition);
                     let assigned = self.partitions.iter_mut().find(|p| p.partition == partition);
@@ -329,8 +333,6 @@ impl Consumer {
                         assigned.seek_committed(offset, epoch, leader);
                     }
                 }
-                // Nothing was committed: by `auto.offset.reset`, which `initialize_positions` does now.
-                Action::Committed(_, None) => {}
             }
         }
     }
@@ -366,21 +368,20 @@ impl Consumer {
 
     /// Up to `max.poll.records` of what has arrived.
     pub fn poll(&mut self, now: Time, net: &mut Endpoint) -> Vec<ConsumerRecord> {
-        self.with_group(|group, view| group.poll(now, net, view));
-        self.follow_group(net);
+        self.with_group(now, net, Group::poll);
+        self.apply_group_actions(net);
         let mut polled = Vec::new();
-        if !self.hands_out() {
+        if !self.may_return_records() {
             self.run_once(now, net);
             return polled;
         }
-        let (checks_crcs, defects) = (self.config.check_crcs, self.config.defects);
         while polled.len() < self.config.max_poll_records {
             let Some(at) = self.next_fetched() else { break };
             let fetch = &mut self.completed_fetches[at];
             let index = fetch.index;
             let assigned = &mut self.partitions[index];
             let limit = self.config.max_poll_records - polled.len();
-            let collected = collect(assigned, fetch, (checks_crcs, defects), limit, &mut polled);
+            let collected = collect(assigned, fetch, self.config.check_crcs, self.config.defects, limit, &mut polled);
             if let Collected::Error(error) = collected {
                 self.errors.push(*error);
             } else if let Collected::More = collected {
@@ -391,7 +392,7 @@ impl Consumer {
             self.move_to_end(index);
         }
         if let Some(group) = self.group.as_mut().filter(|_| !polled.is_empty()) {
-            group.note_handed_out(now);
+            group.application().on_records(now);
         }
         self.run_once(now, net);
         polled
@@ -400,12 +401,12 @@ impl Consumer {
     /// Whether the next [`Consumer::poll`] has fetched data to look at. True after a poll that `max.poll.records` cut
     /// short: poll again then, no event will come for it.
     pub fn has_fetched(&self) -> bool {
-        self.hands_out() && self.next_fetched().is_some()
+        self.may_return_records() && self.next_fetched().is_some()
     }
 
     /// Not while a rebalance waits for commits: what was fetched is to be given up.
-    fn hands_out(&self) -> bool {
-        self.group.as_ref().is_none_or(|group| group.hands_out())
+    fn may_return_records(&self) -> bool {
+        self.group.as_ref().is_none_or(|group| group.membership().may_return_records(&self.config))
     }
 
     /// The first of the completed fetches that is not of a paused partition.
@@ -462,8 +463,8 @@ impl Consumer {
     /// False if the event is not ours.
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
         let now = self.world.now();
-        if self.with_group(|group, view| group.on_event(now, event, net, view)) == Some(true) {
-            self.follow_group(net);
+        if self.with_group(now, net, |group, step| group.on_event(step, event)) == Some(true) {
+            self.apply_group_actions(net);
             self.run_once(now, net);
             return true;
         }
@@ -479,8 +480,8 @@ impl Consumer {
 
     pub fn on_timer(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
-        self.with_group(|group, view| group.on_timer(now, net, view));
-        self.follow_group(net);
+        self.with_group(now, net, Group::on_timer);
+        self.apply_group_actions(net);
         let mut completions = std::mem::take(&mut self.completions);
         self.rpc.on_timer(now, net, &mut completions);
         self.metadata.maybe_rebootstrap(now, &mut self.rpc, net, &mut completions);
@@ -534,7 +535,7 @@ impl Consumer {
     fn initialize_positions(&mut self) {
         let group = self.group.as_ref();
         // What the group has committed comes first.
-        let is_ours = |partition: &TopicPartition| group.is_none_or(|group| group.is_known(partition));
+        let is_ours = |partition: &TopicPartition| group.is_none_or(|group| group.offsets().is_fetched(partition));
         let initializing = self.partitions.iter_mut().filter(|p| p.state == FetchState::Initializing);
         for assigned in initializing.filter(|p| is_ours(&p.partition)) {
             match self.config.auto_offset_reset {
@@ -1041,7 +1042,8 @@ enum Collected {
 fn collect(
     assigned: &mut AssignedPartition,
     CompletedFetch { topic_id, records, .. }: &mut CompletedFetch,
-    (checks_crcs, defects): (bool, Defects),
+    checks_crcs: bool,
+    defects: Defects,
     limit: usize,
     polled: &mut Vec<ConsumerRecord>,
 ) -> Collected {

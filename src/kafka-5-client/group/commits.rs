@@ -1,405 +1,277 @@
-//! Commits and committed offsets (the offset half of `ConsumerCoordinator`).
+//! Offset commits, manual and automatic (`CommitRequestManager`, and the same logic in `ConsumerCoordinator`).
 
 use std::time::Duration;
 
-use faultline_protocol::rpc::{Reply, RpcError};
-use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, TopicAndIndex, TopicPartition};
-use faultline_world::{Endpoint, Time};
+use faultline_config::{ConsumerConfig, GroupProtocol};
+use faultline_protocol::rpc::Reply;
+use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, TopicPartition};
+use faultline_world::Time;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
-use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, TopicName};
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Action, Call, ClassicState, Group, View};
+use super::context::{Call, Context, Step};
+use super::membership::{Member, Membership};
 
 const OFFSET_COMMIT_VERSION: i16 = 9;
-const OFFSET_FETCH_VERSION: i16 = 9;
-/// `default.api.timeout.ms`: how long a synchronous commit is tried.
+/// A synchronous commit is retried for this long (`default.api.timeout.ms`).
 pub(super) const API_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Names one commit.
+/// Positions to commit. Each is the next offset to read, with the leader epoch of the record before it.
+pub(crate) type Offsets = Vec<(TopicPartition, Offset, LeaderEpoch)>;
+
+/// Identifies one commit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct CommitId(pub u64);
 
-/// A position to commit: the next offset to read, and the epoch of the record before it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Commit {
-    pub offset: Offset,
-    pub leader_epoch: LeaderEpoch,
-}
-
-/// Why a commit failed, as Kafka's exceptions tell it.
+/// The reason why a commit failed, named after Kafka's exceptions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommitError {
-    /// Not a member of the generation any more: others own the partitions (`CommitFailedException`).
+    /// The consumer is no longer in the generation, so others own its partitions (`CommitFailedException`).
     #[error("CommitFailedException")]
     CommitFailed,
-    /// Poll first: the group is rebalancing (`RebalanceInProgressException`).
+    /// The group is rebalancing, and the application must poll first (`RebalanceInProgressException`).
     #[error("RebalanceInProgressException")]
     RebalanceInProgress,
-    /// Not retried, or in vain until the time was over; it may have been done.
+    /// The commit was not retried, or its retries timed out. It may still have taken effect.
     #[error("{}", ErrorName(*.0))]
     Broker(ErrorCode),
 }
 
-/// The end of one commit.
+/// The outcome of one commit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommitResult {
     pub id: CommitId,
     /// The next offset to read of each partition.
     pub offsets: Vec<(TopicPartition, Offset)>,
-    /// Not asked for by the application.
+    /// The consumer made this commit on its own (`enable.auto.commit`).
     pub is_automatic: bool,
-    /// It was sent more than once.
+    /// The first attempt failed with a retriable error.
     pub is_retried: bool,
     pub result: Result<(), CommitError>,
 }
 
-/// A commit under way.
-pub(super) struct PendingCommit {
+struct PendingCommit {
     id: CommitId,
-    offsets: Vec<(TopicPartition, Commit)>,
+    offsets: Offsets,
     is_automatic: bool,
-    /// Of one that is waited for: tried until then. Others are tried once.
-    retried_until: Option<Time>,
+    /// The deadline of a synchronous commit. An asynchronous commit is sent only once.
+    retry_until: Option<Time>,
     retry_at: Time,
     attempts: u32,
     is_in_flight: bool,
 }
 
-impl Group {
-    /// Commits for the application: these offsets, or all positions. None: there is nothing to commit.
+pub(crate) struct CommitRequestManager {
+    auto_commit_at: Time,
+    next_id: u64,
+    pending: Vec<PendingCommit>,
+    results: Vec<CommitResult>,
+}
+
+impl CommitRequestManager {
+    pub fn new(auto_commit_at: Time) -> Self {
+        Self { auto_commit_at, next_id: 0, pending: Vec::new(), results: Vec::new() }
+    }
+
+    pub fn is_pending(&self, id: CommitId) -> bool {
+        self.pending.iter().any(|commit| commit.id == id)
+    }
+
+    pub fn has_manual_commit(&self) -> bool {
+        self.pending.iter().any(|commit| !commit.is_automatic)
+    }
+
+    pub fn take_results(&mut self) -> Vec<CommitResult> {
+        std::mem::take(&mut self.results)
+    }
+
+    pub fn reset_auto_commit_timer(&mut self, now: Time, config: &ConsumerConfig) {
+        self.auto_commit_at = now + config.auto_commit_interval;
+    }
+
+    /// Starts a commit, unless `offsets` is empty.
     pub fn commit(
         &mut self,
-        now: Time,
-        offsets: Option<Vec<(TopicPartition, Offset, LeaderEpoch)>>,
-        is_sync: bool,
-        net: &mut Endpoint,
-        view: &View<'_>,
-    ) -> Option<CommitId> {
-        let offsets = match offsets {
-            Some(offsets) => offsets
-                .into_iter()
-                .map(|(partition, offset, leader_epoch)| (partition, Commit { offset, leader_epoch }))
-                .collect(),
-            None => Self::positions(view),
-        };
-        let until = is_sync.then(|| now + API_TIMEOUT);
-        self.begin_commit(now, offsets, false, until, net)
-    }
-
-    /// Commits all positions; tries again until then, or once only.
-    pub(super) fn commit_positions(
-        &mut self,
-        now: Time,
-        retried_until: Option<Time>,
-        net: &mut Endpoint,
-        view: &View<'_>,
-    ) -> Option<CommitId> {
-        self.begin_commit(now, Self::positions(view), true, retried_until, net)
-    }
-
-    fn begin_commit(
-        &mut self,
-        now: Time,
-        offsets: Vec<(TopicPartition, Commit)>,
+        step: &mut Step<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+        offsets: Offsets,
         is_automatic: bool,
-        retried_until: Option<Time>,
-        net: &mut Endpoint,
+        retry_until: Option<Time>,
     ) -> Option<CommitId> {
         if offsets.is_empty() {
             return None;
         }
-        let id = CommitId(self.next_commit);
-        self.next_commit += 1;
-        self.commits.push(PendingCommit {
-            id,
-            offsets,
-            is_automatic,
-            retried_until,
-            retry_at: now,
-            attempts: 0,
-            is_in_flight: false,
-        });
-        self.drive_commits(now, net);
+        let (id, retry_at) = (CommitId(self.next_id), step.now);
+        self.next_id += 1;
+        let commit =
+            PendingCommit { id, offsets, is_automatic, retry_until, retry_at, attempts: 0, is_in_flight: false };
+        self.pending.push(commit);
+        self.drive(step, cx, membership);
         Some(id)
     }
 
-    pub fn is_committing(&self, id: CommitId) -> bool {
-        self.commits.iter().any(|commit| commit.id == id)
+    /// Commits all positions now, if auto-commit is on and the consumer is in a generation.
+    pub fn auto_commit(
+        &mut self,
+        step: &mut Step<'_>,
+        cx: &mut Context,
+        membership: &dyn Membership,
+        retry_until: Option<Time>,
+    ) -> Option<CommitId> {
+        if !cx.config.enable_auto_commit || !membership.member().is_in_generation() {
+            return None;
+        }
+        self.commit(step, cx, membership, step.positions(), true, retry_until)
     }
 
-    pub(super) fn is_committing_by_hand(&self) -> bool {
-        self.commits.iter().any(|commit| !commit.is_automatic)
+    /// Commits the records of earlier polls once `auto.commit.interval.ms` has passed (`maybeAutoCommitOffsetsAsync`).
+    pub fn maybe_auto_commit(&mut self, step: &mut Step<'_>, cx: &mut Context, membership: &dyn Membership) {
+        let is_due = cx.config.enable_auto_commit && self.auto_commit_at <= step.now;
+        if !is_due || !membership.member().is_in_generation() || membership.is_rebalancing() {
+            return;
+        }
+        if cx.coordinator.peer().is_none() {
+            self.auto_commit_at = step.now + cx.config.retry_backoff;
+            return;
+        }
+        self.reset_auto_commit_timer(step.now, &cx.config);
+        self.auto_commit(step, cx, membership, None);
     }
 
-    /// Commits the positions when it is time (`maybeAutoCommitOffsetsAsync`): what the application got before this very
-    /// poll.
-    pub(super) fn auto_commit(&mut self, now: Time, net: &mut Endpoint, view: &View<'_>) {
-        if !self.config.enable_auto_commit || !self.is_in_generation() || self.is_rebalancing() {
-            return;
-        }
-        if self.auto_commit_at > now {
-            return;
-        }
-        if self.coordinator.is_none() {
-            self.auto_commit_at = now + self.config.retry_backoff;
-            return;
-        }
-        self.auto_commit_at = now + self.config.auto_commit_interval;
-        self.commit_positions(now, None, net, view);
-    }
-
-    /// Sends commits whose time has come, and ends those whose time is over.
-    pub(super) fn drive_commits(&mut self, now: Time, net: &mut Endpoint) {
+    /// Sends the commits that are due, and fails those that can no longer succeed.
+    pub fn drive(&mut self, step: &mut Step<'_>, cx: &mut Context, membership: &dyn Membership) {
         let mut at = 0;
-        while at < self.commits.len() {
-            let commit = &self.commits[at];
-            if commit.is_in_flight {
-                at += 1;
-                continue;
-            }
-            if commit.retried_until.is_some_and(|until| until <= now) {
-                self.end_commit(at, Err(CommitError::Broker(ErrorCode::RequestTimedOut)));
-            } else if !self.is_in_generation() {
-                self.end_commit(at, Err(CommitError::CommitFailed));
-            } else if self.is_rebalancing() {
-                self.end_commit(at, Err(CommitError::RebalanceInProgress));
-            } else if commit.retry_at > now {
-                let at_latest = commit.retried_until.into_iter().chain([commit.retry_at]).min();
-                self.wake_by(at_latest.expect("it is tried again"));
-                at += 1;
-            } else if self.coordinator.is_none() && commit.retried_until.is_none() {
-                self.end_commit(at, Err(CommitError::Broker(ErrorCode::CoordinatorNotAvailable)));
-            } else {
-                self.send_commit(now, at, net);
-                at += 1;
+        while let Some(commit) = self.pending.get_mut(at) {
+            match commit.maybe_send(step, cx, membership) {
+                Ok(()) => at += 1,
+                Err(error) => self.finish(at, Err(error)),
             }
         }
     }
 
-    fn send_commit(&mut self, now: Time, at: usize, net: &mut Endpoint) {
-        let Some(coordinator) = self.coordinator else {
-            return self.commits[at].retried_until.into_iter().for_each(|until| self.wake_by(until));
+    /// `OffsetCommitResponseHandler`. `is_current` says that the member's current incarnation sent the request. Returns
+    /// an error that the membership must act on.
+    pub fn on_response(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        id: CommitId,
+        is_current: bool,
+        reply: Option<Reply>,
+    ) -> Option<ErrorCode> {
+        let at = self.pending.iter().position(|commit| commit.id == id)?;
+        let commit = &mut self.pending[at];
+        assert!(commit.is_in_flight, "a commit has one request in flight");
+        commit.is_in_flight = false;
+        let response = reply.and_then(|reply| reply.decode::<OffsetCommitRequest>().ok());
+        let Some(error) = response.map_or(Some(ErrorCode::NetworkException), |response| first_error(&response)) else {
+            self.finish(at, Ok(()));
+            return None;
         };
-        let commit = &mut self.commits[at];
-        commit.is_in_flight = true;
-        let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-        for (of, commit) in &commit.offsets {
-            let TopicAndIndex { topic, partition, .. } = &**of;
-            let entry = OffsetCommitRequestPartition::default()
-                .with_partition_index(*partition)
-                .with_committed_offset(commit.offset.0)
-                .with_committed_leader_epoch(commit.leader_epoch.0)
-                .with_committed_metadata(Some(StrBytes::default()));
-            match topics.iter_mut().find(|other| other.name == *topic) {
-                Some(of_topic) => of_topic.partitions.push(entry),
-                None => topics
-                    .push(OffsetCommitRequestTopic::default().with_name(topic.clone()).with_partitions(vec![entry])),
-            }
-        }
-        let request = OffsetCommitRequest::default()
-            .with_group_id(self.id.clone())
-            .with_generation_id_or_member_epoch(self.generation)
-            .with_member_id(self.member_id.clone())
-            .with_group_instance_id(self.instance.clone())
-            .with_topics(topics);
-        let call = Call::Commit(commit.id, self.life);
-        self.rpc.send(now, coordinator, OFFSET_COMMIT_VERSION, &request, self.config.request_timeout, call, net);
-    }
-
-    /// `OffsetCommitResponseHandler`
-    pub(super) fn on_commit(&mut self, now: Time, id: CommitId, life: u64, result: Result<Reply, RpcError>) {
-        let Some(at) = self.commits.iter().position(|commit| commit.id == id) else { return };
-        assert!(self.commits[at].is_in_flight, "a commit has one request in flight");
-        self.commits[at].is_in_flight = false;
-        let response = result.ok().and_then(|reply| reply.decode::<OffsetCommitRequest>().ok());
-        let Some(error) = response.map_or(Some(ErrorCode::NetworkException), |response| worst(&response)) else {
-            return self.end_commit(at, Ok(()));
-        };
-        let is_same_life = life == self.life;
-        if self.modern.is_some() && is_same_life && self.on_modern_commit_error(now, at, error) {
-            return;
-        }
-        match error {
-            ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
-                self.end_commit(at, Err(CommitError::CommitFailed));
-                if is_same_life {
-                    self.reset_by(now, error);
-                }
-            }
-            ErrorCode::RebalanceInProgress => {
-                self.needs_rejoin |= is_same_life;
-                self.end_commit(at, Err(CommitError::RebalanceInProgress));
-            }
-            ErrorCode::FencedInstanceId => {
-                self.end_commit(at, Err(CommitError::CommitFailed));
-                if is_same_life {
-                    self.fail(error);
-                }
-            }
-            _ => {
-                let is_lost = matches!(
-                    error,
-                    ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator | ErrorCode::RequestTimedOut
-                );
-                if is_lost {
-                    self.mark_coordinator_unknown();
-                }
-                let is_retriable = error.is_retriable() || error == ErrorCode::NetworkException;
-                let commit = &mut self.commits[at];
-                if commit.retried_until.is_some() && is_retriable {
-                    commit.retry_at = now + self.retry_backoff.after(commit.attempts, &mut self.rng);
-                    commit.attempts += 1;
-                    return;
-                }
-                if commit.is_automatic && is_retriable {
-                    self.auto_commit_at = self.auto_commit_at.min(now + self.config.retry_backoff);
-                }
-                self.end_commit(at, Err(CommitError::Broker(error)));
-            }
-        }
-    }
-
-    /// Between leaving one generation and being assigned in the next, which there is only in the classic protocol.
-    fn is_rebalancing(&self) -> bool {
-        self.modern.is_none() && self.state != ClassicState::Stable
-    }
-
-    /// Errors that mean something else under `group.protocol=consumer`: whether it is fenced a member learns by its
-    /// heartbeat. A commit of the consumer's own tries again with the new epoch. False: an error like any other.
-    fn on_modern_commit_error(&mut self, now: Time, at: usize, error: ErrorCode) -> bool {
-        match error {
-            ErrorCode::StaleMemberEpoch
-                if self.commits[at].is_automatic && self.commits[at].retried_until.is_some() =>
-            {
-                let commit = &mut self.commits[at];
-                commit.retry_at = now + self.retry_backoff.after(commit.attempts, &mut self.rng);
-                commit.attempts += 1;
+        // Under the consumer protocol, only a heartbeat response fences the member.
+        let has_member_epoch = is_current && cx.config.group_protocol == GroupProtocol::Consumer;
+        let (failure, affects_membership) = match error {
+            // The retry carries the new member epoch.
+            ErrorCode::StaleMemberEpoch if has_member_epoch && commit.is_automatic && commit.retry_until.is_some() => {
+                commit.back_off(now, cx);
+                return None;
             }
             ErrorCode::StaleMemberEpoch
             | ErrorCode::UnknownMemberId
             | ErrorCode::GroupIdNotFound
-            | ErrorCode::FencedInstanceId => self.end_commit(at, Err(CommitError::CommitFailed)),
-            _ => return false,
-        }
-        true
-    }
-
-    fn end_commit(&mut self, at: usize, result: Result<(), CommitError>) {
-        let PendingCommit { id, offsets, is_automatic, attempts, .. } = self.commits.remove(at);
-        let offsets = offsets.into_iter().map(|(partition, commit)| (partition, commit.offset)).collect();
-        self.commit_results.push(CommitResult { id, offsets, is_automatic, is_retried: attempts > 0, result });
-    }
-
-    /// Looks up what was committed for the partitions that have no position (`refreshCommittedOffsetsIfNeeded`).
-    pub(super) fn fetch_committed(&mut self, now: Time, net: &mut Endpoint, view: &View<'_>) {
-        let Some(coordinator) = self.coordinator else { return };
-        let needs = |partition: &TopicPartition| !self.known.contains(partition) && !self.fetching.contains(partition);
-        let unknown = view.partitions.iter().filter(|assigned| assigned.is_initializing());
-        let wanted: Vec<TopicPartition> = unknown.map(|assigned| assigned.partition).filter(needs).collect();
-        if wanted.is_empty() {
-            return;
-        }
-        if self.fetch_at > now {
-            return self.wake_by(self.fetch_at);
-        }
-        let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
-        for TopicAndIndex { topic, partition, .. } in wanted.iter().map(|partition| &**partition) {
-            match topics.iter_mut().find(|other| other.name == *topic) {
-                Some(of_topic) => of_topic.partition_indexes.push(*partition),
-                None => topics.push(
-                    OffsetFetchRequestTopics::default()
-                        .with_name(topic.clone())
-                        .with_partition_indexes(vec![*partition]),
-                ),
+            | ErrorCode::FencedInstanceId
+                if has_member_epoch =>
+            {
+                (CommitError::CommitFailed, false)
             }
-        }
-        let mut group = OffsetFetchRequestGroup::default().with_group_id(self.id.clone()).with_topics(Some(topics));
-        if self.modern.is_some() {
-            group.member_id = Some(self.member_id.clone());
-            group.member_epoch = self.generation;
-        }
-        let request = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
-        self.fetching.extend(wanted.iter().cloned());
-        let call = Call::FetchOffsets(self.assignment, wanted);
-        self.rpc.send(now, coordinator, OFFSET_FETCH_VERSION, &request, self.config.request_timeout, call, net);
-    }
-
-    /// Another assignment: responses to what was asked before tell of a time when others may still have committed.
-    pub(super) fn forget_offsets(&mut self, keep: &[TopicPartition]) {
-        self.known.retain(|partition| keep.contains(partition));
-        self.fetching.clear();
-        self.assignment += 1;
-    }
-
-    pub(super) fn on_offsets(
-        &mut self,
-        now: Time,
-        assignment: u64,
-        partitions: &[TopicPartition],
-        result: Result<Reply, RpcError>,
-    ) {
-        if assignment != self.assignment {
-            return;
-        }
-        partitions.iter().for_each(|partition| {
-            self.fetching.remove(partition);
-        });
-        let response = result.ok().and_then(|reply| reply.decode::<OffsetFetchRequest>().ok());
-        let group = response.and_then(|response| response.groups.into_iter().next());
-        let Some(group) = group else {
-            self.fetch_at = now + self.config.retry_backoff;
-            return self.wake_by(self.fetch_at);
-        };
-        match ErrorCode::try_from_code(group.error_code) {
-            None => {}
-            Some(error) => {
-                if matches!(error, ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable) {
-                    self.mark_coordinator_unknown();
-                } else if self.modern.is_some()
-                    && matches!(error, ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId)
+            ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::FencedInstanceId => {
+                (CommitError::CommitFailed, is_current)
+            }
+            ErrorCode::RebalanceInProgress => (CommitError::RebalanceInProgress, is_current),
+            _ => {
+                if let ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator | ErrorCode::RequestTimedOut =
+                    error
                 {
-                    // Again in the epoch that the next heartbeat tells.
-                } else if !error.is_retriable() {
-                    return self.fail(error);
+                    cx.coordinator.mark_unknown();
                 }
-                self.fetch_at = now + self.config.retry_backoff;
-                return self.wake_by(self.fetch_at);
-            }
-        }
-        for partition in partitions {
-            match committed_for(&group, partition) {
-                Ok(committed) => {
-                    self.known.insert(*partition);
-                    self.actions.push(Action::Committed(*partition, committed));
+                let is_retriable = error.is_retriable() || error == ErrorCode::NetworkException;
+                if commit.retry_until.is_some() && is_retriable {
+                    commit.back_off(now, cx);
+                    return None;
                 }
-                // UNSTABLE_OFFSET_COMMIT and its like: ask again.
-                Err(_) => self.fetch_at = now + self.config.retry_backoff,
+                if commit.is_automatic && is_retriable {
+                    self.auto_commit_at = self.auto_commit_at.min(now + cx.config.retry_backoff);
+                }
+                (CommitError::Broker(error), false)
             }
-        }
-        self.wake_by(now);
+        };
+        self.finish(at, Err(failure));
+        affects_membership.then_some(error)
+    }
+
+    fn finish(&mut self, at: usize, result: Result<(), CommitError>) {
+        let PendingCommit { id, offsets, is_automatic, attempts, .. } = self.pending.remove(at);
+        let offsets = offsets.into_iter().map(|(partition, offset, _)| (partition, offset)).collect();
+        self.results.push(CommitResult { id, offsets, is_automatic, is_retried: attempts > 0, result });
     }
 }
 
-fn worst(response: &OffsetCommitResponse) -> Option<ErrorCode> {
-    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    partitions.filter_map(|partition| ErrorCode::try_from_code(partition.error_code)).next()
+impl PendingCommit {
+    /// Sends the request or waits. Returns an error if the commit has failed.
+    fn maybe_send(&mut self, step: &mut Step<'_>, cx: &mut Context, of: &dyn Membership) -> Result<(), CommitError> {
+        if self.is_in_flight {
+            return Ok(());
+        } else if self.retry_until.is_some_and(|until| until <= step.now) {
+            return Err(CommitError::Broker(ErrorCode::RequestTimedOut));
+        } else if !of.member().is_in_generation() {
+            return Err(CommitError::CommitFailed);
+        } else if of.is_rebalancing() {
+            return Err(CommitError::RebalanceInProgress);
+        }
+        if self.retry_at > step.now {
+            cx.network.wake_by(self.retry_until.map_or(self.retry_at, |until| until.min(self.retry_at)));
+        } else if let Some(coordinator) = cx.coordinator.peer() {
+            self.is_in_flight = true;
+            let call = Call::Commit(self.id, of.member().incarnation);
+            cx.network.send(step, coordinator, OFFSET_COMMIT_VERSION, &self.request(of.member()), call);
+        } else {
+            cx.network.wake_by(self.retry_until.ok_or(CommitError::Broker(ErrorCode::CoordinatorNotAvailable))?);
+        }
+        Ok(())
+    }
+
+    fn request(&self, member: &Member) -> OffsetCommitRequest {
+        let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
+        for (partition, offset, leader_epoch) in &self.offsets {
+            let entry = OffsetCommitRequestPartition::default()
+                .with_partition_index(partition.partition)
+                .with_committed_offset(offset.0)
+                .with_committed_leader_epoch(leader_epoch.0)
+                .with_committed_metadata(Some(StrBytes::default()));
+            let name = &partition.topic;
+            match topics.iter_mut().find(|other| other.name == *name) {
+                Some(of_topic) => of_topic.partitions.push(entry),
+                None => topics
+                    .push(OffsetCommitRequestTopic::default().with_name(name.clone()).with_partitions(vec![entry])),
+            }
+        }
+        OffsetCommitRequest::default()
+            .with_group_id(member.group_id.clone())
+            .with_generation_id_or_member_epoch(member.generation)
+            .with_member_id(member.id.clone())
+            .with_group_instance_id(member.instance_id.clone())
+            .with_topics(topics)
+    }
+
+    fn back_off(&mut self, now: Time, cx: &mut Context) {
+        self.retry_at = now + cx.network.backoff(self.attempts);
+        self.attempts += 1;
+    }
 }
 
-/// What was committed for a partition: none if nothing was.
-fn committed_for(
-    group: &OffsetFetchResponseGroup,
-    partition: &TopicPartition,
-) -> Result<Option<(Offset, LeaderEpoch)>, ErrorCode> {
-    let name: &TopicName = &partition.topic;
-    let topic = group.topics.iter().find(|topic| topic.name == *name);
-    let response = topic.and_then(|topic| topic.partitions.iter().find(|p| p.partition_index == partition.partition));
-    let response = response.ok_or(ErrorCode::UnknownServerError)?;
-    match ErrorCode::try_from_code(response.error_code) {
-        Some(error) => Err(error),
-        None if response.committed_offset < 0 => Ok(None),
-        None => Ok(Some((Offset(response.committed_offset), LeaderEpoch(response.committed_leader_epoch)))),
-    }
+fn first_error(response: &OffsetCommitResponse) -> Option<ErrorCode> {
+    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.find_map(|partition| ErrorCode::try_from_code(partition.error_code))
 }

@@ -1,0 +1,211 @@
+//! The services that all parts of a group member share: the network, the coordinator and the link to the application.
+
+use std::mem::take;
+use std::time::Duration;
+
+use faultline_config::ConsumerConfig;
+use faultline_protocol::rpc::{Completion, PeerId, RpcClient};
+use faultline_protocol::wire::Ask;
+use faultline_protocol::{ErrorCode, TopicPartition};
+use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
+use kafka_protocol::messages::TopicName;
+
+use super::commits::{CommitId, Offsets};
+use super::coordinator::CoordinatorRequestManager;
+use super::membership::MembershipRequest;
+use super::offsets::OffsetFetch;
+use super::{GroupError, RebalanceEvent};
+use crate::backoff::ExponentialBackoff;
+use crate::consumer::rpc_config;
+use crate::metadata::Metadata;
+use crate::subscription::AssignedPartition;
+
+/// The state that the consumer lends to its group for one call.
+pub(crate) struct Step<'a> {
+    pub now: Time,
+    pub net: &'a mut Endpoint,
+    pub partitions: &'a [AssignedPartition],
+    pub metadata: &'a mut Metadata,
+}
+
+impl Step<'_> {
+    /// Returns the assigned partitions, sorted.
+    pub fn owned(&self) -> Vec<TopicPartition> {
+        let mut owned: Vec<TopicPartition> = self.partitions.iter().map(|p| p.partition).collect();
+        owned.sort();
+        owned
+    }
+
+    pub fn positions(&self) -> Offsets {
+        let position = |p: &AssignedPartition| p.valid_position().map(|(offset, epoch)| (p.partition, offset, epoch));
+        self.partitions.iter().filter_map(position).collect()
+    }
+}
+
+pub(crate) struct Context {
+    pub config: ConsumerConfig,
+    pub network: NetworkClient,
+    pub coordinator: CoordinatorRequestManager,
+    pub application: Application,
+}
+
+impl Context {
+    pub fn new(world: &World, config: &ConsumerConfig, bootstrap: &[HostPort]) -> Context {
+        let mut network = NetworkClient {
+            rpc: RpcClient::new(rpc_config(config), world.rng("consumer-group-rpc")),
+            request_timeout: config.request_timeout,
+            retry_backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
+            rng: world.rng("consumer-group"),
+            wake_at: None,
+        };
+        let coordinator = CoordinatorRequestManager::new(bootstrap.iter().map(|at| network.peer(at)).collect());
+        Context { config: config.clone(), network, coordinator, application: Application::default() }
+    }
+
+    /// Stops the poll timer and clears the wake-up time, because the application has called poll or close.
+    pub fn on_application_call(&mut self) {
+        self.application.processing_since = None;
+        self.network.clear_wake();
+    }
+
+    /// Returns whether `max.poll.interval.ms` has passed without a poll. If not, schedules the next check.
+    pub fn is_poll_overdue(&mut self, now: Time) -> bool {
+        let since = self.application.processing_since;
+        since.is_some_and(|since| self.network.is_due(now, since + self.config.max_poll_interval))
+    }
+
+    /// Notifies the application of the partitions that `assigned` takes away. Returns false if there are none.
+    pub fn revoke(&mut self, step: &Step<'_>, assigned: &[TopicPartition]) -> bool {
+        let revoked: Vec<TopicPartition> = step.owned().into_iter().filter(|p| !assigned.contains(p)).collect();
+        if revoked.is_empty() {
+            return false;
+        }
+        self.application.notify(RebalanceEvent::Revoked(revoked));
+        self.network.wake_by(step.now);
+        true
+    }
+}
+
+/// Identifies the request that a response belongs to. The numbers are the member's incarnation when it was sent.
+pub(crate) enum Call {
+    FindCoordinator,
+    Membership(MembershipRequest, u64),
+    Leave,
+    Commit(CommitId, u64),
+    FetchOffsets(OffsetFetch),
+}
+
+/// The group's connections and timer (`ConsumerNetworkClient`). The connections are separate from the consumer's, so that
+/// a waiting fetch cannot delay a heartbeat.
+pub(crate) struct NetworkClient {
+    rpc: RpcClient<Call>,
+    request_timeout: Duration,
+    retry_backoff: ExponentialBackoff,
+    rng: Rng,
+    wake_at: Option<Time>,
+}
+
+impl NetworkClient {
+    pub fn peer(&mut self, address: &HostPort) -> PeerId {
+        self.rpc.peer(address)
+    }
+
+    pub fn send(&mut self, step: &mut Step<'_>, peer: PeerId, version: i16, request: &impl Ask, call: Call) {
+        self.send_with_timeout(step, peer, version, request, call, self.request_timeout);
+    }
+
+    pub fn send_with_timeout(
+        &mut self,
+        step: &mut Step<'_>,
+        peer: PeerId,
+        version: i16,
+        request: &impl Ask,
+        call: Call,
+        timeout: Duration,
+    ) {
+        self.rpc.send(step.now, peer, version, request, timeout, call, step.net);
+    }
+
+    pub fn on_event(&mut self, step: &mut Step<'_>, event: &mut Event, out: &mut Vec<Completion<Call>>) -> bool {
+        self.rpc.on_event(step.now, event, step.net, out)
+    }
+
+    pub fn on_timer(&mut self, step: &mut Step<'_>, out: &mut Vec<Completion<Call>>) {
+        self.rpc.on_timer(step.now, step.net, out);
+    }
+
+    /// Draws the delay of a retry that follows `attempts` earlier retries.
+    pub fn backoff(&mut self, attempts: u32) -> Duration {
+        self.retry_backoff.after(attempts, &mut self.rng)
+    }
+
+    pub fn deadline(&self) -> Option<Time> {
+        Time::earliest([self.wake_at, self.rpc.deadline()])
+    }
+
+    pub fn wake_by(&mut self, at: Time) {
+        self.wake_at = Some(self.wake_at.map_or(at, |wake_at| wake_at.min(at)));
+    }
+
+    /// Returns whether `at` has been reached. If not, schedules a wake-up for that time.
+    pub fn is_due(&mut self, now: Time, at: Time) -> bool {
+        if at > now {
+            self.wake_by(at);
+        }
+        at <= now
+    }
+
+    pub fn clear_wake(&mut self) {
+        self.wake_at = None;
+    }
+}
+
+/// The application as the group sees it: its subscription, its poll timer and the events that wait for it.
+#[derive(Default)]
+pub(crate) struct Application {
+    /// The subscribed topics, sorted.
+    topics: Vec<TopicName>,
+    /// The time of the last poll, if that poll returned records.
+    processing_since: Option<Time>,
+    events: Vec<RebalanceEvent>,
+    errors: Vec<GroupError>,
+    has_failed: bool,
+}
+
+impl Application {
+    pub fn subscribe(&mut self, topics: Vec<TopicName>) {
+        self.topics = topics;
+        self.topics.sort();
+    }
+
+    pub fn topics(&self) -> &[TopicName] {
+        &self.topics
+    }
+
+    /// Starts the poll timer, because the application has received records.
+    pub fn on_records(&mut self, now: Time) {
+        self.processing_since = Some(now);
+    }
+
+    pub fn notify(&mut self, event: RebalanceEvent) {
+        self.events.push(event);
+    }
+
+    /// Reports a fatal error, which ends all background work.
+    pub fn fail(&mut self, error: ErrorCode) {
+        self.has_failed = true;
+        self.errors.push(GroupError(error));
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    pub fn take_events(&mut self) -> Vec<RebalanceEvent> {
+        take(&mut self.events)
+    }
+
+    pub fn take_errors(&mut self) -> Vec<GroupError> {
+        take(&mut self.errors)
+    }
+}

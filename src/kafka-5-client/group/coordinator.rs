@@ -1,0 +1,90 @@
+//! Discovery of the group's coordinator (`CoordinatorRequestManager`, `AbstractCoordinator.ensureCoordinatorReady`).
+
+use faultline_config::{ConsumerConfig, GroupProtocol};
+use faultline_protocol::rpc::{PeerId, Reply};
+use faultline_protocol::{BrokerId, ErrorCode};
+use faultline_world::{HostPort, Time};
+use kafka_protocol::messages::{FindCoordinatorRequest, GroupId};
+
+use super::context::{Call, NetworkClient, Step};
+
+/// FindCoordinator v4 asks for several keys (KIP-699).
+const FIND_COORDINATOR_VERSION: i16 = 4;
+
+#[derive(Default)]
+pub(crate) struct CoordinatorRequestManager {
+    bootstrap: Vec<PeerId>,
+    next_node: usize,
+    coordinator: Option<PeerId>,
+    /// The last coordinator that was found. It is kept while the coordinator is unknown.
+    broker_id: Option<BrokerId>,
+    is_in_flight: bool,
+    retry_at: Time,
+    attempts: u32,
+}
+
+impl CoordinatorRequestManager {
+    pub fn new(bootstrap: Vec<PeerId>) -> Self {
+        Self { bootstrap, ..Self::default() }
+    }
+
+    pub fn peer(&self) -> Option<PeerId> {
+        self.coordinator
+    }
+
+    pub fn broker_id(&self) -> Option<BrokerId> {
+        self.broker_id
+    }
+
+    pub fn mark_unknown(&mut self) {
+        self.coordinator = None;
+    }
+
+    /// Asks the known brokers in turn while the coordinator is unknown.
+    pub fn drive(&mut self, step: &mut Step<'_>, network: &mut NetworkClient, group: &GroupId) {
+        if self.coordinator.is_some() || self.is_in_flight || !network.is_due(step.now, self.retry_at) {
+            return;
+        }
+        let known: Vec<PeerId> = step.metadata.addresses().map(|address| network.peer(address)).collect();
+        let nodes = if known.is_empty() { &self.bootstrap } else { &known };
+        let peer = nodes[self.next_node % nodes.len()];
+        let request = FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![group.0.clone()]);
+        self.is_in_flight = true;
+        network.send(step, peer, FIND_COORDINATOR_VERSION, &request, Call::FindCoordinator);
+    }
+
+    /// Returns whether the coordinator was found, or a fatal error.
+    pub fn on_response(
+        &mut self,
+        now: Time,
+        network: &mut NetworkClient,
+        config: &ConsumerConfig,
+        reply: Option<Reply>,
+    ) -> Result<bool, ErrorCode> {
+        assert!(self.is_in_flight);
+        self.is_in_flight = false;
+        let response = reply.and_then(|reply| reply.decode::<FindCoordinatorRequest>().ok());
+        let found = response.and_then(|response| response.coordinators.into_iter().next());
+        let error = found.as_ref().and_then(|found| ErrorCode::try_from_code(found.error_code));
+        match (found, error) {
+            (Some(found), None) => {
+                let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
+                self.coordinator = Some(network.peer(&address));
+                self.broker_id = Some(BrokerId(found.node_id.0));
+                self.attempts = 0;
+                if config.group_protocol == GroupProtocol::Consumer {
+                    // The next lookup backs off even after a success (`RequestState.onSuccessfulAttempt`).
+                    self.retry_at = now + config.retry_backoff;
+                }
+                Ok(true)
+            }
+            (_, Some(error)) if !error.is_retriable() => Err(error),
+            (..) => {
+                self.next_node += 1;
+                self.retry_at = now + network.backoff(self.attempts);
+                self.attempts += 1;
+                Ok(false)
+            }
+        }
+    }
+}
