@@ -1,5 +1,5 @@
-//! Records waiting to be sent, batched per partition (Kafka's `RecordAccumulator`, `ProducerBatch` and the
-//! byte accounting of `BufferPool`). Decides what is ready; sends nothing.
+//! Batches records per partition and decides which batches are ready to send (`RecordAccumulator`, `ProducerBatch`, and
+//! the byte accounting of `BufferPool`).
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use faultline_log::batch::{
-    self, BatchError, HEADER_BYTES, Header, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
-    TRANSACTIONAL, set_producer_state,
+    self, BatchError, HEADER_BYTES, Header, NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL, set_producer_state,
 };
 use faultline_log::compression::{Compression, compress, in_attributes};
 use faultline_log::record::{Records, put_record};
@@ -26,17 +25,17 @@ use super::metadata::{Metadata, TopicMetadata};
 use super::partitioner::TopicPartitioner;
 use super::transaction_manager::{ProducerIdAndEpoch, ProducerState, increment};
 
-/// Where a batch's header has its CRC.
+/// The position of the CRC in a batch header.
 const CRC_AT: usize = 17;
-/// `DefaultRecord.MAX_RECORD_OVERHEAD`: length, attributes and deltas of a record at their longest.
+/// The maximum size of a record's length, attributes and deltas (`DefaultRecord.MAX_RECORD_OVERHEAD`).
 const RECORD_OVERHEAD_BYTES_MAX: usize = 21;
 
-/// Bytes of a batch with this one record, at most (`AbstractRecords.estimateSizeInBytesUpperBound`).
+/// Returns an upper bound for the size of a batch with this one record (`estimateSizeInBytesUpperBound`).
 pub(super) fn batch_bytes_max(record: &ProducerRecord) -> usize {
     HEADER_BYTES + RECORD_OVERHEAD_BYTES_MAX + payload_bytes(record)
 }
 
-/// Key, value and headers with their lengths (`DefaultRecord.sizeOf`).
+/// Returns the size of the key, value and headers, with their lengths (`DefaultRecord.sizeOf`).
 fn payload_bytes(record: &ProducerRecord) -> usize {
     let sized = |bytes: usize| varint_bytes(bytes as i64) + bytes;
     let field = |field: Option<&Bytes>| field.map_or(1, |bytes| sized(bytes.len()));
@@ -46,7 +45,7 @@ fn payload_bytes(record: &ProducerRecord) -> usize {
 }
 
 /// A record's length without its length prefix.
-fn record_body_bytes((timestamp_delta, offset_delta): (i64, i64), record: &ProducerRecord) -> usize {
+fn record_body_bytes(timestamp_delta: i64, offset_delta: i64, record: &ProducerRecord) -> usize {
     1 + varint_bytes(offset_delta) + varint_bytes(timestamp_delta) + payload_bytes(record)
 }
 
@@ -56,7 +55,7 @@ fn varint_bytes(value: i64) -> usize {
     (64 - (zigzag | 1).leading_zeros() as usize).div_ceil(7)
 }
 
-/// Records of one partition that travel, are retried and end together.
+/// Records of one partition that are sent, retried and completed together.
 pub(super) struct ProducerBatch {
     /// Index of the topic in the accumulator.
     pub topic: usize,
@@ -66,21 +65,21 @@ pub(super) struct ProducerBatch {
     pub attempts: u32,
     /// Some attempt may be in the log.
     pub maybe_appended: bool,
-    /// In the order of the records.
+    /// The record ids, in offset order.
     pub ids: RecordIds,
-    /// Of an idempotent producer, once it was sent.
+    /// An idempotent producer sets this when it first sends the batch.
     pub producer: Option<ProducerState>,
-    /// It got another sequence since it was last sent (`sequenceHasBeenReset`).
+    /// The sequence has changed since the batch was last sent (`sequenceHasBeenReset`).
     pub was_reassigned: bool,
-    /// Part of a batch that was too large for its broker. It holds no buffer memory.
+    /// The batch is a part of an oversized batch, and holds no buffer memory.
     is_split: bool,
-    /// As they are sent, before compression (`MemoryRecordsBuilder`).
+    /// The encoded records, before compression (`MemoryRecordsBuilder`).
     records: Vec<u8>,
-    /// Empty until encoded; the same bytes are sent at every attempt, unless its producer state changes.
+    /// The whole batch, empty until it is drained. Retries send the same bytes unless the producer state changes.
     encoded: Bytes,
-    /// Of the records, before compression; once encoded.
+    /// The uncompressed size of the records, set when the batch is encoded.
     records_bytes: usize,
-    /// What compression is expected to make of them.
+    /// The expected compression ratio.
     ratio: CompressionRatio,
     bytes_max: usize,
     base_timestamp: i64,
@@ -126,19 +125,18 @@ impl ProducerBatch {
         }
     }
 
-    /// CRC-32C in its header; zero until it is encoded.
+    /// Returns the CRC-32C from the header, or zero before the batch is encoded.
     pub fn crc(&self) -> u32 {
         let field = self.encoded.get(CRC_AT..CRC_AT + 4);
         field.map_or(0, |bytes| u32::from_be_bytes(bytes.try_into().expect("four bytes")))
     }
 
-    /// Buffer memory it holds.
+    /// Returns the bytes of `buffer.memory` that the batch holds.
     pub fn memory(&self) -> usize {
         if self.is_split { 0 } else { self.bytes_max }
     }
 
-    /// Size when encoded. Until it is: exact without compression, an estimate with it
-    /// (`MemoryRecordsBuilder.estimatedBytesWritten`).
+    /// Returns the encoded size. It is an estimate until a compressed batch is encoded (`estimatedBytesWritten`).
     pub fn bytes(&self) -> usize {
         match self.encoded.len() {
             0 => HEADER_BYTES + self.ratio.estimate(self.records.len()),
@@ -157,7 +155,7 @@ impl ProducerBatch {
             self.base_timestamp = timestamp;
         }
         let deltas = (timestamp - self.base_timestamp, offset as i64);
-        let body_bytes = record_body_bytes(deltas, record);
+        let body_bytes = record_body_bytes(deltas.0, deltas.1, record);
         let bytes = varint_bytes(body_bytes as i64) + body_bytes;
         if self.is_full() || (offset > 0 && self.bytes() + bytes > self.bytes_max) {
             self.closed = true;
@@ -170,7 +168,7 @@ impl ProducerBatch {
         Some(bytes)
     }
 
-    /// Says something else of its producer (`resetProducerState`).
+    /// Changes the producer state (`resetProducerState`).
     pub fn reassign(&mut self, producer: ProducerState) {
         if !self.encoded.is_empty() {
             let ProducerState { producer: ProducerIdAndEpoch { producer_id, epoch }, base_sequence } = producer;
@@ -182,9 +180,8 @@ impl ProducerBatch {
         self.was_reassigned = true;
     }
 
-    /// Its records in smaller batches, in their order and as old as it is (KIP-126, `ProducerBatch.split`): of at most
-    /// `batch_size` bytes if it was filled by appends, of about half of its own if it comes from a split itself. One
-    /// record always fits. They continue with its sequences.
+    /// Splits the batch, keeping its order, age and sequences (KIP-126, `ProducerBatch.split`). The parts hold at most
+    /// `batch_size` bytes, or half of this batch if it is a part itself. One record always fits.
     fn split(&self, batch_size: usize, topic: &TopicName, ratio: CompressionRatio) -> Vec<ProducerBatch> {
         let records = self.sent_records(topic).expect("it was encoded here");
         let largest = records.iter().map(|(_, record)| batch_bytes_max(record)).max().unwrap_or(0);
@@ -211,7 +208,7 @@ impl ProducerBatch {
         parts
     }
 
-    /// What it was made of, with its timestamps.
+    /// Decodes the batch's records with their timestamps.
     fn sent_records(&self, topic: &TopicName) -> Result<Vec<(i64, ProducerRecord)>, BatchError> {
         let header = Header::parse(&self.encoded)?;
         let mut records = Records::open(&header, &self.encoded)?;
@@ -235,13 +232,11 @@ impl ProducerBatch {
         Ok(sent)
     }
 
-    /// The batch as it is sent. It names no leader epoch: the leader does.
-    fn encode(&self, (compression, is_transactional): (Compression, bool)) -> Bytes {
-        let ProducerState { producer: ProducerIdAndEpoch { producer_id, epoch }, base_sequence } =
-            self.producer.unwrap_or(ProducerState {
-                producer: ProducerIdAndEpoch { producer_id: NO_PRODUCER_ID, epoch: NO_PRODUCER_EPOCH },
-                base_sequence: NO_SEQUENCE,
-            });
+    /// Encodes the batch. The leader fills in the leader epoch.
+    fn encode(&self, BatchAttributes { compression, is_transactional }: BatchAttributes) -> Bytes {
+        let ProducerIdAndEpoch { producer_id, epoch } =
+            self.producer.map_or(ProducerIdAndEpoch::NONE, |of| of.producer);
+        let base_sequence = self.producer.map_or(NO_SEQUENCE, |state| state.base_sequence);
         let records_count = self.ids.len() as i32;
         let header = Header {
             base_offset: Offset::ZERO,
@@ -267,8 +262,7 @@ impl ProducerBatch {
         now.since(self.created) >= delivery_timeout
     }
 
-    /// Notes the leader's epoch: a retry need not back off from a leader that is no longer asked (KIP-951,
-    /// `ProducerBatch.maybeUpdateLeaderEpoch`).
+    /// Notes the leader epoch, because a retry to a new leader skips the backoff (KIP-951, `maybeUpdateLeaderEpoch`).
     fn note_leader_epoch(&mut self, epoch: LeaderEpoch) {
         if epoch > self.leader_epoch {
             self.leader_epoch = epoch;
@@ -276,7 +270,7 @@ impl ProducerBatch {
         }
     }
 
-    /// Until when a retry waits, unless the leader has changed since the last attempt.
+    /// Returns the end of the retry backoff, unless the leader has changed since the last attempt.
     fn backs_off_until(&self, now: Time) -> Option<Time> {
         let until = self.last_attempt + self.backoff;
         let leader_changed = self.attempts_when_leader_changed == Some(self.attempts);
@@ -286,10 +280,10 @@ impl ProducerBatch {
 
 #[derive(Default)]
 struct PartitionQueue {
-    /// Made when it is first asked for.
+    /// The name is interned on first use.
     name: Option<TopicPartition>,
     batches: VecDeque<ProducerBatch>,
-    /// A batch of it is in flight and order must hold (`max.in.flight.requests.per.connection=1`).
+    /// A batch is in flight, and the next one must wait (`max.in.flight.requests.per.connection=1`).
     muted: bool,
 }
 
@@ -302,24 +296,24 @@ impl PartitionQueue {
 
 struct TopicQueues {
     partitioner: TopicPartitioner,
-    /// As the topic's batches have turned out so far.
+    /// The estimate from the topic's batches so far.
     ratio: CompressionRatio,
     partitions: Vec<PartitionQueue>,
 }
 
-/// Where a record without an explicit partition is to go.
+/// The destination of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Placement {
     Partition(i32),
-    /// The sticky partition of the moment.
+    /// The current sticky partition.
     Sticky,
 }
 
-/// A record was placed.
+/// The result of an append.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Appended {
     pub partition: i32,
-    /// The sender has something new to look at: a new batch, or one that became full.
+    /// The append created a batch or filled one, so the sender must run.
     pub wakes_sender: bool,
 }
 
@@ -333,21 +327,26 @@ pub(super) struct Candidate {
     pub leader: BrokerId,
     pub topic: usize,
     pub partition: i32,
-    /// Full, lingered out or flushed: reason enough for a request. The others travel along.
+    /// The batch is full, has lingered or is flushed, so it triggers a request. Other batches only join one.
     pub is_sendable: bool,
 }
 
-/// What [`RecordAccumulator::ready`] found apart from candidates.
+/// The results of [`RecordAccumulator::ready`] other than the candidates.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct ReadyCheck {
-    /// When a lingering or backing-off batch becomes sendable.
+    /// The next time at which a linger or a backoff ends.
     pub next_check_at: Option<Time>,
     pub has_unknown_leader: bool,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct BatchAttributes {
+    pub compression: Compression,
+    pub is_transactional: bool,
+}
+
 pub(super) struct RecordAccumulator {
-    /// Of each batch: compression, and whether it belongs to a transaction.
-    attributes: (Compression, bool),
+    attributes: BatchAttributes,
     batch_size: usize,
     linger: Duration,
     retry_backoff: ExponentialBackoff,
@@ -355,17 +354,17 @@ pub(super) struct RecordAccumulator {
     memory: usize,
     memory_free: usize,
     topics: IndexMap<TopicName, TopicQueues, FxBuildHasher>,
-    /// How many batches are in the queues of all partitions.
+    /// The number of batches in the queues of all partitions.
     queued: usize,
     rng: Rng,
-    /// Emptied buffers of encoded batches, for the next ones.
+    /// The emptied buffers of encoded batches, kept for reuse.
     spare_records: Vec<Vec<u8>>,
     defects: Defects,
 }
 
 impl RecordAccumulator {
     pub fn new(
-        attributes: (Compression, bool),
+        attributes: BatchAttributes,
         batch_size: usize,
         linger: Duration,
         retry_backoff: ExponentialBackoff,
@@ -388,12 +387,12 @@ impl RecordAccumulator {
         }
     }
 
-    /// Index of a topic, made on first use.
+    /// Returns the index of a topic, which is assigned on first use.
     pub fn topic_index(&mut self, name: &TopicName) -> usize {
         if let Some(index) = self.topics.get_index_of(name) {
             return index;
         }
-        let ratio = CompressionRatio::of(self.attributes.0);
+        let ratio = CompressionRatio::of(self.attributes.compression);
         let queues = TopicQueues { partitioner: TopicPartitioner::default(), ratio, partitions: Vec::new() };
         self.topics.insert_full(name.clone(), queues).0
     }
@@ -453,7 +452,7 @@ impl RecordAccumulator {
         Ok(Appended { partition, wakes_sender: is_full || is_new })
     }
 
-    /// The sticky partition, after a switch that had been held back by an open batch which has gone since.
+    /// Returns the sticky partition. A switch that waited for an open batch happens first, if that batch is gone.
     fn sticky_partition(&mut self, topic: usize, metadata: &TopicMetadata) -> i32 {
         let TopicQueues { partitioner, partitions, .. } = &mut self.topics[topic];
         let partition = partitioner.sticky(metadata, &mut self.rng);
@@ -463,8 +462,8 @@ impl RecordAccumulator {
         partitioner.sticky(metadata, &mut self.rng)
     }
 
-    /// Collects into `candidates` every partition whose first batch may be sent now, ordered by leader.
-    /// `send_all`: linger no longer (flush, close, or someone waits for memory).
+    /// Collects the partitions whose first batch may be sent now, ordered by leader. `send_all` ends lingering, for a
+    /// flush, a close or a record that waits for memory.
     pub fn ready(
         &mut self,
         now: Time,
@@ -511,20 +510,17 @@ impl RecordAccumulator {
         check
     }
 
-    /// Whether no batch waits.
     pub fn is_empty(&self) -> bool {
         self.queued == 0
     }
 
-    /// The first batch of a candidate.
     pub fn first_batch(&self, candidate: Candidate) -> &ProducerBatch {
         let queue = &self.topics[candidate.topic].partitions[candidate.partition as usize];
         queue.batches.front().expect("a candidate has a batch")
     }
 
-    /// Takes the first batch of a candidate for sending, closed and encoded; the caller clears
-    /// [`ProducerBatch::was_reassigned`]. `producer`: what it is to say of its
-    /// producer, if it has not said it before.
+    /// Removes a candidate's first batch, closed and encoded. `producer` applies if the batch has no state yet. The
+    /// caller clears [`ProducerBatch::was_reassigned`].
     pub fn drain(
         &mut self,
         candidate: Candidate,
@@ -555,9 +551,8 @@ impl RecordAccumulator {
         queue_mut(&mut self.topics[topic].partitions, partition).muted = false;
     }
 
-    /// Puts a batch back at the front of its partition, to be tried again after its backoff. Batches that were in
-    /// flight together come back in the reverse of their order, as in Kafka without idempotence; with it they stand in
-    /// the order of their sequences (`insertInSequenceOrder`).
+    /// Puts a batch back at the front of its partition for a retry. Without idempotence, batches that were in flight
+    /// together return in reverse order, as in Kafka. With it they are sorted by sequence (`insertInSequenceOrder`).
     pub fn reenqueue(&mut self, now: Time, mut batch: ProducerBatch) {
         assert!(!batch.encoded.is_empty(), "only what was sent is sent again");
         batch.backoff = self.retry_backoff.after(batch.attempts, &mut self.rng);
@@ -566,17 +561,16 @@ impl RecordAccumulator {
         self.enqueue_again(batch);
     }
 
-    /// Puts the records of a batch that was too large for its broker at the front of its partition, in smaller batches
-    /// that count as never tried (KIP-126, `splitAndReenqueue`); the topic is taken to compress badly for a while.
-    /// Returns what each says of its producer, and how many records it holds.
+    /// Splits an oversized batch and puts the parts, with no attempts, at the front of the partition. The compression
+    /// estimate is reset (KIP-126, `splitAndReenqueue`). Returns each part's producer state and record count.
     pub fn split(&mut self, batch: &ProducerBatch) -> Vec<(Option<ProducerState>, usize)> {
         let (name, queues) = self.topics.get_index_mut(batch.topic).expect("topics are never removed");
         queues.ratio.reset(batch.records_bytes, batch.encoded.len() - HEADER_BYTES);
         let parts = batch.split(self.batch_size, name, queues.ratio);
         assert!(parts.iter().map(|part| part.ids.len()).sum::<usize>() == batch.ids.len());
-        let stated = parts.iter().map(|part| (part.producer, part.ids.len())).collect();
+        let sequences = parts.iter().map(|part| (part.producer, part.ids.len())).collect();
         parts.into_iter().rev().for_each(|part| self.enqueue_again(part));
-        stated
+        sequences
     }
 
     fn enqueue_again(&mut self, batch: ProducerBatch) {
@@ -584,7 +578,7 @@ impl RecordAccumulator {
         let queue = queue_mut(&mut self.topics[batch.topic].partitions, batch.partition);
         let sequence = |batch: &ProducerBatch| batch.producer.map(|producer| producer.base_sequence);
         if self.defects.has(Defect::RetryUnordered) {
-            // A batch that waits behind it is sent first, however few requests may be in flight.
+            // The batches that were behind it are sent first, even with only one request in flight.
             queue.batches.push_back(batch);
         } else if let Some(own) = sequence(&batch) {
             let is_before = |other: &&ProducerBatch| sequence(other).is_some_and(|other| other < own);
@@ -595,19 +589,17 @@ impl RecordAccumulator {
         }
     }
 
-    /// The batches of a partition that wait to be sent, again or for the first time.
+    /// Returns a partition's queued batches, including retries.
     pub fn queued_mut(&mut self, topic: usize, partition: i32) -> impl Iterator<Item = &mut ProducerBatch> {
         queue_mut(&mut self.topics[topic].partitions, partition).batches.iter_mut()
     }
 
-    /// Gives a batch's memory back.
     pub fn deallocate(&mut self, batch: &ProducerBatch) {
         self.memory_free += batch.memory();
         assert!(self.memory_free <= self.memory, "a batch gives its memory back once");
     }
 
-    /// Takes out the batches whose delivery timeout has passed, in the order of sending; returns when the next of
-    /// the others expires.
+    /// Removes the batches whose delivery timeout has passed, in send order. Returns the next expiry time.
     pub fn expired(&mut self, now: Time, delivery_timeout: Duration, expired: &mut Vec<ProducerBatch>) -> Option<Time> {
         let mut next: Option<Time> = None;
         for queue in self.topics.values_mut().flat_map(|t| t.partitions.iter_mut()) {
@@ -625,7 +617,7 @@ impl RecordAccumulator {
         next
     }
 
-    /// Takes out the batches that were never sent (`abortUndrainedBatches`).
+    /// Removes the batches that were never sent (`abortUndrainedBatches`).
     pub fn take_unsent(&mut self) -> Vec<ProducerBatch> {
         let mut unsent = Vec::new();
         for queue in self.topics.values_mut().flat_map(|topic| topic.partitions.iter_mut()) {
@@ -636,7 +628,7 @@ impl RecordAccumulator {
         unsent
     }
 
-    /// Takes out everything that is not in flight.
+    /// Removes all batches that are not in flight.
     pub fn take_all(&mut self) -> Vec<ProducerBatch> {
         self.queued = 0;
         let queues = self.topics.values_mut().flat_map(|t| t.partitions.iter_mut());
@@ -671,7 +663,7 @@ mod tests {
     fn compressing(compression: Compression, batch_size: usize, memory: usize) -> RecordAccumulator {
         let backoff = ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(100));
         RecordAccumulator::new(
-            (compression, false),
+            BatchAttributes { compression, is_transactional: false },
             batch_size,
             LINGER,
             backoff,
@@ -839,7 +831,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_says_what_it_is_told_of_its_producer_and_can_be_told_otherwise() {
+    fn a_batch_carries_its_producer_state_and_can_be_reassigned() {
         let (metadata, mut accumulator) = (known(&[(1, 0)]), accumulator(1 << 20, 1 << 21));
         for _ in 0..3 {
             append(&mut accumulator, &metadata, at(0), 100).expect("memory");

@@ -1,5 +1,5 @@
-//! A small admin client (`KafkaAdminClient`): create, delete and configure topics, elect leaders, describe the cluster.
-//! Any broker will do as destination: KRaft brokers forward to the controller.
+//! A small admin client (`KafkaAdminClient`). It creates, deletes and configures topics, elects leaders and describes
+//! the cluster. Most requests can go to any broker, because KRaft brokers forward them to the controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +30,7 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
 use super::backoff::ExponentialBackoff;
+use super::by_topic::topic_entry;
 use super::delete_records::{CallProgress, RecordsToDelete};
 use super::error::ClientError;
 use super::metadata::{METADATA_VERSION, NodeChoice, choose_node};
@@ -46,8 +47,7 @@ const DELETE_RECORDS_VERSION: i16 = 2;
 /// `ConfigResource.Type`
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
-/// `request.timeout.ms`, `default.api.timeout.ms`, `retry.backoff.ms` and its maximum, and the connection
-/// settings: Kafka's `AdminClientConfig` defaults.
+/// The timeouts and backoffs are the defaults of Kafka's `AdminClientConfig`.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -56,7 +56,7 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(1);
 const CONNECTION_SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A topic to create. `configs`: Kafka property name -> value.
+/// A topic to create. `configs` uses Kafka's property names.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewTopic {
     pub name: String,
@@ -67,11 +67,11 @@ pub struct NewTopic {
     pub configs: BTreeMap<String, String>,
 }
 
-/// Names one call of an [`Admin`].
+/// Identifies one call of an [`Admin`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct AdminRequestId(pub u64);
 
-/// The end of one call; exactly one per call.
+/// The outcome of one call. Every call has exactly one.
 #[derive(Clone, Debug)]
 pub struct AdminResult {
     pub id: AdminRequestId,
@@ -84,46 +84,46 @@ pub enum AdminOutcome {
     Done,
     /// Such a call has failed. The message may be empty.
     Rejected(ErrorCode, String),
-    /// Per topic: none if created, else why not.
+    /// Each topic with its error, or `None` if it was created.
     TopicsCreated(Vec<(TopicName, Option<ErrorCode>)>),
-    /// Per topic: none if deleted, else why not.
+    /// Each topic with its error, or `None` if it was deleted.
     TopicsDeleted(Vec<(TopicName, Option<ErrorCode>)>),
-    /// Per topic: none if it has as many partitions now, else why not.
+    /// Each topic with its error, or `None` if it has grown.
     PartitionsCreated(Vec<(TopicName, Option<ErrorCode>)>),
-    /// Per resource, a topic or a broker (empty: all brokers): none if its configuration changed, else why not.
+    /// Each topic or broker with its error, or `None` if it was altered. An empty name means all brokers.
     ConfigsAltered(Vec<(TopicName, Option<ErrorCode>)>),
-    /// Per partition: none if it is on its way to its new replicas, or back, else why not.
+    /// Each partition with its error, or `None` if its move was started or cancelled.
     Reassigned(Vec<(TopicPartition, Option<ErrorCode>)>),
-    /// The broker's response as it is: each topic's properties, and whether the topic or the broker has set them.
+    /// The broker's unchanged response, with each topic's properties and their sources.
     ConfigsDescribed(DescribeConfigsResponse),
-    /// Per partition: its low watermark, below which no live replica has records; or why not.
+    /// Each partition with its error or its low watermark, below which no live replica has records.
     RecordsDeleted(Vec<(TopicPartition, Result<Offset, ErrorCode>)>),
-    /// Per partition: none if a leader was elected. ELECTION_NOT_NEEDED if it leads already.
+    /// Each partition with its error, or `None` if a leader was elected. The error may be ELECTION_NOT_NEEDED.
     LeadersElected(Vec<(TopicPartition, Option<ErrorCode>)>),
-    /// The broker's response as it is: brokers, topics with ids, leaders, epochs, replicas and in-sync replicas.
+    /// The broker's unchanged response, with brokers, topics, leaders and replicas.
     Described(MetadataResponse),
 }
 
 impl AdminOutcome {
-    /// The first refusal among the responses, if there is one.
+    /// Returns the first error in the outcome as text.
     pub fn check(&self) -> Result<(), String> {
-        let refused = match self {
+        let failure = match self {
             AdminOutcome::Rejected(error, message) if message.is_empty() => Some(ErrorName(*error).to_string()),
             AdminOutcome::Rejected(error, message) => Some(format!("{}: {message}", ErrorName(*error))),
             AdminOutcome::TopicsCreated(topics) => {
-                // A request that is sent again finds what its first attempt has created.
-                first_refused(topics, Some(ErrorCode::TopicAlreadyExists))
+                // A retry finds the topic that its first attempt created.
+                first_error(topics, Some(ErrorCode::TopicAlreadyExists))
             }
-            // The same: it has as many partitions already.
-            AdminOutcome::PartitionsCreated(topics) => first_refused(topics, Some(ErrorCode::InvalidPartitions)),
-            AdminOutcome::ConfigsAltered(resources) => first_refused(resources, None),
+            // Likewise, a retry finds that the topic has grown already.
+            AdminOutcome::PartitionsCreated(topics) => first_error(topics, Some(ErrorCode::InvalidPartitions)),
+            AdminOutcome::ConfigsAltered(resources) => first_error(resources, None),
             AdminOutcome::LeadersElected(partitions) => {
-                // Where the preferred replica leads there is nothing to do: for some it is no refusal, for all of them it is.
+                // ELECTION_NOT_NEEDED counts as an error only if all partitions report it.
                 let errors = || partitions.iter().filter_map(|(partition, error)| error.map(|e| (partition, e)));
-                let mut refused = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
+                let mut failure = errors().filter(|(_, e)| *e != ErrorCode::ElectionNotNeeded);
                 let none_needed = || errors().next().filter(|_| errors().count() == partitions.len());
-                let refused = refused.next().or_else(none_needed);
-                refused.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
+                let failure = failure.next().or_else(none_needed);
+                failure.map(|(partition, e)| format!("{partition}: {}", ErrorName(e)))
             }
             AdminOutcome::Reassigned(partitions) => {
                 partitions.iter().find_map(|(partition, error)| error.map(|e| format!("{partition}: {}", ErrorName(e))))
@@ -131,15 +131,15 @@ impl AdminOutcome {
             AdminOutcome::RecordsDeleted(partitions) => partitions
                 .iter()
                 .find_map(|(partition, result)| result.err().map(|e| format!("{partition}: {}", ErrorName(e)))),
-            AdminOutcome::TopicsDeleted(topics) => first_refused(topics, Some(ErrorCode::UnknownTopicOrPartition)),
+            AdminOutcome::TopicsDeleted(topics) => first_error(topics, Some(ErrorCode::UnknownTopicOrPartition)),
             AdminOutcome::Done | AdminOutcome::Described(_) | AdminOutcome::ConfigsDescribed(_) => None,
         };
-        refused.map_or(Ok(()), Err)
+        failure.map_or(Ok(()), Err)
     }
 }
 
-/// The first topic with another error than `done`, which says that there is nothing left to do.
-fn first_refused(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
+/// Describes the first error other than `done`, which means that nothing was left to do.
+fn first_error(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode>) -> Option<String> {
     topics.iter().find_map(|(topic, error)| {
         error.filter(|e| Some(*e) != done).map(|e| format!("{}: {}", topic.0.as_str(), ErrorName(e)))
     })
@@ -242,7 +242,7 @@ impl Admin {
         self.call(now, Call::DeleteTopics(request), net)
     }
 
-    /// Grows topics to so many partitions (KIP-195).
+    /// Grows topics to the given partition counts (KIP-195).
     pub fn create_partitions(
         &mut self,
         now: Time,
@@ -258,8 +258,7 @@ impl Admin {
         self.call(now, Call::CreatePartitions(request), net)
     }
 
-    /// Sets properties of a topic, or without one of all brokers (KIP-339). A property without a value goes back to its
-    /// default.
+    /// Sets properties of a topic, or else of all brokers (KIP-339). A property without a value returns to its default.
     pub fn alter_configs(
         &mut self,
         now: Time,
@@ -296,7 +295,7 @@ impl Admin {
         self.call(now, Call::DescribeConfigs(request), net)
     }
 
-    /// Moves partitions to `replicas` (KIP-455), or without any takes a move back.
+    /// Moves partitions to `replicas`, or cancels their move if that is `None` (KIP-455).
     pub fn reassign(
         &mut self,
         now: Time,
@@ -317,7 +316,7 @@ impl Admin {
         self.call(now, Call::Reassign(request), net)
     }
 
-    /// Elects the preferred replicas, or with `is_unclean` any live one. `partitions`: all if none is given.
+    /// Elects the preferred replicas, or with `is_unclean` any live one. `None` means all partitions.
     pub fn elect_leaders(
         &mut self,
         now: Time,
@@ -332,8 +331,8 @@ impl Admin {
         self.call(now, Call::ElectLeaders(request), net)
     }
 
-    /// Deletes what lies before an offset ([`HIGH_WATERMARK`]: before that) from partitions (`DeleteRecordsHandler`): asks
-    /// where their leaders are, then one leader after another. A leader answers when all live replicas have followed.
+    /// Deletes the records before an offset, which may be [`HIGH_WATERMARK`] (`DeleteRecordsHandler`). The call looks
+    /// up the leaders and asks them in turn. A leader responds when all live replicas have followed.
     pub fn delete_records(
         &mut self,
         now: Time,
@@ -352,7 +351,7 @@ impl Admin {
         self.call(now, Call::Describe(request), net)
     }
 
-    /// Makes the controller at `endpoint` a voter, as soon as it is an observer. Without an endpoint it removes the voter.
+    /// Makes the controller at `endpoint` a voter once it is an observer. Without an endpoint it removes the voter.
     pub fn change_voter(
         &mut self,
         now: Time,
@@ -392,7 +391,8 @@ impl Admin {
     pub fn move_replicas(
         &mut self,
         now: Time,
-        (broker, log_dir): (HostPort, String),
+        broker: HostPort,
+        log_dir: String,
         partitions: &[TopicPartition],
         net: &mut Endpoint,
     ) -> AdminRequestId {
@@ -404,17 +404,17 @@ impl Admin {
         self.call(now, Call::MoveReplicas(broker, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])), net)
     }
 
-    /// The calls that ended since the last one.
+    /// Returns the results that have arrived since the last call of this method.
     pub fn take_results(&mut self) -> vec::Drain<'_, AdminResult> {
         self.results.drain(..)
     }
 
-    /// Calls without a result.
+    /// Returns the number of calls without a result.
     pub fn pending(&self) -> usize {
         self.pending.len()
     }
 
-    /// False if the event is not ours.
+    /// Returns false if the event belongs to another client.
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
         let now = self.world.now();
         let mut completions = Vec::new();
@@ -531,7 +531,7 @@ impl Admin {
             let step = match (&mut pending.call, completion.result) {
                 (Call::DeleteRecords(records), result) => records.take_response(result),
                 (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(CallProgress::Again),
-                (call, result) => judge(call, result).map_or(CallProgress::Again, CallProgress::End),
+                (call, result) => outcome_of(call, result).map_or(CallProgress::Again, CallProgress::End),
             };
             match step {
                 CallProgress::Next => {}
@@ -548,7 +548,7 @@ impl Admin {
     }
 }
 
-/// The outcome of a call with a single error code; none if the call is to be tried again.
+/// Returns the outcome of a call with a single error code, or `None` for a retry.
 pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<Result<AdminOutcome, ClientError>> {
     match ErrorCode::try_from_code(error) {
         None => Some(Ok(AdminOutcome::Done)),
@@ -557,8 +557,8 @@ pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<Result<Admin
     }
 }
 
-/// The outcome that a response gives a call; none if the call is to be tried again.
-fn judge(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOutcome, ClientError>> {
+/// Returns the outcome of a call from its response, or `None` for a retry.
+fn outcome_of(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOutcome, ClientError>> {
     let reply = match result {
         Ok(reply) => reply,
         Err(RpcError::UnsupportedVersion) => return Some(Err(ClientError::Broker(ErrorCode::UnsupportedVersion))),
@@ -638,13 +638,13 @@ fn judge(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOut
             });
             Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
         }
-        Call::DeleteRecords(_) | Call::ChangeVoter(_) => unreachable!("its answers are taken step by step"),
+        Call::DeleteRecords(_) | Call::ChangeVoter(_) => unreachable!("these calls handle their own responses"),
     }
 }
 
 type OfTopics = Vec<(TopicName, Option<ErrorCode>)>;
 
-/// What became of topics; none if the controller was another one, so that the call is to be tried again.
+/// Returns the results, or `None` for a retry if the controller has moved.
 fn unless_moved(topics: OfTopics) -> Option<OfTopics> {
     topics.iter().all(|(_, error)| *error != Some(ErrorCode::NotController)).then_some(topics)
 }
@@ -652,10 +652,8 @@ fn unless_moved(topics: OfTopics) -> Option<OfTopics> {
 fn by_topic(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     let mut topics: Vec<TopicPartitions> = Vec::new();
     for TopicAndIndex { topic, partition, .. } in partitions.iter().map(|partition| &**partition) {
-        match topics.iter_mut().find(|t| t.topic == *topic) {
-            Some(of_topic) => of_topic.partitions.push(*partition),
-            None => topics.push(TopicPartitions::default().with_topic(topic.clone()).with_partitions(vec![*partition])),
-        }
+        let new = || TopicPartitions::default().with_topic(topic.clone());
+        topic_entry(&mut topics, |t| t.topic == *topic, new).partitions.push(*partition);
     }
     topics
 }

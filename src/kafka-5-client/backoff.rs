@@ -1,4 +1,4 @@
-//! Kafka's `ExponentialBackoff`: doubled per attempt, bounded, 20 % jitter.
+//! Kafka's `ExponentialBackoff`. It doubles with each attempt up to a maximum, with 20 % jitter.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ impl ExponentialBackoff {
         ExponentialBackoff { initial: initial.min(max), max }
     }
 
-    /// The wait after `attempts` earlier waits. Without jitter when there is no room to grow, as in Kafka.
+    /// Returns the delay after `attempts` earlier ones. As in Kafka, a backoff that cannot grow has no jitter.
     pub fn after(&self, attempts: u32, rng: &mut Rng) -> Duration {
         if self.max <= self.initial {
             return self.initial;

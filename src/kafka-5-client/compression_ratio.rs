@@ -1,28 +1,27 @@
-//! How well a topic's records compress, guessed from the batches so far (KIP-126, `CompressionRatioEstimator`).
+//! Estimates a topic's compression ratio from its batches so far (KIP-126, `CompressionRatioEstimator`).
 
 use faultline_log::compression::Compression;
 
-/// Compressed to uncompressed size, in thousandths. Follows what it sees quickly upwards, where a batch would
-/// become too large, and slowly downwards.
+/// The ratio of compressed to uncompressed size. It rises quickly, to avoid oversized batches, and falls slowly.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct CompressionRatio {
-    /// `None`: nothing is compressed.
+    /// The ratio, or `None` without compression.
     thousandths: Option<u64>,
 }
 
 /// `COMPRESSION_RATIO_IMPROVING_STEP`, `COMPRESSION_RATIO_DETERIORATE_STEP`.
 const IMPROVING_STEP: u64 = 5;
 const DETERIORATING_STEP: u64 = 50;
-/// `COMPRESSION_RATE_ESTIMATION_FACTOR`, in hundredths: room for error.
+/// The safety margin, in hundredths (`COMPRESSION_RATE_ESTIMATION_FACTOR`).
 const ESTIMATION_FACTOR: u64 = 105;
 
 impl CompressionRatio {
-    /// At first nothing is expected of it.
+    /// Starts with a ratio of 1.
     pub fn of(compression: Compression) -> CompressionRatio {
         CompressionRatio { thousandths: (compression != Compression::None).then_some(1_000) }
     }
 
-    /// Bytes that `uncompressed` bytes of records are expected to take.
+    /// Returns the expected size of `uncompressed` bytes of records.
     pub fn estimate(self, uncompressed: usize) -> usize {
         match self.thousandths {
             None => uncompressed,
@@ -30,14 +29,13 @@ impl CompressionRatio {
         }
     }
 
-    /// Expects nothing again, or the worst that was seen: a batch of so many bytes was too large
-    /// (`CompressionRatioEstimator.setEstimation`).
+    /// Resets the ratio to 1, or to the observed one if that is worse, after an oversized batch (`setEstimation`).
     pub fn reset(&mut self, uncompressed: usize, compressed: usize) {
         let Some(ratio) = &mut self.thousandths else { return };
         *ratio = seen(uncompressed, compressed).max(1_000);
     }
 
-    /// Takes note of a batch's records, before and after.
+    /// Adjusts the ratio to the sizes of one batch.
     pub fn observe(&mut self, uncompressed: usize, compressed: usize) {
         let Some(ratio) = &mut self.thousandths else { return };
         let seen = seen(uncompressed, compressed);
@@ -49,7 +47,7 @@ impl CompressionRatio {
     }
 }
 
-/// In thousandths.
+/// Returns the ratio in thousandths.
 fn seen(uncompressed: usize, compressed: usize) -> u64 {
     compressed as u64 * 1_000 / (uncompressed as u64).max(1)
 }

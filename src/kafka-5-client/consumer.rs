@@ -1,7 +1,6 @@
-//! Kafka's consumer (`KafkaConsumer`, `AbstractFetch`, `FetchCollector`, `OffsetFetcher`): fetches ahead from the
-//! partitions' leaders or from replicas that these prefer (KIP-392), validates positions after a leader change (KIP-320),
-//! resets them by policy, looks up offsets.
-//! Partitions are assigned by hand, or by the group ([`group`](super::group)). No fetch sessions.
+//! Kafka's consumer (`KafkaConsumer`, `AbstractFetch`, `FetchCollector`, `OffsetFetcher`). It prefetches from leaders
+//! or their preferred replicas (KIP-392), validates positions after a leader change (KIP-320), and resets them by
+//! policy. The application or the [`group`](super::group) assigns its partitions. It uses no fetch sessions.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,6 +29,7 @@ use rustc_hash::FxBuildHasher;
 use uuid::Uuid;
 
 use super::backoff::ExponentialBackoff;
+use super::by_topic::topic_entry;
 use super::delivery::RecordHeader;
 use super::error::ClientError;
 use super::group::{Action, CommitId, CommitResult, Group, GroupError, RebalanceEvent, Step};
@@ -38,7 +38,7 @@ use super::records::{Aborted, FetchedRecords};
 use super::subscription::{AssignedPartition, ConsumerError, FetchPosition, FetchState, PositionReset, Validated};
 use super::transactions::ConsumerGroupMetadata;
 
-/// Fetch v16: topic ids, leader hints (KIP-951). v12 is the last by topic name.
+/// Fetch v16 has topic ids and leader hints (KIP-951). v12 is the last version with topic names.
 const FETCH_VERSION: i16 = 16;
 const FETCH_VERSION_BY_NAME: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 9;
@@ -46,7 +46,7 @@ const OFFSET_FOR_LEADER_EPOCH_VERSION: i16 = 4;
 /// `ListOffsetsRequest.EARLIEST_TIMESTAMP`, `LATEST_TIMESTAMP`
 const EARLIEST_TIMESTAMP: i64 = -2;
 const LATEST_TIMESTAMP: i64 = -1;
-/// `default.api.timeout.ms`: how long an offset lookup may take.
+/// An offset lookup may take this long (`default.api.timeout.ms`).
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 /// The replica id of a consumer (`CONSUMER_REPLICA_ID`).
 const CONSUMER_REPLICA_ID: i32 = -1;
@@ -55,7 +55,7 @@ const CONSUMER_REPLICA_ID: i32 = -1;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerRecord {
     pub partition: TopicPartition,
-    /// Nil if it was not known.
+    /// The topic id, or nil if it was unknown.
     pub topic_id: Uuid,
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -65,11 +65,11 @@ pub struct ConsumerRecord {
     pub headers: Vec<RecordHeader>,
 }
 
-/// Names one call of [`Consumer::end_offsets`] or [`Consumer::beginning_offsets`].
+/// Identifies one call of [`Consumer::end_offsets`] or [`Consumer::beginning_offsets`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LookupId(pub u64);
 
-/// The response to an offset lookup: all partitions, in the order asked for, or none.
+/// The result of an offset lookup. It has all partitions in the requested order, or an error.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OffsetLookup {
     pub id: LookupId,
@@ -92,20 +92,20 @@ struct LookupPartition {
 enum Tag {
     Metadata,
     Fetch { node: BrokerId, assignment: u64, partitions: Vec<FetchedPartition> },
-    ListOffsets { assignment: u64, asked: Vec<AskedOffset> },
+    ListOffsets { assignment: u64, asked: Vec<OffsetQuery> },
     Validate { assignment: u64, asked: Vec<(usize, FetchPosition)> },
 }
 
 struct FetchedPartition {
     index: usize,
-    /// Asked was a replica that the leader had named.
-    is_of_follower: bool,
+    /// The request went to a preferred replica instead of the leader.
+    is_from_follower: bool,
     topic_id: Uuid,
     offset: Offset,
 }
 
 /// One entry of a ListOffsets request.
-struct AskedOffset {
+struct OffsetQuery {
     partition: TopicPartition,
     timestamp: i64,
     purpose: Purpose,
@@ -132,29 +132,29 @@ pub struct Consumer {
     rpc: RpcClient<Tag>,
     metadata: Metadata,
     metadata_version: u64,
-    /// With `group.id`.
+    /// Only a consumer with a `group.id` has this.
     group: Option<Box<Group>>,
     partitions: Vec<AssignedPartition>,
-    /// Where each partition is in `partitions`. A search would be too slow for thousands of them.
+    /// The index of each partition in `partitions`. A search would be too slow for thousands of them.
     indexes: IndexMap<TopicPartition, usize, FxBuildHasher>,
-    /// Raised by every `assign`: responses to requests of an earlier assignment are ignored.
+    /// Every `assign` raises this number, so that responses for an earlier assignment can be ignored.
     assignment: u64,
-    /// The last place in the order of fetches that was given.
+    /// The highest rank in the fetch order so far.
     last_turn: u64,
     completed_fetches: VecDeque<CompletedFetch>,
-    /// Brokers with a fetch in flight: one each.
+    /// The brokers that have a fetch in flight. Each has at most one.
     fetching_from: Vec<BrokerId>,
     lookups: Vec<Lookup>,
     next_lookup: u64,
     found: Vec<OffsetLookup>,
     errors: Vec<ConsumerError>,
     resets: Vec<PositionReset>,
-    /// When a backoff of ours ends, as of the last step.
+    /// The end of the next backoff, as of the last step.
     wake_at: Option<Time>,
     completions: Vec<Completion<Tag>>,
 }
 
-/// How a consumer's connections behave, its group's too.
+/// Returns the settings for the connections of a consumer and of its group.
 pub(super) fn rpc_config(config: &ConsumerConfig) -> RpcConfig {
     RpcConfig {
         client_id: StrBytes::from_string(config.client_id.clone()),
@@ -177,7 +177,8 @@ impl Consumer {
             retry_backoff: ExponentialBackoff::new(config.retry_backoff, config.retry_backoff_max),
             max_age: config.metadata_max_age,
             request_timeout: config.request_timeout,
-            recovery: (config.metadata_recovery_strategy, config.metadata_recovery_rebootstrap_trigger),
+            recovery: config.metadata_recovery_strategy,
+            rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
             allow_auto_topic_creation: true,
         };
         Consumer {
@@ -204,8 +205,7 @@ impl Consumer {
         }
     }
 
-    /// Replaces the assignment. Partitions that stay keep their position; new ones start by `auto.offset.reset`
-    /// unless sought first.
+    /// Replaces the assignment. Kept partitions keep their position, and new ones follow a seek or `auto.offset.reset`.
     pub fn assign(&mut self, partitions: Vec<TopicPartition>, net: &mut Endpoint) {
         self.assignment += 1;
         self.completed_fetches.clear();
@@ -223,7 +223,7 @@ impl Consumer {
         self.run_once(self.world.now(), net);
     }
 
-    /// Reads these topics as a member of the group that `group.id` names; joins with the next poll.
+    /// Subscribes to the topics in the group `group.id`. The consumer joins with the next poll.
     ///
     /// Panics without `group.id`.
     pub fn subscribe(&mut self, topics: Vec<TopicName>) {
@@ -231,9 +231,8 @@ impl Consumer {
         self.group.as_mut().expect("subscribing needs group.id").subscribe(topics);
     }
 
-    /// Commits offsets, or all positions if none are named; the result comes with [`Consumer::take_commits`]. A
-    /// synchronous commit is tried again until it succeeds or cannot; an application would wait for it and not poll. None:
-    /// there is nothing to commit, or no group.
+    /// Commits `offsets`, or else all positions. [`Consumer::take_commits`] returns the result. A synchronous commit is
+    /// retried, and an application would not poll meanwhile. Returns `None` without offsets or without a group.
     pub fn commit(
         &mut self,
         now: Time,
@@ -244,59 +243,57 @@ impl Consumer {
         self.with_group(now, net, |group, step| group.commit(step, offsets, is_sync)).flatten()
     }
 
-    /// Commits if that is automatic, and leaves the group. Continues until [`Consumer::is_closed`].
+    /// Commits if auto-commit is on, and leaves the group. Keep driving the consumer until [`Consumer::is_closed`].
     pub fn close(&mut self, now: Time, net: &mut Endpoint) {
         self.with_group(now, net, Group::close);
     }
 
-    /// Whether a close is over; without a group there is nothing to wait for.
+    /// Returns whether a close has finished. It is always true without a group.
     pub fn is_closed(&self) -> bool {
         self.group.as_ref().is_none_or(|group| group.is_closed())
     }
 
-    /// The broker that coordinates our group, as far as we know; `None` before it was found.
+    /// Returns the last known coordinator of the group.
     pub fn coordinator(&self) -> Option<BrokerId> {
         self.group.as_ref().and_then(|group| group.coordinator_id())
     }
 
-    /// The generation that we have joined, with an assignment of it or not yet, or the member epoch; -1: none.
+    /// Returns the joined generation, even before its assignment arrives, or the member epoch. It is -1 without either.
     pub fn joined_generation(&self) -> i32 {
         self.group.as_ref().map_or(-1, |group| group.membership().member().generation)
     }
 
-    /// How often we have joined a generation (not a member epoch): two may have one number, if a coordinator did not get to
-    /// store the first.
+    /// Counts successful JoinGroups. Generation ids can repeat after a coordinator failover; this counter cannot.
     pub fn joins(&self) -> u64 {
         self.group.as_ref().map_or(0, |group| group.membership().joins())
     }
 
-    /// When the request was sent that was answered with the generation or member epoch that we have joined.
+    /// Returns the send time of the request whose response carried [`Consumer::joined_generation`].
     pub fn joined_asked_at(&self) -> Time {
         self.group.as_ref().map_or(Time::ZERO, |group| group.membership().member().generation_requested_at)
     }
 
-    /// The generation whose assignment we have, or the member epoch; -1: none.
+    /// Returns the generation whose assignment has arrived, or the member epoch. It is -1 without either.
     pub fn generation(&self) -> i32 {
         self.group.as_ref().map_or(-1, |group| group.membership().synced_generation())
     }
 
-    /// What a producer needs to commit offsets of this consumer in a transaction (`KafkaConsumer.groupMetadata`): the last
-    /// membership, even if it is over. None without a group.
+    /// Returns the last membership, even if it has ended, for a transactional commit (`KafkaConsumer.groupMetadata`).
     pub fn group_metadata(&self) -> Option<&ConsumerGroupMetadata> {
         self.group.as_ref().map(|group| &group.membership().member().metadata)
     }
 
-    /// Our member id; empty while there is none.
+    /// Returns the member id, which is empty while there is none.
     pub fn member_id(&self) -> &str {
         self.group.as_ref().map_or("", |group| &group.membership().member().id)
     }
 
-    /// Whether a commit has not ended yet.
+    /// Returns whether a commit is still pending.
     pub fn is_committing(&self, id: CommitId) -> bool {
         self.group.as_ref().is_some_and(|group| group.is_committing(id))
     }
 
-    /// What rebalances did since the last call. Revoked partitions go with the next poll.
+    /// Returns the rebalance events since the last call. The next poll removes revoked partitions.
     pub fn take_rebalances(&mut self) -> Vec<RebalanceEvent> {
         self.group.as_mut().map(|group| group.application().take_events()).unwrap_or_default()
     }
@@ -337,13 +334,13 @@ impl Consumer {
         }
     }
 
-    /// Sets the position of an assigned partition; false if it is not assigned. Acted on by the next poll or event.
+    /// Sets the position for the next poll or event. Returns false if the partition is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
         let leader = self.metadata.leader(&partition.topic, partition.partition);
         self.indexes.get(partition).map(|index| self.partitions[*index].seek(offset, leader)).is_some()
     }
 
-    /// Has the positions looked up again at the log start, of all assigned partitions if none is named.
+    /// Resets the positions to the log start. An empty list means all assigned partitions.
     pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
         for assigned in &mut self.partitions {
             if partitions.is_empty() || partitions.contains(&assigned.partition) {
@@ -352,7 +349,7 @@ impl Consumer {
         }
     }
 
-    /// Has the positions looked up again at the high watermark, of all assigned partitions if none is named.
+    /// Resets the positions to the high watermark. An empty list means all assigned partitions.
     pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
         for assigned in &mut self.partitions {
             if partitions.is_empty() || partitions.contains(&assigned.partition) {
@@ -361,12 +358,12 @@ impl Consumer {
         }
     }
 
-    /// Offset of the next record to be handed out; none if it is not known yet or the partition is not assigned.
+    /// Returns the offset of the next record to poll, or `None` if it is unknown or the partition is not assigned.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.partitions[*self.indexes.get(partition)?].position()
     }
 
-    /// Up to `max.poll.records` of what has arrived.
+    /// Returns up to `max.poll.records` of the fetched records.
     pub fn poll(&mut self, now: Time, net: &mut Endpoint) -> Vec<ConsumerRecord> {
         self.with_group(now, net, Group::poll);
         self.apply_group_actions(net);
@@ -398,29 +395,29 @@ impl Consumer {
         polled
     }
 
-    /// Whether the next [`Consumer::poll`] has fetched data to look at. True after a poll that `max.poll.records` cut
-    /// short: poll again then, no event will come for it.
+    /// Returns whether the next [`Consumer::poll`] has fetched data. If `max.poll.records` cut a poll short, the caller
+    /// must poll again, because no event announces the rest.
     pub fn has_fetched(&self) -> bool {
         self.may_return_records() && self.next_fetched().is_some()
     }
 
-    /// Not while a rebalance waits for commits: what was fetched is to be given up.
+    /// Returns false while a rebalance is revoking partitions.
     fn may_return_records(&self) -> bool {
         self.group.as_ref().is_none_or(|group| group.membership().may_return_records(&self.config))
     }
 
-    /// The first of the completed fetches that is not of a paused partition.
+    /// Returns the index of the first completed fetch whose partition is not paused.
     fn next_fetched(&self) -> Option<usize> {
         self.completed_fetches.iter().position(|fetch| !self.partitions[fetch.index].is_paused)
     }
 
-    /// Fetches nothing more of these partitions and hands nothing of them out, until they are resumed; those that are
-    /// not assigned are left out. A rebalance that takes a partition away forgets that it was paused.
+    /// Stops fetching and returning records of these partitions until they are resumed. Unassigned partitions are
+    /// ignored, and a revoked partition loses its pause.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         self.set_paused(partitions, true);
     }
 
-    /// Ends [`Consumer::pause`]. Acted on by the next poll or event.
+    /// Ends [`Consumer::pause`], with effect from the next poll or event.
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         self.set_paused(partitions, false);
     }
@@ -460,7 +457,7 @@ impl Consumer {
         self.resets.drain(..)
     }
 
-    /// False if the event is not ours.
+    /// Returns false if the event belongs to another client.
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
         let now = self.world.now();
         if self.with_group(now, net, |group, step| group.on_event(step, event)) == Some(true) {
@@ -510,7 +507,7 @@ impl Consumer {
         id
     }
 
-    /// Everything that can be done without waiting.
+    /// Does all work that needs no waiting.
     fn run_once(&mut self, now: Time, net: &mut Endpoint) {
         self.wake_at = None;
         self.end_lookups(now);
@@ -534,13 +531,13 @@ impl Consumer {
 
     fn initialize_positions(&mut self) {
         let group = self.group.as_ref();
-        // What the group has committed comes first.
+        // A committed offset takes precedence over the reset policy.
         let is_ours = |partition: &TopicPartition| group.is_none_or(|group| group.offsets().is_fetched(partition));
         let initializing = self.partitions.iter_mut().filter(|p| p.state == FetchState::Initializing);
         for assigned in initializing.filter(|p| is_ours(&p.partition)) {
             match self.config.auto_offset_reset {
                 OffsetReset::None => {
-                    assigned.rest(Offset::ZERO);
+                    assigned.stop(Offset::ZERO);
                     self.errors.push(ConsumerError::NoOffsetForPartition { partition: assigned.partition });
                 }
                 policy @ (OffsetReset::Earliest | OffsetReset::Latest) => assigned.reset(policy, None),
@@ -548,11 +545,7 @@ impl Consumer {
         }
     }
 
-    /// The peer of a leader that may be asked now; wakes us when its reconnect backoff ends.
-    fn leader_peer(&mut self, now: Time, leader: LeaderAndEpoch) -> Option<(BrokerId, PeerId)> {
-        self.peer_of(now, leader.leader)
-    }
-
+    /// Returns the broker's peer, unless it is unknown or in its reconnect backoff.
     fn peer_of(&mut self, now: Time, broker: Option<BrokerId>) -> Option<(BrokerId, PeerId)> {
         let peer = broker.and_then(|id| self.metadata.peer(id).map(|peer| (id, peer)));
         let Some((id, peer)) = peer else {
@@ -568,8 +561,7 @@ impl Consumer {
         }
     }
 
-    /// The peer of the replica to fetch from: the preferred one as long as metadata knows it online, else the leader
-    /// (`AbstractFetch.selectReadReplica`).
+    /// Returns the preferred replica while metadata lists it as online, or else the leader (`selectReadReplica`).
     fn read_replica(&mut self, now: Time, index: usize, leader: LeaderAndEpoch) -> Option<(BrokerId, PeerId)> {
         let assigned = &mut self.partitions[index];
         let mut replica = leader.leader;
@@ -587,7 +579,7 @@ impl Consumer {
         self.peer_of(now, replica)
     }
 
-    /// All others are fetched before it (`SubscriptionState.movePartitionToEnd`).
+    /// Moves the partition to the end of the fetch order (`SubscriptionState.movePartitionToEnd`).
     fn move_to_end(&mut self, index: usize) {
         self.last_turn += 1;
         self.partitions[index].turn = self.last_turn;
@@ -624,15 +616,15 @@ impl Consumer {
             let TopicAndIndex { topic, partition, .. } = &*self.partitions[index].partition;
             let topic_id = self.metadata.topic_id(topic);
             has_topic_ids &= !topic_id.is_nil();
-            let is_of_follower = position.leader.leader != Some(node);
-            fetched.push(FetchedPartition { index, is_of_follower, topic_id, offset: position.offset });
+            let is_from_follower = position.leader.leader != Some(node);
+            fetched.push(FetchedPartition { index, is_from_follower, topic_id, offset: position.offset });
             let entry = FetchPartition::default()
                 .with_partition(*partition)
                 .with_current_leader_epoch(position.leader.epoch.0)
                 .with_fetch_offset(position.offset.0)
                 .with_partition_max_bytes(self.config.max_partition_fetch_bytes);
-            // The first one that has something is given a batch of whatever size (KIP-74): their order stays, and a topic
-            // may come several times (`FetchRequest.Builder.build`).
+            // The order matters, because the first partition with data may exceed the size limit (KIP-74). A topic may
+            // therefore appear several times (`FetchRequest.Builder.build`).
             match topics.last_mut().filter(|t| t.topic == *topic) {
                 Some(of_topic) => of_topic.partitions.push(entry),
                 None => topics.push(
@@ -660,14 +652,14 @@ impl Consumer {
 
     /// Asks for the offsets that resets and lookups wait for (`OffsetFetcher.groupListOffsetRequests`).
     fn send_list_offsets(&mut self, now: Time, net: &mut Endpoint) {
-        let mut wanted: Vec<(BrokerId, PeerId, LeaderEpoch, AskedOffset)> = Vec::new();
+        let mut wanted: Vec<(BrokerId, PeerId, LeaderEpoch, OffsetQuery)> = Vec::new();
         for (asked, retry_at) in self.wanted_offsets() {
             if retry_at > now {
                 self.wake_by(retry_at);
                 continue;
             }
             let leader = self.metadata.leader(&asked.partition.topic, asked.partition.partition);
-            if let Some((node, peer)) = self.leader_peer(now, leader) {
+            if let Some((node, peer)) = self.peer_of(now, leader.leader) {
                 wanted.push((node, peer, leader.epoch, asked));
             }
         }
@@ -682,20 +674,20 @@ impl Consumer {
         }
     }
 
-    /// Every offset still to be found, and when it may be asked for.
-    fn wanted_offsets(&self) -> Vec<(AskedOffset, Time)> {
+    /// Returns each offset that is still needed, with the earliest time to request it.
+    fn wanted_offsets(&self) -> Vec<(OffsetQuery, Time)> {
         let mut wanted = Vec::new();
         for (index, assigned) in self.partitions.iter().enumerate() {
             if let FetchState::AwaitReset { policy, .. } = assigned.state {
                 let timestamp = timestamp_of(policy);
                 let partition = assigned.partition;
-                wanted.push((AskedOffset { partition, timestamp, purpose: Purpose::Reset(index) }, assigned.retry_at));
+                wanted.push((OffsetQuery { partition, timestamp, purpose: Purpose::Reset(index) }, assigned.retry_at));
             }
         }
         for lookup in &self.lookups {
             for p in lookup.partitions.iter().filter(|p| p.offset.is_none()) {
                 let (partition, timestamp) = (p.partition, lookup.timestamp);
-                wanted.push((AskedOffset { partition, timestamp, purpose: Purpose::Lookup(lookup.id) }, p.retry_at));
+                wanted.push((OffsetQuery { partition, timestamp, purpose: Purpose::Lookup(lookup.id) }, p.retry_at));
             }
         }
         wanted
@@ -705,7 +697,7 @@ impl Consumer {
         &mut self,
         now: Time,
         peer: PeerId,
-        of_node: Vec<(LeaderEpoch, AskedOffset)>,
+        of_node: Vec<(LeaderEpoch, OffsetQuery)>,
         net: &mut Endpoint,
     ) {
         let mut topics: Vec<ListOffsetsTopic> = Vec::new();
@@ -717,7 +709,7 @@ impl Consumer {
                 .with_timestamp(entry.timestamp);
             let name = &entry.partition.topic;
             match topics.iter_mut().find(|t| t.name == *name) {
-                // The same partition twice in one request is refused: the second is asked for next time.
+                // A broker rejects a repeated partition, so the second entry waits for the next request.
                 Some(t) if t.partitions.iter().any(|p| p.partition_index == partition.partition_index) => continue,
                 Some(of_topic) => of_topic.partitions.push(partition),
                 None => {
@@ -735,8 +727,8 @@ impl Consumer {
         self.rpc.send(now, peer, LIST_OFFSETS_VERSION, &request, self.config.request_timeout, tag, net);
     }
 
-    /// Sets when an offset may be asked for again. While a request is out: after its timeout.
-    fn set_offset_retry(&mut self, asked: &AskedOffset, at: Time) {
+    /// Sets the earliest time to request an offset again. For a request in flight, that is its timeout.
+    fn set_offset_retry(&mut self, asked: &OffsetQuery, at: Time) {
         match asked.purpose {
             Purpose::Reset(index) => {
                 let assigned = self.partitions.get_mut(index).filter(|p| p.partition == asked.partition);
@@ -783,7 +775,7 @@ impl Consumer {
             let retry_at = self.partitions[index].retry_at;
             if retry_at > now {
                 self.wake_by(retry_at);
-            } else if let Some((node, peer)) = self.leader_peer(now, position.leader) {
+            } else if let Some((node, peer)) = self.peer_of(now, position.leader.leader) {
                 due.push((node, peer, index, position));
             }
         }
@@ -798,11 +790,8 @@ impl Consumer {
                     .with_partition(*partition)
                     .with_current_leader_epoch(position.leader.epoch.0)
                     .with_leader_epoch(position.offset_epoch.0);
-                match topics.iter_mut().find(|t| t.topic == *topic) {
-                    Some(of_topic) => of_topic.partitions.push(entry),
-                    None => topics
-                        .push(OffsetForLeaderTopic::default().with_topic(topic.clone()).with_partitions(vec![entry])),
-                }
+                let new = || OffsetForLeaderTopic::default().with_topic(topic.clone());
+                topic_entry(&mut topics, |t| t.topic == *topic, new).partitions.push(entry);
             }
             let request =
                 OffsetForLeaderEpochRequest::default().with_replica_id(CONSUMER_REPLICA_ID.into()).with_topics(topics);
@@ -863,7 +852,7 @@ impl Consumer {
         }
     }
 
-    /// `FetchCollector.initialize`, at arrival instead of at the poll.
+    /// `FetchCollector.initialize`. It runs on arrival here, and during poll in Kafka.
     fn on_fetched_partition(
         &mut self,
         now: Time,
@@ -910,17 +899,17 @@ impl Consumer {
         let resets_after_follower = || self.config.defects.has(Defect::FollowerOutOfRangeResets);
         let assigned = &mut self.partitions[fetched.index];
         match error {
-            // Log starts and ends differ from replica to replica: only the leader's count (KIP-392). But the lease may be
-            // over, and then the response counts as the leader's, whose ever it is.
+            // Replicas have different log starts and ends, and only the leader's are authoritative (KIP-392). If the
+            // lease has expired, though, a follower's response counts as the leader's.
             ErrorCode::OffsetOutOfRange if assigned.return_to_leader() && !resets_after_follower() => {}
             ErrorCode::OffsetOutOfRange => match self.config.auto_offset_reset {
                 OffsetReset::None => {
-                    assigned.rest(fetched.offset);
+                    assigned.stop(fetched.offset);
                     let partition = assigned.partition;
                     self.errors.push(ConsumerError::OffsetOutOfRange { partition, position: fetched.offset });
                 }
                 policy @ (OffsetReset::Earliest | OffsetReset::Latest) => {
-                    let reason = match fetched.is_of_follower && !resets_after_follower() {
+                    let reason = match fetched.is_from_follower && !resets_after_follower() {
                         true => ResetReason::OutOfRangeAtFollower,
                         false => ResetReason::OutOfRange,
                     };
@@ -928,10 +917,10 @@ impl Consumer {
                 }
             },
             ErrorCode::TopicAuthorizationFailed | ErrorCode::CorruptMessage => {
-                assigned.rest(fetched.offset);
+                assigned.stop(fetched.offset);
                 self.errors.push(ConsumerError::Broker { partition: assigned.partition, error });
             }
-            // Everything else may pass: the leader moved, is not ready, or had trouble of its own.
+            // Other errors may be transient: the leader has moved, is not ready, or has a local failure.
             _ => {
                 assigned.retry_at = now + self.config.retry_backoff;
                 if !matches!(error, ErrorCode::UnknownLeaderEpoch | ErrorCode::UnknownServerError) {
@@ -943,7 +932,7 @@ impl Consumer {
         }
     }
 
-    /// Takes over the current leader named in an error (KIP-951); the position is then validated against it.
+    /// Adopts the current leader that an error names (KIP-951). The position is then validated against it.
     fn learn_leader(&mut self, index: usize, data: &PartitionData, all: &FetchResponse) {
         let leader = data.current_leader.leader_id;
         let endpoint = all.node_endpoints.iter().find(|e| e.node_id == leader);
@@ -956,7 +945,7 @@ impl Consumer {
         }
     }
 
-    fn on_list_offsets(&mut self, now: Time, assignment: u64, asked: &[AskedOffset], result: Result<Reply, RpcError>) {
+    fn on_list_offsets(&mut self, now: Time, assignment: u64, asked: &[OffsetQuery], result: Result<Reply, RpcError>) {
         let response = result.ok().and_then(|reply| reply.decode::<ListOffsetsRequest>().ok());
         let retry_at = now + self.config.retry_backoff;
         for asked in asked {
@@ -966,7 +955,7 @@ impl Consumer {
             let found = response.as_ref().and_then(|r| offset_response(r, &asked.partition));
             match found.map(|a| (ErrorCode::try_from_code(a.error_code), a)) {
                 Some((None, found)) if found.offset >= 0 => self.on_offset(asked, found),
-                Some((Some(ErrorCode::TopicAuthorizationFailed), _)) => self.on_offset_refused(asked),
+                Some((Some(ErrorCode::TopicAuthorizationFailed), _)) => self.on_offset_rejected(asked),
                 Some(_) | None => {
                     self.set_offset_retry(asked, retry_at);
                     self.metadata.request_update();
@@ -975,7 +964,7 @@ impl Consumer {
         }
     }
 
-    fn on_offset(&mut self, asked: &AskedOffset, response: &ListOffsetsPartitionResponse) {
+    fn on_offset(&mut self, asked: &OffsetQuery, response: &ListOffsetsPartitionResponse) {
         let TopicAndIndex { topic, partition, .. } = &*asked.partition;
         let offset = Offset(response.offset);
         match asked.purpose {
@@ -994,11 +983,11 @@ impl Consumer {
         }
     }
 
-    fn on_offset_refused(&mut self, asked: &AskedOffset) {
+    fn on_offset_rejected(&mut self, asked: &OffsetQuery) {
         let error = ErrorCode::TopicAuthorizationFailed;
         match asked.purpose {
             Purpose::Reset(index) => {
-                self.partitions[index].rest(Offset::ZERO);
+                self.partitions[index].stop(Offset::ZERO);
                 self.errors.push(ConsumerError::Broker { partition: asked.partition, error });
             }
             Purpose::Lookup(id) => {
@@ -1031,14 +1020,13 @@ impl Consumer {
 }
 
 enum Collected {
-    /// `max.poll.records` reached: the fetch has more, perhaps.
+    /// The poll has reached `max.poll.records`, and the fetch may have more.
     More,
     Drained,
     Error(Box<ConsumerError>),
 }
 
-/// Moves up to `limit` records from a fetch to the application and the position with them
-/// (`FetchCollector.fetchRecords`).
+/// Moves up to `limit` records from a fetch to `polled` and advances the position (`FetchCollector.fetchRecords`).
 fn collect(
     assigned: &mut AssignedPartition,
     CompletedFetch { topic_id, records, .. }: &mut CompletedFetch,
@@ -1047,15 +1035,11 @@ fn collect(
     limit: usize,
     polled: &mut Vec<ConsumerRecord>,
 ) -> Collected {
-    // Obsolete if the position was sought, reset or put up for validation since.
-    let position = match assigned.state {
-        FetchState::Fetching(position) if position.offset == records.next_offset => position,
-        FetchState::Fetching(_)
-        | FetchState::Initializing
-        | FetchState::AwaitReset { .. }
-        | FetchState::AwaitValidation(_)
-        | FetchState::Resting { .. } => return Collected::Drained,
-    };
+    // The fetch is obsolete if a seek, a reset or a validation has begun since.
+    let FetchState::Fetching(position) = assigned.state else { return Collected::Drained };
+    if position.offset != records.next_offset {
+        return Collected::Drained;
+    }
     let before = polled.len();
     let collected = loop {
         if polled.len() - before == limit {
@@ -1078,7 +1062,7 @@ fn collect(
             }),
             Ok(None) => break Collected::Drained,
             Err(corrupt) => {
-                assigned.rest(records.next_offset);
+                assigned.stop(records.next_offset);
                 return Collected::Error(Box::new(ConsumerError::CorruptRecords {
                     partition: assigned.partition,
                     position: records.next_offset,
@@ -1110,7 +1094,7 @@ fn offset_response<'a>(
     topic.partitions.iter().find(|p| p.partition_index == partition.partition)
 }
 
-/// End offset and epoch, if the leader gave a response; every error is retried (`OffsetsForLeaderEpochUtils`).
+/// Returns the end offset and epoch, or `None` after any error, which is retried (`OffsetsForLeaderEpochUtils`).
 fn epoch_response(
     response: &OffsetForLeaderEpochResponse,
     partition: &TopicPartition,

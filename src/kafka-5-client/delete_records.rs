@@ -1,5 +1,4 @@
-//! One call of `Admin::delete_records`: which leaders are left to ask, and what they said (`DeleteRecordsHandler`,
-//! `PartitionLeaderStrategy`).
+//! The progress of one `Admin::delete_records` call (`DeleteRecordsHandler`, `PartitionLeaderStrategy`).
 
 use std::collections::BTreeMap;
 
@@ -11,23 +10,24 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DeleteRecordsRequest, MetadataRequest, MetadataResponse};
 
 use super::admin::{AdminOutcome, REQUEST_TIMEOUT};
+use super::by_topic::topic_entry;
 use super::error::ClientError;
 
-/// `RecordsToDelete.beforeOffset(-1)`: everything that is committed.
+/// This offset deletes all committed records (`RecordsToDelete.beforeOffset(-1)`).
 pub const HIGH_WATERMARK: Offset = Offset(-1);
 
 pub(super) struct RecordsToDelete {
     offsets: BTreeMap<TopicPartition, Offset>,
-    /// Where the partitions' leaders are, as far as that is known.
+    /// The addresses of the leaders that are still to be asked.
     leaders: BTreeMap<TopicPartition, HostPort>,
     results: BTreeMap<TopicPartition, Result<Offset, ErrorCode>>,
 }
 
-/// What a response leads to.
+/// The next step of a call after a response.
 pub(super) enum CallProgress {
-    /// The next request, at once.
+    /// The next request is sent at once.
     Next,
-    /// The same request, after the backoff.
+    /// The request is retried after the backoff.
     Again,
     End(Result<AdminOutcome, ClientError>),
 }
@@ -37,12 +37,12 @@ impl RecordsToDelete {
         RecordsToDelete { offsets, leaders: BTreeMap::new(), results: BTreeMap::new() }
     }
 
-    /// The leader to ask next; none: ask any broker where the leaders are.
+    /// Returns the leader to ask next, or `None` if the leaders must be looked up first.
     pub(super) fn next_leader(&self) -> Option<&HostPort> {
         self.leaders.values().next()
     }
 
-    /// What the next leader is asked.
+    /// Builds the request for the next leader.
     pub(super) fn next_request(&self) -> Option<DeleteRecordsRequest> {
         let leader = self.next_leader()?;
         let mut topics: Vec<DeleteRecordsTopic> = Vec::new();
@@ -50,18 +50,14 @@ impl RecordsToDelete {
             let asked = DeleteRecordsPartition::default()
                 .with_partition_index(partition.partition)
                 .with_offset(self.offsets[partition].0);
-            match topics.iter_mut().rfind(|t| t.name == partition.topic) {
-                Some(topic) => topic.partitions.push(asked),
-                None => topics.push(
-                    DeleteRecordsTopic::default().with_name(partition.topic.clone()).with_partitions(vec![asked]),
-                ),
-            }
+            let new = || DeleteRecordsTopic::default().with_name(partition.topic.clone());
+            topic_entry(&mut topics, |t| t.name == partition.topic, new).partitions.push(asked);
         }
         let timeout_ms = REQUEST_TIMEOUT.as_millis() as i32;
         Some(DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms))
     }
 
-    /// Asks where the leaders are.
+    /// Builds the request that looks up the leaders.
     pub(super) fn lookup(&self) -> MetadataRequest {
         let mut topics: Vec<MetadataRequestTopic> = Vec::new();
         for name in self.outstanding().map(|partition| &partition.topic) {
@@ -76,7 +72,7 @@ impl RecordsToDelete {
         self.offsets.keys().filter(|partition| !self.results.contains_key(*partition))
     }
 
-    /// The response to what was asked last.
+    /// Handles the response to the last request.
     pub(super) fn take_response(&mut self, response: Result<Reply, RpcError>) -> CallProgress {
         let was_lookup = self.leaders.is_empty();
         let is_understood = match response {
@@ -92,7 +88,7 @@ impl RecordsToDelete {
             return CallProgress::End(Ok(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
         }
         if !is_understood {
-            // It may lead no more.
+            // The leadership may have moved.
             self.leaders.clear();
         }
         if self.leaders.is_empty() { CallProgress::Again } else { CallProgress::Next }
@@ -112,7 +108,7 @@ impl RecordsToDelete {
         }
     }
 
-    /// False if the response is not one.
+    /// Returns false if the response is unreadable.
     fn note_deleted(&mut self, reply: &Reply) -> bool {
         let Ok(response) = reply.decode::<DeleteRecordsRequest>() else { return false };
         let asked = self.next_leader().cloned();

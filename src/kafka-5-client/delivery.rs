@@ -1,4 +1,4 @@
-//! What becomes of a record handed to the producer: the three outcomes and how they are distinguished.
+//! The records that a producer accepts, and the three outcomes of a send.
 
 use bytes::Bytes;
 use faultline_config::Acks;
@@ -10,13 +10,13 @@ use uuid::Uuid;
 
 use super::error::ClientError;
 
-/// A record to send. `timestamp_ms`: the wall clock's when absent.
+/// A record to send. Without `timestamp_ms` it gets the wall clock's time.
 #[derive(Clone, Debug)]
 pub struct ProducerRecord {
     pub topic: TopicName,
     pub partition: Option<i32>,
     pub key: Option<Bytes>,
-    /// `None` is a tombstone, where the topic is compacted.
+    /// `None` is a tombstone in a compacted topic.
     pub value: Option<Bytes>,
     pub headers: Vec<RecordHeader>,
     pub timestamp_ms: Option<i64>,
@@ -29,25 +29,25 @@ pub struct RecordHeader {
     pub value: Option<Bytes>,
 }
 
-/// Names one record of one producer; ascending in the order of `send`.
+/// Identifies one record of one producer. Ids ascend in the order of `send`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RecordId(pub u64);
 
-/// The records of a batch, in their order: none or few take no allocation.
+/// The records of a batch, in order. Up to two need no allocation.
 pub type RecordIds = SmallVec<[RecordId; 2]>;
 
-/// How a send ended.
+/// The outcome of a send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// Acknowledged. Without an offset under acks=0, where "acknowledged" means handed to the network.
+    /// The record was acknowledged. Under acks=0 that means handed to the network, and there is no offset.
     Ok { offset: Option<Offset> },
-    /// Definitely not in the log: never sent, or every attempt was refused before any append.
+    /// The record is not in the log, because it was never sent or every attempt was rejected before the append.
     Failed { error: ClientError },
-    /// Given up while some attempt may be in the log.
+    /// The send failed, but some attempt may be in the log.
     Unknown { error: ClientError },
 }
 
-/// The end of one send; exactly one per record.
+/// The result of one send. Every record has exactly one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeliveryReport {
     pub id: RecordId,
@@ -56,23 +56,23 @@ pub struct DeliveryReport {
     pub outcome: Outcome,
 }
 
-/// What became of an attempt to send a batch: it left, or it came back with an error and will be made again, in smaller
-/// batches if it was too large. How the last one ended is in the reports of its records.
+/// An attempt to send a batch has started, or has failed and will be retried. The outcome of the last attempt is in the
+/// reports of the batch's records.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Attempt {
     Sent {
         partition: TopicPartition,
-        /// Nil if it was not known.
+        /// The topic id, or nil if it was unknown.
         topic_id: Uuid,
         /// CRC-32C of the batch, the same at every attempt unless it is `restated`.
         crc: u32,
         ids: RecordIds,
-        /// 1-based.
+        /// The number of the attempt, starting at 1.
         number: u32,
         broker: BrokerId,
         /// An earlier attempt may be in the log.
         maybe_appended: bool,
-        /// Its idempotent producer has begun a new epoch since the last attempt: the same records in another batch.
+        /// The batch's epoch or sequence has changed since the last attempt, so the same records have other bytes.
         restated: bool,
     },
     Failed {
@@ -84,17 +84,17 @@ pub enum Attempt {
 }
 
 impl Outcome {
-    /// The outcome of giving up: `maybe_appended` says whether any attempt may be in the log.
-    pub(super) fn given_up(error: ClientError, maybe_appended: bool) -> Outcome {
+    /// Returns the outcome of a failed send. `maybe_appended` says whether any attempt may be in the log.
+    pub(super) fn failed(error: ClientError, maybe_appended: bool) -> Outcome {
         if maybe_appended { Outcome::Unknown { error } } else { Outcome::Failed { error } }
     }
 }
 
-/// Whether a broker that answers a produce request with `error` may have appended the batch.
+/// Returns whether a broker that responds to a produce request with `error` may have appended the batch.
 ///
-/// Only errors that Kafka raises before the append, and never after it, are a guarantee. With acks=all the
-/// request waits for its replicas after the append, and a leadership change meanwhile is answered with the same
-/// codes that refuse a batch at the door (`DelayedProduce.tryComplete`, cases A and B): they guarantee nothing then.
+/// Only errors that Kafka never raises after the append are a guarantee. With acks=all the request waits for replicas
+/// after the append. A leader change during that wait produces the same codes as a rejection before the append
+/// (`DelayedProduce.tryComplete`, cases A and B).
 pub(super) fn may_have_appended(error: ErrorCode, acks: Acks) -> bool {
     match error {
         ErrorCode::NotEnoughReplicas
@@ -121,7 +121,7 @@ pub(super) fn may_have_appended(error: ErrorCode, acks: Acks) -> bool {
         | ErrorCode::LeaderNotAvailable
         | ErrorCode::FencedLeaderEpoch
         | ErrorCode::UnknownLeaderEpoch => acks == Acks::All,
-        // Raised after the append, raised by a disk that may have kept it, or not expected here at all.
+        // The error arises after the append, comes from a disk that may have kept the batch, or is unexpected.
         _ => true,
     }
 }

@@ -1,13 +1,12 @@
-//! Errors as a client names them.
+//! The errors that clients report.
 
 use faultline_protocol::{ErrorCode, ErrorName};
 
-/// Why an operation of a client did not succeed. Printed as Kafka names it: the error code's name, or the
-/// exception's where the client gave up on its own.
+/// The reason why a client's operation failed. It prints as the name of Kafka's error code or exception.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The broker said so; NETWORK_EXCEPTION and REQUEST_TIMED_OUT also stand for a connection lost and a
-    /// response overdue (`Sender.handleProduceResponse`).
+    /// The broker returned this error. NETWORK_EXCEPTION and REQUEST_TIMED_OUT also stand for a lost connection and an
+    /// overdue response (`Sender.handleProduceResponse`).
     #[error("{}", ErrorName(*.0))]
     Broker(ErrorCode),
     /// `delivery.timeout.ms`, `max.block.ms` or `default.api.timeout.ms` passed.
@@ -16,10 +15,10 @@ pub enum ClientError {
     /// `max.block.ms` passed while `buffer.memory` was full.
     #[error("BufferExhaustedException")]
     BufferExhausted,
-    /// Larger than `max.request.size` or `buffer.memory`.
+    /// The record is larger than `max.request.size` or `buffer.memory`.
     #[error("RecordTooLargeException")]
     RecordTooLarge,
-    /// Its transaction was aborted before it was sent.
+    /// The record's transaction was aborted before the record was sent.
     #[error("TransactionAbortedException")]
     TransactionAborted,
     /// The client was closed.
@@ -27,7 +26,7 @@ pub enum ClientError {
     Closed,
 }
 
-/// Errors after which cached metadata must be wrong (the subclasses of `InvalidMetadataException`).
+/// Returns whether the error means that cached metadata is stale (the subclasses of `InvalidMetadataException`).
 pub(super) fn is_invalid_metadata(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -1,13 +1,13 @@
-//! Kafka's clients as synchronous state machines: a producer, a consumer of assigned partitions, a small
-//! admin. A driving [`Process`](faultline_world::Process) embeds them: it hands them every event first
-//! (`on_event` answers false for what is not theirs), calls `on_timer` at their `deadline`, and drains what
-//! they completed. None of them blocks, keeps a history or knows who drives it.
+//! Kafka's producer, consumer and admin client as synchronous state machines. A [`Process`](faultline_world::Process)
+//! embeds them. It offers them every event (`on_event` returns false for a foreign one), calls `on_timer` at their
+//! `deadline`, and drains their results. No client blocks, keeps a history or knows its driver.
 //!
-//! Not modelled: fetch sessions and adaptive partitioning.
+//! Fetch sessions and adaptive partitioning are not modelled.
 
 mod accumulator;
 mod admin;
 mod backoff;
+mod by_topic;
 mod compression_ratio;
 mod consumer;
 mod delete_records;

@@ -1,5 +1,5 @@
-//! A client's cache of cluster metadata (Kafka's `Metadata` and `NetworkClient.DefaultMetadataUpdater`):
-//! which broker leads a partition, and when to ask again. Wanted topics only, always refreshed together.
+//! A client's cache of partition leaders, and its refresh schedule (`Metadata`,
+//! `NetworkClient.DefaultMetadataUpdater`). It holds only the topics that the client uses, and refreshes them together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use uuid::Uuid;
 use super::backoff::ExponentialBackoff;
 use super::error::is_invalid_metadata;
 
-/// Metadata v12: topic ids and leader epochs.
+/// Metadata v12 has topic ids and leader epochs.
 pub(super) const METADATA_VERSION: i16 = 12;
 
-/// Who leads a partition, as far as known.
+/// A partition's leader, as far as the client knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct LeaderAndEpoch {
     pub leader: Option<BrokerId>,
@@ -38,7 +38,7 @@ impl LeaderAndEpoch {
 pub(super) struct PartitionMetadata {
     pub leader: Option<BrokerId>,
     pub leader_epoch: LeaderEpoch,
-    /// The replicas that are not said to be offline.
+    /// The replicas that the response did not list as offline.
     pub online_replicas: Vec<BrokerId>,
 }
 
@@ -50,11 +50,11 @@ impl PartitionMetadata {
 #[derive(Clone, Debug, Default)]
 pub(super) struct TopicMetadata {
     pub id: Uuid,
-    /// What the broker said of the topic, if it was no success.
+    /// The topic's error code in the last response.
     pub error: Option<ErrorCode>,
-    /// Empty while unknown.
+    /// The list is empty while the topic is unknown.
     pub partitions: Vec<PartitionMetadata>,
-    /// Highest leader epoch seen per partition; outlives the partition's metadata (`lastSeenLeaderEpochs`).
+    /// The highest leader epoch seen per partition. It outlives the partition's metadata (`lastSeenLeaderEpochs`).
     seen_epochs: Vec<LeaderEpoch>,
 }
 
@@ -81,13 +81,13 @@ pub(super) struct MetadataConfig {
     /// `metadata.max.age.ms`
     pub max_age: Duration,
     pub request_timeout: Duration,
-    /// `metadata.recovery.strategy` and `metadata.recovery.rebootstrap.trigger.ms`
-    pub recovery: (MetadataRecovery, Duration),
-    /// `allow.auto.create.topics`; producers always do.
+    /// `metadata.recovery.strategy`
+    pub recovery: MetadataRecovery,
+    pub rebootstrap_trigger: Duration,
+    /// `allow.auto.create.topics`, which is always true for producers.
     pub allow_auto_topic_creation: bool,
 }
 
-/// A broker as metadata has it.
 struct Node {
     address: HostPort,
     peer: PeerId,
@@ -97,24 +97,23 @@ pub(super) struct Metadata {
     config: MetadataConfig,
     rng: Rng,
     bootstrap: Vec<PeerId>,
-    /// None until the first response, and after a new beginning with `bootstrap`.
+    /// The map is empty until the first response, and after a rebootstrap.
     brokers: BTreeMap<BrokerId, Node>,
     topics: IndexMap<TopicName, TopicMetadata, FxBuildHasher>,
-    /// Raised by every response and every leader learnt otherwise.
+    /// This number grows with every response and every leader hint.
     version: u64,
     need_update: bool,
     in_progress: bool,
     last_success: Option<Time>,
-    last_refresh: Option<Time>,
-    /// Since when metadata has been asked for in vain (`metadataAttemptStartMs`).
+    /// The start of the current run of unsuccessful attempts (`metadataAttemptStartMs`).
     attempts_since: Option<Time>,
     failed_attempts: u32,
-    /// Responses in a row that taught nothing.
+    /// The number of consecutive responses without a new leader epoch.
     equivalent_responses: u32,
-    /// Earliest next request, by each of the two backoffs.
+    /// The earliest time of the next request under each of the two backoffs.
     attempts_allow_at: Time,
     equivalent_allow_at: Time,
-    /// When time alone can make [`Metadata::maybe_update`] do something, as of its last call.
+    /// The next time at which [`Metadata::maybe_update`] has work, as of its last call.
     wake_at: Option<Time>,
     disconnects_seen: u64,
 }
@@ -133,7 +132,6 @@ impl Metadata {
             need_update: false,
             in_progress: false,
             last_success: None,
-            last_refresh: None,
             attempts_since: None,
             failed_attempts: 0,
             equivalent_responses: 0,
@@ -152,12 +150,12 @@ impl Metadata {
         self.brokers.get(&broker).map(|node| node.peer)
     }
 
-    /// Where the known brokers are, by id.
+    /// Returns the addresses of the known brokers, ordered by id.
     pub fn addresses(&self) -> impl Iterator<Item = &HostPort> {
         self.brokers.values().map(|node| &node.address)
     }
 
-    /// A wanted topic's metadata, if some is known.
+    /// Returns a topic's metadata, or `None` if the topic was never added.
     pub fn topic(&self, name: &TopicName) -> Option<&TopicMetadata> {
         self.topics.get(name)
     }
@@ -177,7 +175,7 @@ impl Metadata {
         self.brokers.contains_key(&broker) && metadata.is_some_and(|p| p.online_replicas.contains(&broker))
     }
 
-    /// Wants the topic from now on; a new one is asked for at once (`requestUpdateForNewTopics`).
+    /// Tracks the topic from now on, and requests a new one at once (`requestUpdateForNewTopics`).
     pub fn add_topic(&mut self, name: &TopicName) {
         if !self.topics.contains_key(name) {
             self.topics.insert(name.clone(), TopicMetadata::default());
@@ -190,8 +188,7 @@ impl Metadata {
         self.need_update = true;
     }
 
-    /// Asks for a refresh that does not wait for the backoff of responses without news
-    /// (`requestUpdate(resetEquivalentResponseBackoff = true)`).
+    /// Requests a refresh and resets the backoff for equivalent responses (`requestUpdate(true)`).
     pub fn request_fresh_update(&mut self) {
         self.need_update = true;
         self.equivalent_responses = 0;
@@ -203,8 +200,8 @@ impl Metadata {
         self.attempts_allow_at = Time::ZERO;
     }
 
-    /// A leader epoch learnt from a response other than metadata; a newer one than cached makes the cached
-    /// leader unusable until the next refresh (`updateLastSeenEpochIfNewer`).
+    /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader until the next refresh
+    /// (`updateLastSeenEpochIfNewer`).
     pub fn update_last_seen_epoch(&mut self, topic: &TopicName, partition: i32, epoch: LeaderEpoch) {
         let Some(topic) = self.topics.get_mut(topic) else { return };
         let index = partition as usize;
@@ -214,8 +211,7 @@ impl Metadata {
         }
     }
 
-    /// A leader learnt from an error response (KIP-951, `updatePartitionLeadership`). Ignored unless newer than
-    /// what is cached and its address is known.
+    /// Applies a leader hint if its epoch is newer and its address is known (KIP-951, `updatePartitionLeadership`).
     pub fn update_leadership<T>(
         &mut self,
         topic: &TopicName,
@@ -245,8 +241,7 @@ impl Metadata {
         true
     }
 
-    /// Notices connections lost since the last call: metadata may be stale, and an update that was due has
-    /// failed (`handleServerDisconnect`).
+    /// Requests a refresh after a lost connection. A refresh that was due counts as failed (`handleServerDisconnect`).
     pub fn note_disconnects<T>(&mut self, now: Time, rpc: &RpcClient<T>) {
         if self.disconnects_seen == rpc.disconnects() {
             return;
@@ -275,7 +270,7 @@ impl Metadata {
         self.attempts_since.get_or_insert(now);
         let start = self.rng.random_range(0..=u32::MAX) as usize;
         let mut choice = self.choose_node(now, start, rpc);
-        if matches!(choice, NodeChoice::Blocked { .. }) && self.config.recovery.0 == MetadataRecovery::Rebootstrap {
+        if matches!(choice, NodeChoice::Blocked { .. }) && self.config.recovery == MetadataRecovery::Rebootstrap {
             self.rebootstrap(now);
             choice = self.choose_node(now, start, rpc);
         }
@@ -298,11 +293,10 @@ impl Metadata {
         Time::earliest([self.wake_at, self.rebootstrap_at()])
     }
 
-    /// When the known brokers have had their time to send metadata (KIP-1102).
+    /// Returns the time at which the client stops waiting for the known brokers (KIP-1102).
     fn rebootstrap_at(&self) -> Option<Time> {
-        let (recovery, trigger) = self.config.recovery;
-        let since = self.attempts_since.filter(|_| recovery == MetadataRecovery::Rebootstrap)?;
-        Some(since + trigger + Duration::from_millis(1))
+        let since = self.attempts_since.filter(|_| self.config.recovery == MetadataRecovery::Rebootstrap)?;
+        Some(since + self.config.rebootstrap_trigger + Duration::from_millis(1))
     }
 
     /// Forgets the known brokers, and the connections to them, if they have sent no metadata for
@@ -353,7 +347,7 @@ impl Metadata {
             .with_allow_auto_topic_creation(self.config.allow_auto_topic_creation)
     }
 
-    /// When the next refresh is due; `None` while nothing is wanted.
+    /// Returns the time of the next refresh, or `None` while there are no topics.
     fn update_at(&self) -> Option<Time> {
         if self.topics.is_empty() {
             return None;
@@ -372,7 +366,6 @@ impl Metadata {
 
     /// Sets both backoffs after a response or a failure (`timeToAllowUpdate`).
     fn refreshed(&mut self, now: Time) {
-        self.last_refresh = Some(now);
         let backoff = self.config.retry_backoff;
         self.attempts_allow_at = now + backoff.after(self.failed_attempts.saturating_sub(1), &mut self.rng);
         self.equivalent_allow_at = match self.equivalent_responses {
@@ -405,7 +398,7 @@ impl Metadata {
         topic.error = ErrorCode::try_from_code(new.error_code);
         if let Some(error) = topic.error {
             topic.partitions.clear();
-            // Whatever id comes next is new, and so are its epochs (`Metadata.updateLatestMetadata`).
+            // The next topic id then counts as new, so any epoch is accepted (`Metadata.updateLatestMetadata`).
             topic.id = new.topic_id;
             self.need_update |= is_invalid_metadata(error);
             return;
@@ -419,29 +412,28 @@ impl Metadata {
         topic.partitions = vec![PartitionMetadata::UNKNOWN; usize::try_from(count).unwrap_or(0)];
         for partition in &new.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
-            let (metadata, is_news) = latest(topic, index, old.get(index), partition, is_recreated);
+            let (metadata, has_changed) = latest(topic, index, old.get(index), partition, is_recreated);
             topic.partitions[index] = metadata;
-            if is_news {
+            if has_changed {
                 self.equivalent_responses = 0;
             }
             self.need_update |= ErrorCode::try_from_code(partition.error_code).is_some_and(is_invalid_metadata);
         }
     }
 
-    /// The brokers to ask: those that metadata has, before that the bootstrap servers.
+    /// Returns the known brokers, or else the bootstrap servers.
     fn nodes(&self) -> Vec<PeerId> {
         let known: Vec<PeerId> = self.brokers.values().map(|node| node.peer).collect();
         if known.is_empty() { self.bootstrap.clone() } else { known }
     }
 
-    /// Kafka's choice of a broker for a request to any (`NetworkClient.leastLoadedNode`): a ready connection with the fewest
-    /// requests in flight, else wait for one that is being made, else make one. `start` is where the search begins.
+    /// Chooses a broker for a request that any broker can serve. See [`choose_node`].
     pub fn choose_node<T>(&self, now: Time, start: usize, rpc: &RpcClient<T>) -> NodeChoice {
         choose_node(now, &self.nodes(), start, rpc)
     }
 }
 
-/// What a partition's metadata becomes, and whether the response told anything new (`updateLatestMetadata`).
+/// Returns a partition's new metadata, and whether its epoch has changed (`updateLatestMetadata`).
 fn latest(
     topic: &mut TopicMetadata,
     index: usize,
@@ -459,7 +451,7 @@ fn latest(
         return (PartitionMetadata { leader, leader_epoch: LeaderEpoch::NONE, online_replicas }, true);
     }
     if epoch < seen && !is_recreated {
-        // A broker that is behind: keep what was known.
+        // The response comes from a stale broker, so the cached leader stays.
         return (old.cloned().unwrap_or(PartitionMetadata::UNKNOWN), false);
     }
     topic.see_epoch(index, epoch);
@@ -468,7 +460,7 @@ fn latest(
 
 pub(super) enum NodeChoice {
     Ready(PeerId),
-    /// Another connection is being made; wait for it.
+    /// A connection is being opened, and the caller waits for it.
     Connecting,
     Connect(PeerId),
     Blocked {
@@ -476,7 +468,8 @@ pub(super) enum NodeChoice {
     },
 }
 
-/// See [`Metadata::choose_node`]; `start` is where the search begins.
+/// Prefers the ready connection with the fewest requests in flight, then one that is being opened, then a new one
+/// (`NetworkClient.leastLoadedNode`). The search begins at `start`.
 pub(super) fn choose_node<T>(now: Time, nodes: &[PeerId], start: usize, rpc: &RpcClient<T>) -> NodeChoice {
     let mut ready: Option<PeerId> = None;
     let mut is_connecting = false;
@@ -565,7 +558,8 @@ pub(super) mod tests {
             retry_backoff: ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(1_000)),
             max_age: Duration::from_secs(300),
             request_timeout: Duration::from_secs(30),
-            recovery: (MetadataRecovery::Rebootstrap, Duration::from_secs(300)),
+            recovery: MetadataRecovery::Rebootstrap,
+            rebootstrap_trigger: Duration::from_secs(300),
             allow_auto_topic_creation: false,
         };
         let mut metadata = Metadata::new(config, bootstrap, Rng::seed_from_u64(1));
@@ -594,7 +588,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_recreated_topic_starts_its_epochs_anew() {
+    fn a_recreated_topic_restarts_its_epochs() {
         let mut metadata = known(&[(2, 5)]);
         learn(&mut metadata, Time::ZERO, 2, &[(1, 0)]);
         assert_eq!(leader(&metadata), (Some(1), 0));
@@ -680,7 +674,7 @@ pub(super) mod tests {
         assert_eq!((leader(&metadata), metadata.addresses().count()), ((None, 5), 0));
         assert_eq!(metadata.update_at(), Some(metadata.attempts_allow_at.max(metadata.equivalent_allow_at)));
         learn(&mut metadata, Time::ZERO, 1, &[(1, 4)]);
-        // As if the topic were new: the brokers may be those of a restored cluster.
+        // The topic counts as new, because the brokers may belong to a restored cluster.
         assert_eq!(leader(&metadata), (Some(1), 4));
     }
 

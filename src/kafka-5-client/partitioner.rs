@@ -1,6 +1,5 @@
-//! Which partition a record goes to: Kafka's `BuiltInPartitioner` (KIP-480, KIP-794) and `RoundRobinPartitioner`.
-//! The adaptive weighting by queue length (`partitioner.adaptive.partitioning.enable`) is left out: the sticky
-//! choice is uniform.
+//! Chooses a record's partition (`BuiltInPartitioner`, KIP-480, KIP-794; `RoundRobinPartitioner`). The sticky choice is
+//! uniform, because `partitioner.adaptive.partitioning.enable` is not modelled.
 
 use faultline_world::Rng;
 use rand::RngExt;
@@ -29,12 +28,12 @@ pub(super) fn murmur2(data: &[u8]) -> i32 {
     (h ^ (h >> 15)) as i32
 }
 
-/// The partition of a keyed record. `partitions` > 0, available or not.
+/// Returns the partition of a keyed record. `partitions` counts unavailable ones too, and must be positive.
 pub(super) fn partition_for_key(key: &[u8], partitions: usize) -> i32 {
     (murmur2(key) & i32::MAX) % partitions as i32
 }
 
-/// A topic's state of choosing partitions for records without one.
+/// The partitioner's state for one topic.
 #[derive(Default)]
 pub(super) struct TopicPartitioner {
     sticky: Option<Sticky>,
@@ -59,8 +58,8 @@ impl TopicPartitioner {
         self.sticky.get_or_insert_with(|| Sticky::choose(topic, rng)).partition
     }
 
-    /// Notes what a keyless record added to the sticky partition, and moves on once `batch_size` bytes went
-    /// there, preferably at a batch boundary (`can_switch`), at twice that anyway (`updatePartitionInfo`).
+    /// Counts a keyless record's bytes. The partition switches at a batch boundary (`can_switch`) after `batch_size`
+    /// bytes, and always after twice as many (`updatePartitionInfo`).
     pub fn on_appended(
         &mut self,
         bytes: usize,

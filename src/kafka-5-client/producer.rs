@@ -1,8 +1,8 @@
 //! Kafka's producer, idempotent or not (`KafkaProducer`, `Sender`): batches records, sends them to the partitions'
 //! leaders, retries, and reports each record's outcome exactly once.
 //!
-//! `send` never blocks. Where Kafka's would (no metadata yet, `buffer.memory` full) the record waits in order,
-//! for `max.block.ms` at most, as if one application thread sent everything.
+//! `send` never blocks. Where Kafka's would block, for metadata or `buffer.memory`, the record waits in a queue for at
+//! most `max.block.ms`, as if one application thread sent everything.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::vec;
@@ -19,7 +19,7 @@ use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::accumulator::{Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max};
+use super::accumulator::{BatchAttributes, Candidate, Placement, ProducerBatch, RecordAccumulator, batch_bytes_max};
 use super::backoff::ExponentialBackoff;
 use super::delivery::{Attempt, DeliveryReport, Outcome, ProducerRecord, RecordId, may_have_appended};
 use super::error::{ClientError, is_invalid_metadata};
@@ -28,10 +28,9 @@ use super::partitioner::partition_for_key;
 use super::transaction_manager::{ProducerState, Reassigned, TransactionManager};
 use super::transactions::{Call, ConsumerGroupMetadata, TransactionState, Transactions};
 
-/// Produce v13 has the ids of topics (KIP-516).
+/// Produce v13 identifies topics by id (KIP-516).
 const PRODUCE_VERSION: i16 = 13;
-/// From the version after this one on, the leader adds the partition to the transaction (KIP-890): a producer whose cluster
-/// does not do that stays here (`ProduceRequest.builder`).
+/// Later versions let the leader add the partition to the transaction, which needs `transaction.version` 2 (KIP-890).
 const PRODUCE_VERSION_OF_TRANSACTION_VERSION_1: i16 = 11;
 
 enum Tag {
@@ -49,7 +48,7 @@ struct Waiting {
     deadline: Time,
 }
 
-/// Why a record cannot be placed yet.
+/// The reason why a record cannot be appended yet.
 enum Blocked {
     NoMetadata,
     OutOfMemory,
@@ -57,19 +56,19 @@ enum Blocked {
 
 struct InFlightBatch {
     topic: usize,
-    /// As the request has it; nil if it was not known.
+    /// The topic id in the request, or nil if it was unknown.
     topic_id: Uuid,
     partition: i32,
-    /// CRC-32C of what was sent: the batch may say something else of its producer since.
+    /// The CRC-32C of the bytes that were sent. The batch's producer state may have changed since.
     crc: u32,
     batch: Sent,
 }
 
 enum Sent {
     Pending(ProducerBatch),
-    /// Given up and reported (`delivery.timeout.ms`), although the response is still out. Of an idempotent producer:
-    /// what it said, and its records.
-    GivenUp(Option<(ProducerState, usize)>),
+    /// The batch has expired and was reported. An idempotent producer keeps its state and record count for the
+    /// response.
+    Expired(Option<(ProducerState, usize)>),
 }
 
 pub struct Producer {
@@ -78,18 +77,18 @@ pub struct Producer {
     rpc: RpcClient<Tag>,
     metadata: Metadata,
     accumulator: RecordAccumulator,
-    /// `None`: not idempotent.
-    transactions: Option<TransactionManager>,
-    /// With `transactional.id`.
-    coordination: Option<Box<Transactions>>,
+    /// Only an idempotent producer has this.
+    idempotence: Option<TransactionManager>,
+    /// Only a producer with a `transactional.id` has this.
+    transactions: Option<Box<Transactions>>,
     waiting: VecDeque<Waiting>,
     /// Produce requests without their response, oldest first.
     in_flight: VecDeque<(u64, Few<InFlightBatch>)>,
-    /// Where the last request for each broker went.
+    /// The connection of the last request to each broker.
     used_peers: BTreeMap<BrokerId, PeerId>,
     next_request: u64,
     next_record: u64,
-    /// Records without a report.
+    /// The number of records without a report.
     pending: usize,
     reports: Vec<DeliveryReport>,
     assigned: Vec<(RecordId, TopicPartition)>,
@@ -98,10 +97,10 @@ pub struct Producer {
     is_closed: bool,
     /// The first waiting record needs more of `buffer.memory`.
     waits_for_memory: bool,
-    /// Where to start filling the next request to a broker, after one was cut at `max.request.size`.
+    /// The first partition of the next request to a broker, if the last request reached `max.request.size`.
     drain_from: BTreeMap<BrokerId, (usize, i32)>,
     next_check_at: Option<Time>,
-    /// No batch expires before it.
+    /// No batch expires before this time.
     next_expiry_at: Option<Time>,
     completions: Vec<Completion<Tag>>,
     candidates: Vec<Candidate>,
@@ -126,14 +125,15 @@ impl Producer {
             retry_backoff,
             max_age: config.metadata_max_age,
             request_timeout: config.request_timeout,
-            recovery: (config.metadata_recovery_strategy, config.metadata_recovery_rebootstrap_trigger),
+            recovery: config.metadata_recovery_strategy,
+            rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
             allow_auto_topic_creation: true,
         };
         Producer {
             rpc,
             metadata: Metadata::new(metadata_config, bootstrap, world.rng("producer-metadata")),
             accumulator: RecordAccumulator::new(
-                (config.compression, is_transactional),
+                BatchAttributes { compression: config.compression, is_transactional },
                 config.batch_size,
                 config.linger,
                 retry_backoff,
@@ -141,14 +141,19 @@ impl Producer {
                 world.rng("producer-accumulator"),
                 config.defects,
             ),
-            transactions: config.enable_idempotence.then(|| {
+            idempotence: config.enable_idempotence.then(|| {
                 let (backoff, timeout) = (config.retry_backoff, config.request_timeout);
                 TransactionManager::new(is_transactional, backoff, timeout, world.rng("producer-id"), config.defects)
             }),
-            coordination: is_transactional.then(|| {
+            transactions: is_transactional.then(|| {
                 let (id, rng) = (&config.transactional_id, world.rng("producer-transactions"));
-                let timeouts = (config.transaction_timeout, config.request_timeout);
-                Box::new(Transactions::new(id, timeouts.0, timeouts.1, config.retry_backoff, rng))
+                Box::new(Transactions::new(
+                    id,
+                    config.transaction_timeout,
+                    config.request_timeout,
+                    config.retry_backoff,
+                    rng,
+                ))
             }),
             world: world.clone(),
             config,
@@ -172,29 +177,29 @@ impl Producer {
         }
     }
 
-    /// How it stands with its transactions; `None` without a `transactional.id`.
+    /// Returns the transactional state, or `None` without a `transactional.id`.
     pub fn transaction(&self) -> Option<TransactionState> {
-        let coordination = self.coordination.as_ref()?;
-        Some(self.fatal_error().map_or_else(|| coordination.state(), TransactionState::FatalError))
+        let transactions = self.transactions.as_ref()?;
+        Some(self.fatal_error().map_or_else(|| transactions.state(), TransactionState::FatalError))
     }
 
-    /// `initTransactions`: begins to look for the coordinator, and for an id from it.
+    /// Starts to look for the coordinator and to request a producer id (`initTransactions`).
     pub fn init_transactions(&mut self, now: Time, net: &mut Endpoint) {
         self.run_once(now, net);
     }
 
-    /// Whether the last transaction may have been committed although its end is an error.
+    /// Returns whether the last transaction may have been committed even though it ended with an error.
     pub fn may_have_committed(&self) -> bool {
-        self.coordination.as_ref().is_some_and(|coordination| coordination.may_have_committed())
+        self.transactions.as_ref().is_some_and(|transactions| transactions.may_have_committed())
     }
 
-    /// `beginTransaction`, when it is [`TransactionState::Ready`].
+    /// `beginTransaction`. The state must be [`TransactionState::Ready`].
     pub fn begin_transaction(&mut self) {
         let version = self.rpc.transaction_version();
-        self.coordination.as_mut().expect("it has a transactional.id").begin(version);
+        self.transactions.as_mut().expect("it has a transactional.id").begin(version);
     }
 
-    /// `sendOffsetsToTransaction`, within a transaction.
+    /// `sendOffsetsToTransaction`. A transaction must be open.
     pub fn send_offsets_to_transaction(
         &mut self,
         now: Time,
@@ -202,25 +207,25 @@ impl Producer {
         offsets: Vec<(TopicPartition, Offset, LeaderEpoch)>,
         net: &mut Endpoint,
     ) {
-        self.coordination.as_mut().expect("it has a transactional.id").send_offsets(group, offsets);
+        self.transactions.as_mut().expect("it has a transactional.id").send_offsets(group, offsets);
         self.run_once(now, net);
     }
 
-    /// `commitTransaction` or `abortTransaction`. Its end shows in [`Producer::transaction`].
+    /// Starts to commit or abort the transaction. [`Producer::transaction`] shows when that has ended.
     pub fn end_transaction(&mut self, now: Time, is_commit: bool, net: &mut Endpoint) {
         let version = self.rpc.transaction_version();
-        self.coordination.as_mut().expect("it has a transactional.id").end(is_commit, version);
+        self.transactions.as_mut().expect("it has a transactional.id").end(is_commit, version);
         self.run_once(now, net);
     }
 
-    /// Takes a record; its report comes later, its partition through [`Producer::take_assigned`] at once if
-    /// metadata and memory are there.
+    /// Accepts a record, whose report follows later. [`Producer::take_assigned`] has its partition at once, unless the
+    /// record must wait for metadata or memory.
     pub fn send(&mut self, now: Time, record: ProducerRecord, net: &mut Endpoint) -> RecordId {
         let id = RecordId(self.next_record);
         self.next_record += 1;
         self.pending += 1;
-        let refused = if self.is_closed { Some(ClientError::Closed) } else { self.fatal_error() };
-        if let Some(error) = refused {
+        let rejected = if self.is_closed { Some(ClientError::Closed) } else { self.fatal_error() };
+        if let Some(error) = rejected {
             self.report(id, None, Outcome::Failed { error });
             return id;
         }
@@ -241,7 +246,7 @@ impl Producer {
         id
     }
 
-    /// False if the event is not ours.
+    /// Returns false if the event belongs to another client.
     pub fn on_event(&mut self, event: &mut Event, net: &mut Endpoint) -> bool {
         let now = self.world.now();
         let mut completions = std::mem::take(&mut self.completions);
@@ -254,7 +259,7 @@ impl Producer {
         is_ours
     }
 
-    /// Does what is due; nothing before [`Producer::deadline`].
+    /// Does the work that is due. It does nothing before [`Producer::deadline`].
     pub fn on_timer(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
         if self.deadline().is_none_or(|deadline| now < deadline) {
@@ -270,8 +275,8 @@ impl Producer {
 
     pub fn deadline(&self) -> Option<Time> {
         let waiting = self.waiting.front().map(|w| w.deadline);
-        let producer_id = self.transactions.as_ref().and_then(TransactionManager::deadline);
-        let request = self.coordination.as_ref().and_then(|of| of.deadline(self.pending == 0));
+        let producer_id = self.idempotence.as_ref().and_then(TransactionManager::deadline);
+        let request = self.transactions.as_ref().and_then(|of| of.deadline(self.pending == 0));
         let own = Time::earliest([self.next_check_at, self.next_expiry_at, waiting, producer_id, request]);
         Time::earliest([own, self.metadata.deadline(), self.rpc.deadline()])
     }
@@ -291,7 +296,7 @@ impl Producer {
         self.attempts.drain(..)
     }
 
-    /// Records without a report.
+    /// Returns the number of records without a report.
     pub fn pending(&self) -> usize {
         self.pending
     }
@@ -309,24 +314,24 @@ impl Producer {
         self.run_once(self.world.now(), net);
     }
 
-    /// Fails everything at once (`close(timeout = 0)`): what is in flight is unknown.
+    /// Fails all records at once, like `close` with a zero timeout. In-flight records get an unknown outcome.
     pub fn abort(&mut self) {
         self.is_closed = true;
-        self.abort_batches(ClientError::Closed);
-        self.fail_waiting(ClientError::Closed);
+        self.fail_all(ClientError::Closed);
     }
 
-    /// Fails every batch (`RecordAccumulator.abortBatches`).
-    fn abort_batches(&mut self, error: ClientError) {
+    /// Fails every batch (`RecordAccumulator.abortBatches`) and every waiting record.
+    fn fail_all(&mut self, error: ClientError) {
         for in_flight in std::mem::take(&mut self.in_flight).into_iter().flat_map(|(_, batches)| batches) {
             if let Sent::Pending(mut batch) = in_flight.batch {
                 batch.maybe_appended = true;
-                self.give_up(batch, error);
+                self.fail_batch(batch, error);
             }
         }
         for batch in self.accumulator.take_all() {
-            self.give_up(batch, error);
+            self.fail_batch(batch, error);
         }
+        self.fail_waiting(error);
     }
 
     fn fail_waiting(&mut self, error: ClientError) {
@@ -336,10 +341,10 @@ impl Producer {
     }
 
     fn fatal_error(&self) -> Option<ClientError> {
-        self.transactions.as_ref().and_then(TransactionManager::fatal_error)
+        self.idempotence.as_ref().and_then(TransactionManager::fatal_error)
     }
 
-    /// One round of the sender (`Sender.runOnce`): everything that can be done without waiting.
+    /// Does all work that needs no waiting (`Sender.runOnce`).
     fn run_once(&mut self, now: Time, net: &mut Endpoint) {
         self.is_flushing &= self.pending > 0;
         self.expire(now);
@@ -350,8 +355,8 @@ impl Producer {
                 // Their partitions may be new to the transaction.
                 self.coordinate(now, net);
             }
-            if self.is_coordinating() {
-                // The response is an event.
+            if self.has_transactional_request() {
+                // The response will wake the producer.
                 self.next_check_at = None;
                 break;
             }
@@ -362,85 +367,83 @@ impl Producer {
         self.metadata.maybe_update(now, &mut self.rpc, Tag::Metadata, net);
     }
 
-    /// What comes before sending in an idempotent producer: an id, a new epoch, or the end. It waits for no response, so
-    /// that batches expire meanwhile; Kafka's sender does nothing else until it has an id.
+    /// Requests a producer id, bumps the epoch, or fails everything after a fatal error. Batches still expire while the
+    /// id is requested, whereas Kafka's sender blocks.
     fn keep_sequences(&mut self, now: Time, net: &mut Endpoint) {
-        if self.transactions.as_ref().is_some_and(|transactions| !transactions.is_settled()) {
+        if self.idempotence.as_ref().is_some_and(|idempotence| !idempotence.is_settled()) {
             self.settle_sequences(now, net);
         }
     }
 
     #[inline(never)]
     fn settle_sequences(&mut self, now: Time, net: &mut Endpoint) {
-        let Some(transactions) = &mut self.transactions else { return };
-        if let Some(error) = transactions.fatal_error() {
+        let Some(idempotence) = &mut self.idempotence else { return };
+        if let Some(error) = idempotence.fatal_error() {
             if self.pending > 0 {
-                self.abort_batches(error);
-                self.fail_waiting(error);
+                self.fail_all(error);
             }
             return;
         }
-        transactions.resolve_sequences();
-        for ((topic, partition), reassigned) in transactions.maybe_bump_epoch() {
+        idempotence.resolve_sequences();
+        for ((topic, partition), reassigned) in idempotence.maybe_bump_epoch() {
             self.reassign(topic, partition, &reassigned);
         }
-        if let Some(transactions) = &mut self.transactions {
-            transactions.maybe_init(now, &self.metadata, &mut self.rpc, Tag::InitProducerId, net);
+        if let Some(idempotence) = &mut self.idempotence {
+            idempotence.maybe_init(now, &self.metadata, &mut self.rpc, Tag::InitProducerId, net);
         }
     }
 
-    fn is_coordinating(&self) -> bool {
-        self.coordination.as_ref().is_some_and(|coordination| coordination.is_in_flight())
+    fn has_transactional_request(&self) -> bool {
+        self.transactions.as_ref().is_some_and(|transactions| transactions.is_in_flight())
     }
 
-    /// Asks the coordinators of a transaction for what is next (`maybeSendAndPollTransactionalRequest`).
+    /// Sends the next transactional request (`maybeSendAndPollTransactionalRequest`).
     fn coordinate(&mut self, now: Time, net: &mut Endpoint) {
-        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &mut self.transactions) else { return };
-        if transactions.fatal_error().is_some() {
+        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &mut self.idempotence) else { return };
+        if idempotence.fatal_error().is_some() {
             return;
         }
-        if transactions.take_doubt() {
-            coordination.fail(ClientError::Timeout, true);
+        if idempotence.take_doubt() {
+            transactions.fail(ClientError::Timeout, true);
         }
-        if coordination.drops_unsent() && self.pending > 0 {
-            let error = match coordination.state() {
+        if transactions.drops_unsent() && self.pending > 0 {
+            let error = match transactions.state() {
                 TransactionState::AbortableError(error) => error,
                 _ => ClientError::TransactionAborted,
             };
             for batch in self.accumulator.take_unsent() {
-                self.give_up(batch, error);
+                self.fail_batch(batch, error);
             }
             self.fail_waiting(error);
         }
-        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &self.transactions) else { return };
+        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &self.idempotence) else { return };
         let is_idle = self.pending == 0;
         // `commitTransaction` does not linger.
-        self.is_flushing |= !is_idle && coordination.state() == TransactionState::Ending;
-        coordination.drive(now, is_idle, transactions, &self.metadata, &mut self.rpc, Tag::Transaction, net);
+        self.is_flushing |= !is_idle && transactions.state() == TransactionState::Ending;
+        transactions.drive(now, is_idle, idempotence, &self.metadata, &mut self.rpc, Tag::Transaction, net);
     }
 
     fn on_transaction_response(&mut self, now: Time, call: Call, result: Result<Reply, RpcError>) {
-        let (Some(coordination), Some(transactions)) = (&mut self.coordination, &mut self.transactions) else { return };
-        if let Some(error) = coordination.on_response(now, call, result, transactions, &mut self.rpc) {
-            transactions.end(error);
-            self.abort_batches(error);
-            self.fail_waiting(error);
+        let (Some(transactions), Some(idempotence)) = (&mut self.transactions, &mut self.idempotence) else { return };
+        if let Some(error) = transactions.on_response(now, call, result, idempotence, &mut self.rpc) {
+            idempotence.end(error);
+            self.fail_all(error);
         }
     }
 
-    /// A record or a batch has failed for good, and so has its transaction (`maybeTransitionToErrorState`).
+    /// Fails the transaction after a record or a batch has failed permanently (`maybeTransitionToErrorState`).
     fn fail_transaction(&mut self, error: ClientError) {
-        if let Some(coordination) = &mut self.coordination {
-            coordination.fail(error, true);
+        if let Some(transactions) = &mut self.transactions {
+            transactions.fail(error, true);
         }
     }
 
-    /// Rewrites the batches of a partition that were sent, on their way or waiting to be sent again.
+    /// Rewrites the producer state of a partition's batches that are in flight or waiting for a retry.
     fn reassign(&mut self, topic: usize, partition: i32, reassigned: &[Reassigned]) {
         let in_flight = self.in_flight.iter_mut().flat_map(|(_, batches)| batches);
         let sent = in_flight.filter_map(|in_flight| match &mut in_flight.batch {
             Sent::Pending(batch) if (in_flight.topic, in_flight.partition) == (topic, partition) => Some(batch),
-            Sent::Pending(_) | Sent::GivenUp(_) => None,
+            Sent::Pending(_) | Sent::Expired(_) => None,
         });
         for batch in sent.chain(self.accumulator.queued_mut(topic, partition)) {
             let change = reassigned.iter().find(|change| batch.producer == Some(change.from));
@@ -450,7 +453,7 @@ impl Producer {
         }
     }
 
-    /// Places waiting records, in order, as far as metadata and memory allow. True if it placed any.
+    /// Appends waiting records in order, as far as metadata and memory allow. Returns whether it appended any.
     fn admit_waiting(&mut self, now: Time) -> bool {
         self.waits_for_memory = false;
         let mut has_placed = false;
@@ -474,8 +477,8 @@ impl Producer {
         has_placed
     }
 
-    /// Chooses a record's partition and appends it to the accumulator, or reports why it never can be
-    /// (`KafkaProducer.doSend`). `Ok(true)`: the sender has something to do.
+    /// Chooses a record's partition and appends it to the accumulator, or fails the record (`KafkaProducer.doSend`).
+    /// Returns whether the sender must run.
     fn place(&mut self, now: Time, waiting: &mut Waiting) -> Result<bool, Blocked> {
         let Waiting { id, record, .. } = waiting;
         let Some(metadata) = self.metadata.topic(&record.topic) else {
@@ -505,7 +508,7 @@ impl Producer {
         let placement = match (record.partition, &record.key, self.config.partitioner) {
             (Some(partition), _, _) => Placement::Partition(partition),
             (None, _, Partitioner::RoundRobin) => {
-                // Fixed here, so that waiting for memory does not take another turn.
+                // The choice is stored, so that a record that waits for memory does not advance the counter again.
                 let partition = self.accumulator.round_robin(topic, metadata);
                 record.partition = Some(partition);
                 Placement::Partition(partition)
@@ -519,8 +522,8 @@ impl Producer {
             .append(now, topic, placement, *id, timestamp, record, metadata)
             .map_err(|_| Blocked::OutOfMemory)?;
         let partition = self.accumulator.topic_partition(topic, appended.partition);
-        if let Some(coordination) = &mut self.coordination {
-            coordination.add_partition(&partition);
+        if let Some(transactions) = &mut self.transactions {
+            transactions.add_partition(&partition);
         }
         self.assigned.push((*id, partition));
         if self.next_expiry_at.is_none() {
@@ -529,8 +532,7 @@ impl Producer {
         Ok(appended.wakes_sender)
     }
 
-    /// Sends one request to every broker that has something ready and can take it (`Sender.sendProducerData`).
-    /// True if anything was sent.
+    /// Sends one request to each ready broker, and returns whether it sent any (`Sender.sendProducerData`).
     fn send_ready(&mut self, now: Time, net: &mut Endpoint) -> bool {
         if self.accumulator.is_empty() {
             self.next_check_at = None;
@@ -571,7 +573,7 @@ impl Producer {
                 return false;
             }
         }
-        // Kafka's client has one connection to a broker. If the broker's address changes, no request may overtake those on the old one.
+        // Kafka's client has one connection per broker, so requests to a new address must not overtake older ones.
         let used = self.used_peers.entry(leader).or_insert(peer);
         if *used != peer && self.rpc.in_flight(*used) > 0 {
             return false;
@@ -588,14 +590,14 @@ impl Producer {
         self.next_request += 1;
         self.in_flight.push_back((tag, batches));
         let timeout = self.config.request_timeout;
-        let is_version_1 = self.coordination.as_ref().is_some_and(|coordination| !coordination.is_version_2());
+        let is_version_1 = self.transactions.as_ref().is_some_and(|transactions| !transactions.is_version_2());
         let version = if is_version_1 { PRODUCE_VERSION_OF_TRANSACTION_VERSION_1 } else { PRODUCE_VERSION };
         // Kafka 4.0 knows topics by name only.
         let version = self.rpc.usable_version::<ProduceRequest>(peer, version);
         match self.config.acks {
             Acks::One | Acks::All => {
                 self.rpc.send(now, peer, version, &request, timeout, Tag::Produce(tag), net);
-                // As under acks=0, where it is what was asked for.
+                // The defect reports success without a response, as acks=0 does.
                 if self.config.defects.has(Defect::AckBeforeAppend) {
                     let batches = self.take_in_flight(tag).unwrap_or_default();
                     batches.into_iter().for_each(|batch| self.complete_batch(batch, None));
@@ -611,7 +613,7 @@ impl Producer {
         true
     }
 
-    /// One batch per partition, up to `max.request.size` but at least one (`drainBatchesForOneNode`).
+    /// Takes one batch per partition, up to `max.request.size` but at least one (`drainBatchesForOneNode`).
     fn drain(&mut self, candidates: &[Candidate]) -> (ProduceRequest, Few<InFlightBatch>) {
         let leader = candidates[0].leader;
         let first = self
@@ -624,14 +626,14 @@ impl Producer {
         let mut bytes = 0;
         for &candidate in candidates[first..].iter().chain(&candidates[..first]) {
             let key = (candidate.topic, candidate.partition);
-            if let Some(coordination) = &self.coordination {
+            if let Some(transactions) = &self.transactions {
                 let partition = self.accumulator.topic_partition(candidate.topic, candidate.partition);
-                if !coordination.may_send_to(&partition) {
+                if !transactions.may_send_to(&partition) {
                     continue;
                 }
             }
             let first = self.accumulator.first_batch(candidate);
-            if self.transactions.as_ref().is_some_and(|transactions| !transactions.may_drain(key, first.producer)) {
+            if self.idempotence.as_ref().is_some_and(|idempotence| !idempotence.may_drain(key, first.producer)) {
                 continue;
             }
             bytes += first.bytes();
@@ -641,8 +643,8 @@ impl Producer {
             }
             let is_first_time = first.producer.is_none();
             let count = first.ids.len();
-            let transactions = self.transactions.as_mut().filter(|_| is_first_time);
-            let producer = transactions.map(|transactions| transactions.assign(key, count));
+            let idempotence = self.idempotence.as_mut().filter(|_| is_first_time);
+            let producer = idempotence.map(|idempotence| idempotence.assign(key, count));
             let (mut batch, records) = self.accumulator.drain(candidate, keeps_order, producer);
             let restated = std::mem::take(&mut batch.was_reassigned) && batch.attempts > 0;
             let data = PartitionData { index: batch.partition, records: Some(records) };
@@ -669,7 +671,7 @@ impl Producer {
             batches.push(InFlightBatch { topic, topic_id: id, partition, crc, batch: Sent::Pending(batch) });
         }
         let timeout_ms = millis_of(self.config.request_timeout);
-        let transactional_id = self.coordination.as_ref().map(|coordination| coordination.id());
+        let transactional_id = self.transactions.as_ref().map(|transactions| transactions.id());
         (ProduceRequest { transactional_id, acks: self.config.acks.code(), timeout_ms, topics }, batches)
     }
 
@@ -686,10 +688,9 @@ impl Producer {
     }
 
     fn on_init_response(&mut self, now: Time, result: Result<Reply, RpcError>) {
-        let Some(transactions) = &mut self.transactions else { return };
-        if let Some(error) = transactions.on_init_response(now, result) {
-            self.abort_batches(error);
-            self.fail_waiting(error);
+        let Some(idempotence) = &mut self.idempotence else { return };
+        if let Some(error) = idempotence.on_init_response(now, result) {
+            self.fail_all(error);
         }
     }
 
@@ -716,13 +717,8 @@ impl Producer {
                     RpcError::Disconnected { .. } => ErrorCode::NetworkException,
                     RpcError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
                 };
-                for batch in batches {
-                    self.refuse_batch(
-                        now,
-                        batch,
-                        Refusal { code, maybe_appended: error.maybe_processed(), log_start: -1 },
-                    );
-                }
+                let rejection = Rejection { code, maybe_appended: error.maybe_processed(), log_start: -1 };
+                batches.into_iter().for_each(|batch| self.on_batch_error(now, batch, rejection));
             }
         }
     }
@@ -736,19 +732,19 @@ impl Producer {
                 Some((Some(code), of_partition)) => {
                     self.learn_leader(topic, of_partition, response);
                     let maybe_appended = may_have_appended(code, self.config.acks);
-                    let refusal = Refusal { code, maybe_appended, log_start: of_partition.log_start.0 };
-                    self.refuse_batch(now, in_flight, refusal);
+                    let rejection = Rejection { code, maybe_appended, log_start: of_partition.log_start.0 };
+                    self.on_batch_error(now, in_flight, rejection);
                 }
-                // The broker answered something else than what was asked: nothing is known.
+                // The response omits the partition, so the outcome is unknown.
                 None => {
                     let code = ErrorCode::UnknownServerError;
-                    self.refuse_batch(now, in_flight, Refusal { code, maybe_appended: true, log_start: -1 });
+                    self.on_batch_error(now, in_flight, Rejection { code, maybe_appended: true, log_start: -1 });
                 }
             }
         }
     }
 
-    /// Takes over the current leader named in an error (KIP-951).
+    /// Adopts the current leader that an error response names (KIP-951).
     fn learn_leader(&mut self, topic: usize, of_partition: &PartitionResponse, response: &ProduceResponse) {
         let (leader, epoch) = of_partition.current_leader.unwrap_or((BrokerId::NONE, LeaderEpoch::NONE));
         let endpoint = response.node_endpoints.iter().find(|e| e.node_id.0 == leader.0);
@@ -763,18 +759,18 @@ impl Producer {
         );
     }
 
-    /// Reports every record of an acknowledged batch. `base_offset`: none under acks=0, and of a duplicate that the
-    /// broker recognized by its sequence only.
+    /// Reports the records of an acknowledged batch. `base_offset` is `None` under acks=0, and for a duplicate that the
+    /// broker recognized only by its sequence.
     fn complete_batch(&mut self, in_flight: InFlightBatch, base_offset: Option<Offset>) {
         let InFlightBatch { topic, topic_id: _, partition, crc: _, batch } = in_flight;
         self.accumulator.unmute(topic, partition);
-        let stated = match &batch {
+        let sequences = match &batch {
             Sent::Pending(batch) => batch.producer.map(|producer| (producer, batch.ids.len())),
-            // Kafka counts it as acknowledged all the same.
-            Sent::GivenUp(stated) => *stated,
+            // Kafka counts an expired batch as acknowledged too.
+            Sent::Expired(sequences) => *sequences,
         };
-        if let (Some(transactions), Some((producer, records))) = (&mut self.transactions, stated) {
-            transactions.complete((topic, partition), producer, records);
+        if let (Some(idempotence), Some((producer, records))) = (&mut self.idempotence, sequences) {
+            idempotence.complete((topic, partition), producer, records);
         }
         let Sent::Pending(batch) = batch else { return };
         let mut offset = base_offset.filter(|&o| o >= Offset::ZERO);
@@ -786,17 +782,17 @@ impl Producer {
         });
     }
 
-    /// Retries a batch or gives it up (`Sender.completeBatch`, `canRetry`).
-    fn refuse_batch(&mut self, now: Time, in_flight: InFlightBatch, refusal: Refusal) {
+    /// Retries a batch or fails it (`Sender.completeBatch`, `canRetry`).
+    fn on_batch_error(&mut self, now: Time, in_flight: InFlightBatch, rejection: Rejection) {
         let InFlightBatch { topic, topic_id, partition, crc, batch } = in_flight;
-        let Refusal { code, maybe_appended, log_start } = refusal;
+        let Rejection { code, maybe_appended, log_start } = rejection;
         self.accumulator.unmute(topic, partition);
         if is_invalid_metadata(code) {
             self.metadata.request_update();
         }
         let Sent::Pending(mut batch) = batch else { return };
         batch.maybe_appended |= maybe_appended;
-        // The last response is about the last attempt alone.
+        // The defect forgets that an earlier attempt may be in the log.
         if batch.maybe_appended != maybe_appended && self.config.defects.has(Defect::RetryForgetsAttempts) {
             batch.maybe_appended = maybe_appended;
         }
@@ -808,9 +804,9 @@ impl Producer {
         let may_retry = has_attempts && !batch.is_expired(now, self.config.delivery_timeout);
         let key = (topic, partition);
         let can_retry = may_retry
-            && match (&mut self.transactions, batch.producer) {
-                (Some(transactions), Some(producer)) => {
-                    transactions.can_retry(key, producer, batch.was_reassigned, code, log_start >= 0)
+            && match (&mut self.idempotence, batch.producer) {
+                (Some(idempotence), Some(producer)) => {
+                    idempotence.can_retry(key, producer, batch.was_reassigned, code, log_start >= 0)
                 }
                 (None | Some(_), _) => code.is_retriable(),
             };
@@ -819,15 +815,15 @@ impl Producer {
             return self.accumulator.reenqueue(now, batch);
         }
         if code == ErrorCode::DuplicateSequenceNumber {
-            // It is in the log, so long ago that the broker does not know where.
+            // The batch is in the log, but the broker no longer knows its offset.
             let batch = Sent::Pending(batch);
             return self.complete_batch(InFlightBatch { topic, topic_id, partition, crc, batch }, None);
         }
-        if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
-            transactions.fail_batch(key, producer, Some(code), has_attempts);
+        if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
+            idempotence.fail_batch(key, producer, Some(code), has_attempts);
         }
         self.fail_transaction(ClientError::Broker(code));
-        self.give_up(batch, ClientError::Broker(code));
+        self.fail_batch(batch, ClientError::Broker(code));
     }
 
     fn note_failed_attempt(&mut self, batch: &ProducerBatch, crc: u32, code: ErrorCode) {
@@ -839,17 +835,16 @@ impl Producer {
         });
     }
 
-    /// Sends the records of a batch that was too large in smaller ones, however often it was tried (KIP-126,
-    /// `Sender.completeBatch`).
+    /// Splits an oversized batch, regardless of its attempts so far (KIP-126, `Sender.completeBatch`).
     fn split(&mut self, batch: &ProducerBatch) {
         let parts = self.accumulator.split(batch);
-        if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
-            transactions.split((batch.topic, batch.partition), producer, &parts);
+        if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
+            idempotence.split((batch.topic, batch.partition), producer, &parts);
         }
         self.accumulator.deallocate(batch);
     }
 
-    /// Fails batches older than `delivery.timeout.ms`, in flight or not. One that is in flight may be appended.
+    /// Fails the batches older than `delivery.timeout.ms`. An in-flight batch may still be appended.
     fn expire(&mut self, now: Time) {
         if self.next_expiry_at.is_none_or(|at| at > now) {
             return;
@@ -864,8 +859,8 @@ impl Producer {
                 next = Some(next.map_or(at, |n| n.min(at)));
                 continue;
             }
-            let stated = batch.producer.map(|producer| (producer, batch.ids.len()));
-            if let Sent::Pending(mut batch) = std::mem::replace(&mut in_flight.batch, Sent::GivenUp(stated)) {
+            let sequences = batch.producer.map(|producer| (producer, batch.ids.len()));
+            if let Sent::Pending(mut batch) = std::mem::replace(&mut in_flight.batch, Sent::Expired(sequences)) {
                 batch.maybe_appended = true;
                 expired.push(batch);
             }
@@ -874,21 +869,21 @@ impl Producer {
         self.next_expiry_at = Time::earliest([next, queued]);
         assert!(self.next_expiry_at.is_none_or(|at| at > now), "what is due has expired");
         for batch in expired {
-            if let (Some(transactions), Some(producer)) = (&mut self.transactions, batch.producer) {
+            if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
                 let key = (batch.topic, batch.partition);
-                transactions.fail_batch(key, producer, None, false);
+                idempotence.fail_batch(key, producer, None, false);
                 if batch.attempts > 0 {
-                    transactions.mark_unresolved(key, producer, batch.ids.len());
+                    idempotence.mark_unresolved(key, producer, batch.ids.len());
                 }
             }
             self.fail_transaction(ClientError::Timeout);
-            self.give_up(batch, ClientError::Timeout);
+            self.fail_batch(batch, ClientError::Timeout);
         }
     }
 
-    fn give_up(&mut self, batch: ProducerBatch, error: ClientError) {
+    fn fail_batch(&mut self, batch: ProducerBatch, error: ClientError) {
         self.accumulator.deallocate(&batch);
-        let outcome = Outcome::given_up(error, batch.maybe_appended);
+        let outcome = Outcome::failed(error, batch.maybe_appended);
         self.report_batch(&batch, |_| outcome);
     }
 
@@ -910,9 +905,9 @@ impl Producer {
     }
 }
 
-/// What came back for a batch that was not acknowledged.
+/// The error of an attempt that was not acknowledged.
 #[derive(Clone, Copy)]
-struct Refusal {
+struct Rejection {
     code: ErrorCode,
     /// The attempt may be in the log.
     maybe_appended: bool,
@@ -920,7 +915,7 @@ struct Refusal {
     log_start: i64,
 }
 
-/// The response has the ids of topics or their names, as the request had.
+/// Finds a batch's response by topic id or by name, depending on the request version.
 fn response_for<'a>(
     response: &'a ProduceResponse,
     name: &TopicName,

@@ -11,7 +11,7 @@ use faultline_protocol::{LeaderEpoch, Offset};
 
 use super::delivery::RecordHeader;
 
-/// Why fetched bytes cannot be read.
+/// A fetched batch that cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("batch at offset {base_offset}: {reason}")]
 pub struct CorruptBatch {
@@ -43,20 +43,20 @@ pub struct FetchedRecords {
 
 /// The aborted transactions that a `read_committed` consumer skips (`CompletedFetch.isBatchAborted`).
 pub struct Aborted {
-    /// Producer id and first offset of those not yet reached, the last one first.
+    /// The producer id and first offset of the transactions not yet reached, in descending order.
     ahead: Vec<(i64, Offset)>,
     /// Producers whose transaction at this offset was aborted.
     producers: BTreeSet<i64>,
 }
 
 impl Aborted {
-    /// `transactions`: producer id and first offset of each.
+    /// Takes the producer id and first offset of each transaction.
     pub fn new(mut transactions: Vec<(i64, Offset)>) -> Aborted {
         transactions.sort_by_key(|(producer, first)| std::cmp::Reverse((*first, *producer)));
         Aborted { ahead: transactions, producers: BTreeSet::new() }
     }
 
-    /// Whether the records of this batch are skipped; batches come in the order of their offsets.
+    /// Returns whether the batch is skipped. Batches must arrive in offset order.
     fn skips(&mut self, header: &Header, bytes: &Bytes) -> bool {
         while let Some((producer, _)) = self.ahead.pop_if(|(_, first)| *first <= header.last_offset()) {
             self.producers.insert(producer);
@@ -77,12 +77,12 @@ struct OpenBatch {
 }
 
 impl FetchedRecords {
-    /// `fetch_offset`: the offset that was asked for; a batch may begin below it. `aborted`: of a `read_committed` consumer.
+    /// The first batch may begin below `fetch_offset`. Only a `read_committed` consumer passes `aborted`.
     pub fn new(bytes: Bytes, fetch_offset: Offset, aborted: Option<Aborted>) -> FetchedRecords {
         FetchedRecords { bytes, batch: None, next_offset: fetch_offset, last_epoch: LeaderEpoch::NONE, aborted }
     }
 
-    /// The next record for the application: control records are skipped, an incomplete batch at the end is ignored.
+    /// Returns the next record for the application. It skips control records and an incomplete last batch.
     pub fn next(&mut self, check_crcs: bool) -> Result<Option<FetchedRecord>, CorruptBatch> {
         loop {
             let Some(batch) = &mut self.batch else {
@@ -93,7 +93,7 @@ impl FetchedRecords {
                 continue;
             };
             let Some(record) = batch.records.next() else {
-                // Compaction may have removed the last records of a batch: its header still says where it ends.
+                // Compaction may have removed the last records of a batch, but the header still has its last offset.
                 self.next_offset = self.next_offset.max(batch.header.last_offset() + 1);
                 self.batch = None;
                 continue;
@@ -251,7 +251,7 @@ pub(super) mod tests {
         let of_producer = |base: i64, producer: i64| {
             let mut bytes = BytesMut::from(&batch(base, 2, 1, false)[..]);
             batch::set_producer_state(&mut bytes, producer, 0, 0);
-            // Transactional.
+            // This sets the transactional flag.
             bytes[22] |= 0x10;
             bytes.freeze()
         };

@@ -1,5 +1,5 @@
-//! Where a consumer stands in each of its partitions (Kafka's `SubscriptionState`, KIP-320): decides when a
-//! position may be fetched from, must be validated against a new leader, or must be reset.
+//! A consumer's position in each partition (`SubscriptionState`, KIP-320). It decides whether a position may be fetched
+//! from, must be validated against a new leader, or must be reset.
 
 use faultline_config::OffsetReset;
 use faultline_protocol::{BrokerId, ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition};
@@ -7,8 +7,7 @@ use faultline_world::Time;
 
 use super::metadata::LeaderAndEpoch;
 
-/// What a consumer cannot get past on its own. Reported once; the partition then rests until it is sought or
-/// assigned again.
+/// An error that only the application can resolve. It is reported once, and stops the partition until the next seek.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConsumerError {
     /// OFFSET_OUT_OF_RANGE with `auto.offset.reset=none` (`OffsetOutOfRangeException`).
@@ -17,19 +16,18 @@ pub enum ConsumerError {
     /// No position and `auto.offset.reset=none` (`NoOffsetForPartitionException`).
     #[error("{partition} has no position")]
     NoOffsetForPartition { partition: TopicPartition },
-    /// The log was cut below the position, with `auto.offset.reset=none` (`LogTruncationException`).
+    /// The log was truncated below the position, with `auto.offset.reset=none` (`LogTruncationException`).
     #[error("the log of {partition} was truncated below position {position}")]
     LogTruncation {
         partition: TopicPartition,
         position: Offset,
-        /// Where the log that was read parts from the leader's, and the epoch it ends with; none if the leader
-        /// knows nothing as old.
+        /// The offset at which the logs diverge, and the last common epoch. `None` if the leader has no epoch that old.
         divergent: Option<(Offset, LeaderEpoch)>,
     },
-    /// A batch that cannot be read, with `check.crcs` also one whose CRC is wrong.
+    /// A batch is unreadable, or has a wrong CRC while `check.crcs` is on.
     #[error("corrupt records in {partition} at position {position}: {reason}")]
     CorruptRecords { partition: TopicPartition, position: Offset, reason: String },
-    /// An error code that no retry mends.
+    /// The broker returned an error that is not retriable.
     #[error("{partition}: {}", ErrorName(*.error))]
     Broker { partition: TopicPartition, error: ErrorCode },
 }
@@ -55,7 +53,7 @@ pub struct PositionReset {
     pub reason: ResetReason,
 }
 
-/// The next offset to read, with what is known of the log it belongs to.
+/// The next offset to read, with the epochs needed to detect truncation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct FetchPosition {
     pub offset: Offset,
@@ -68,35 +66,33 @@ pub(super) struct FetchPosition {
 pub(super) enum FetchState {
     Initializing,
     Fetching(FetchPosition),
-    /// `from`: the position that was given up, if there was one.
+    /// `from` is the abandoned position, if there was one.
     AwaitReset {
         policy: OffsetReset,
         from: Option<(Offset, ResetReason)>,
     },
     AwaitValidation(FetchPosition),
     /// A [`ConsumerError`] was reported.
-    Resting {
+    Stopped {
         offset: Offset,
     },
 }
 
-/// One assigned partition.
 pub(super) struct AssignedPartition {
     pub partition: TopicPartition,
     pub state: FetchState,
-    /// No request for this partition before then.
+    /// No request for this partition is sent before this time.
     pub retry_at: Time,
     /// Fetched records wait for `poll`.
     pub is_buffered: bool,
-    /// Its place among those that are fetched from one broker.
+    /// The partition's rank in the order of a fetch request.
     pub turn: u64,
-    /// By the application: not fetched, and nothing of it is handed out.
+    /// The application has paused the partition, so it is neither fetched nor returned.
     pub is_paused: bool,
-    /// Whom the leader has sent us to (KIP-392).
+    /// The replica that the leader has named (KIP-392).
     preferred: Option<PreferredReadReplica>,
 }
 
-/// A replica to fetch from instead of the leader, and until when.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct PreferredReadReplica {
     id: BrokerId,
@@ -116,29 +112,30 @@ impl AssignedPartition {
         }
     }
 
-    /// Whom to fetch from, if not from the leader.
+    /// Returns the replica to fetch from instead of the leader, unless its lease has expired.
     pub fn preferred_read_replica(&mut self, now: Time) -> Option<BrokerId> {
         self.preferred = self.preferred.filter(|preferred| now <= preferred.expires_at);
         self.preferred.map(|preferred| preferred.id)
     }
 
-    /// The leader sends us to `id`. Named once more, its time does not begin again (`updatePreferredReadReplica`).
+    /// Notes the replica that the leader named. Naming it again does not renew the lease
+    /// (`updatePreferredReadReplica`).
     pub fn prefer(&mut self, id: BrokerId, expires_at: Time) {
         if self.preferred.is_none_or(|preferred| preferred.id != id) {
             self.preferred = Some(PreferredReadReplica { id, expires_at });
         }
     }
 
-    /// Back to the leader; false if that is where we were (`clearPreferredReadReplica`).
+    /// Forgets the preferred replica, and returns whether there was one (`clearPreferredReadReplica`).
     pub fn return_to_leader(&mut self) -> bool {
         self.preferred.take().is_some()
     }
 
-    /// The position, valid or not; none while it is looked up.
+    /// Returns the position, validated or not, or `None` while it is being looked up.
     pub fn position(&self) -> Option<Offset> {
         match self.state {
             FetchState::Fetching(position) | FetchState::AwaitValidation(position) => Some(position.offset),
-            FetchState::Resting { offset } => Some(offset),
+            FetchState::Stopped { offset } => Some(offset),
             FetchState::Initializing | FetchState::AwaitReset { .. } => None,
         }
     }
@@ -152,8 +149,7 @@ impl AssignedPartition {
         self.enter(FetchState::Fetching(FetchPosition { offset, offset_epoch: LeaderEpoch::NONE, leader }));
     }
 
-    /// Begins where a group had committed: `epoch` is that of the record before, so that a log which was cut since is
-    /// noticed (`seekUnvalidated`, KIP-320).
+    /// Starts at a committed offset. `epoch` belongs to the record before it and reveals truncation (KIP-320).
     pub fn seek_committed(&mut self, offset: Offset, epoch: LeaderEpoch, leader: LeaderAndEpoch) {
         let position = FetchPosition { offset, offset_epoch: epoch, leader };
         let can_validate = epoch != LeaderEpoch::NONE && leader.epoch != LeaderEpoch::NONE;
@@ -169,29 +165,24 @@ impl AssignedPartition {
 
     /// The position and the epoch of the record before it, if it may be fetched from (`hasValidPosition`).
     pub fn valid_position(&self) -> Option<(Offset, LeaderEpoch)> {
-        match self.state {
-            FetchState::Fetching(position) => Some((position.offset, position.offset_epoch)),
-            FetchState::Initializing
-            | FetchState::AwaitReset { .. }
-            | FetchState::AwaitValidation(_)
-            | FetchState::Resting { .. } => None,
-        }
+        let FetchState::Fetching(position) = self.state else { return None };
+        Some((position.offset, position.offset_epoch))
     }
 
     pub fn reset(&mut self, policy: OffsetReset, from: Option<(Offset, ResetReason)>) {
         self.enter(FetchState::AwaitReset { policy, from });
     }
 
-    pub fn rest(&mut self, offset: Offset) {
-        self.enter(FetchState::Resting { offset });
+    pub fn stop(&mut self, offset: Offset) {
+        self.enter(FetchState::Stopped { offset });
     }
 
-    /// The position may be of a log that the new leader does not have: it is validated before the next fetch if
-    /// both its epoch and the leader's are known (`maybeValidatePosition`).
+    /// Notes the current leader. A new leader may lack the records that were read, so the position is validated if both
+    /// epochs are known (`maybeValidatePosition`).
     pub fn on_leader(&mut self, leader: LeaderAndEpoch) {
         let position = match self.state {
             FetchState::Fetching(position) | FetchState::AwaitValidation(position) => position,
-            FetchState::Initializing | FetchState::AwaitReset { .. } | FetchState::Resting { .. } => return,
+            FetchState::Initializing | FetchState::AwaitReset { .. } | FetchState::Stopped { .. } => return,
         };
         if leader.leader.is_none() || leader == position.leader {
             return;
@@ -205,27 +196,23 @@ impl AssignedPartition {
         });
     }
 
-    /// Ends a reset that `policy` asked for, at `offset`. Nothing if the partition was sought meanwhile.
+    /// Completes a reset under `policy` at `offset`. It does nothing if a seek has happened meanwhile.
     pub fn complete_reset(
         &mut self,
         policy: OffsetReset,
         offset: Offset,
         leader: LeaderAndEpoch,
     ) -> Option<PositionReset> {
-        let from = match self.state {
-            FetchState::AwaitReset { policy: wanted, from } if wanted == policy => from,
-            FetchState::AwaitReset { .. }
-            | FetchState::Initializing
-            | FetchState::Fetching(_)
-            | FetchState::AwaitValidation(_)
-            | FetchState::Resting { .. } => return None,
-        };
+        let FetchState::AwaitReset { policy: wanted, from } = self.state else { return None };
+        if wanted != policy {
+            return None;
+        }
         self.seek(offset, leader);
         from.map(|(from, reason)| PositionReset { partition: self.partition, from, to: offset, reason })
     }
 
-    /// Judges the leader's response to `OffsetsForLeaderEpoch` about `asked`: the end of the position's epoch in the
-    /// leader's log, undefined (-1) if it has nothing as old (`maybeCompleteValidation`).
+    /// Applies the leader's `OffsetsForLeaderEpoch` response for `asked` (`maybeCompleteValidation`). `end_offset` is
+    /// the end of the position's epoch in the leader's log, or -1 if the leader has no epoch that old.
     pub fn complete_validation(
         &mut self,
         asked: FetchPosition,
@@ -243,7 +230,7 @@ impl AssignedPartition {
         }
         let partition = self.partition;
         if policy == OffsetReset::None {
-            self.rest(asked.offset);
+            self.stop(asked.offset);
             let divergent = is_defined.then_some((end_offset, epoch));
             return Validated::Truncated(ConsumerError::LogTruncation { partition, position: asked.offset, divergent });
         }
@@ -260,11 +247,11 @@ impl AssignedPartition {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Validated {
-    /// Nothing to tell: the position stands, or a reset was begun.
+    /// The position is valid, or a reset has begun.
     Valid,
     Moved(PositionReset),
     Truncated(ConsumerError),
-    /// The position has changed since the request was asked.
+    /// The position has changed since the request was sent.
     Obsolete,
 }
 
@@ -318,7 +305,7 @@ mod tests {
             policy: OffsetReset::Earliest,
             from: Some((Offset(100), ResetReason::Truncation)),
         };
-        let resting = FetchState::Resting { offset: Offset(100) };
+        let resting = FetchState::Stopped { offset: Offset(100) };
         let cases = [
             (100, 3, OffsetReset::Earliest, Validated::Valid, FetchState::Fetching(asked)),
             (150, 3, OffsetReset::None, Validated::Valid, FetchState::Fetching(asked)),
@@ -335,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_response_about_an_older_position_is_ignored() {
+    fn a_response_about_an_older_position_is_ignored() {
         let mut partition = partition(FetchState::AwaitValidation(at(100, 3, NEW)));
         partition.seek(Offset(7), NEW);
         let got = partition.complete_validation(at(100, 3, NEW), Offset(1), LeaderEpoch(1), OffsetReset::Earliest);

@@ -1,8 +1,7 @@
-//! What makes a producer idempotent (KIP-98, KIP-360): its id and epoch, the sequences of each partition, and how the
-//! producer recovers when the broker expects other sequences. Kafka's `TransactionManager` and `TxnPartitionEntry`. The
-//! requests to coordinators are in `transactions`.
+//! The idempotent producer's id, epoch and sequences, and its recovery from sequence errors (KIP-98, KIP-360;
+//! `TransactionManager`, `TxnPartitionEntry`). The requests to coordinators are in `transactions`.
 //!
-//! Knows the batches by their [`ProducerState`] only: their owner learns what becomes of it.
+//! This module knows batches only by their [`ProducerState`], and returns changes for the producer to apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +17,7 @@ use rand::RngExt;
 use super::error::ClientError;
 use super::metadata::{Metadata, NodeChoice};
 
-/// InitProducerId v4: the last one before transactions version 2.
+/// InitProducerId v4 is the last version before `transaction.version` 2.
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
 
 /// Index of a topic in the accumulator, and a partition of it.
@@ -34,14 +33,14 @@ impl ProducerIdAndEpoch {
     pub const NONE: ProducerIdAndEpoch = ProducerIdAndEpoch { producer_id: NO_PRODUCER_ID, epoch: NO_PRODUCER_EPOCH };
 }
 
-/// What a batch says of its producer. Ordered as Kafka orders the batches in flight of a partition.
+/// The producer fields of a batch header. They sort as Kafka sorts a partition's in-flight batches.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ProducerState {
     pub producer: ProducerIdAndEpoch,
     pub base_sequence: i32,
 }
 
-/// A batch that was given a sequence and has not ended: in flight, or waiting to be sent again.
+/// A batch that has a sequence and is in flight or waiting for a retry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Tracked {
     state: ProducerState,
@@ -53,9 +52,9 @@ struct Tracked {
 struct PartitionEntry {
     producer: ProducerIdAndEpoch,
     next_sequence: i32,
-    /// `NO_SEQUENCE`: none yet.
+    /// This is `NO_SEQUENCE` until the first acknowledgement.
     last_acked_sequence: i32,
-    /// In the order of their states.
+    /// The batches, sorted by their state.
     in_flight: Vec<Tracked>,
 }
 
@@ -71,12 +70,12 @@ impl Default for PartitionEntry {
 }
 
 impl PartitionEntry {
-    /// Whether the batch of this sequence is the one after the last that was acknowledged.
+    /// Returns whether this sequence directly follows the last acknowledged one.
     fn is_next(&self, sequence: i32) -> bool {
         sequence.wrapping_sub(self.last_acked_sequence) == 1
     }
 
-    /// The batches behind one that failed take its sequences (`adjustSequencesDueToFailedBatch`).
+    /// Shifts the later batches into the sequences of a failed one (`adjustSequencesDueToFailedBatch`).
     fn move_up(&mut self, failed: Tracked) -> Vec<Reassigned> {
         self.next_sequence -= failed.records;
         let behind = self.in_flight.iter_mut().filter(|batch| batch.state.base_sequence > failed.state.base_sequence);
@@ -88,11 +87,11 @@ impl PartitionEntry {
         behind.map(move_up).collect()
     }
 
-    /// `startSequencesAtBeginning`; returns the states that change.
+    /// Renumbers the batches from 0 and returns the changes (`startSequencesAtBeginning`).
     fn start_at_beginning(&mut self, producer: ProducerIdAndEpoch, defects: Defects) -> Vec<Reassigned> {
         let mut batches = std::mem::take(&mut self.in_flight);
         if batches.len() > 2 && defects.has(Defect::SequencesReassignedUnordered) {
-            // A heap whose first was taken has the fourth of the former order before the third.
+            // The defect iterates a heap, which yields these two batches in the wrong order.
             batches.swap(1, 2);
         }
         let mut sequence = 0;
@@ -110,22 +109,22 @@ impl PartitionEntry {
     }
 }
 
-/// A batch that says something else of its producer from now on.
+/// A change of a batch's producer state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Reassigned {
     pub from: ProducerState,
     pub to: ProducerState,
 }
 
-/// `DefaultRecordBatch.incrementSequence`: they wrap from `i32::MAX` to 0.
+/// Adds to a sequence, wrapping from `i32::MAX` to 0 (`DefaultRecordBatch.incrementSequence`).
 pub(super) fn increment(sequence: i32, by: i32) -> i32 {
     ((i64::from(sequence) + i64::from(by)) % (i64::from(i32::MAX) + 1)) as i32
 }
 
-/// How the producer comes by its id.
+/// The progress of obtaining a producer id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ManagerState {
-    /// `retry_at`: not asked for before.
+    /// The next InitProducerId is not sent before `retry_at`.
     Uninitialized {
         retry_at: Time,
     },
@@ -138,18 +137,18 @@ pub(super) struct TransactionManager {
     producer: ProducerIdAndEpoch,
     state: ManagerState,
     epoch_bump_required: bool,
-    /// Its id and epoch come from a coordinator, and a batch that fails ends the transaction.
+    /// The id and epoch come from a coordinator, and a failed batch fails the transaction.
     is_transactional: bool,
     /// A transactional producer does not know whether a batch is in the log: its transaction must be aborted.
     is_in_doubt: bool,
-    /// Batches that moved up into the place of one that failed.
+    /// Batches that were shifted into the sequences of a failed one.
     moved_up: Vec<(PartitionKey, Vec<Reassigned>)>,
-    /// By topic and partition: looked up at every batch.
+    /// The entries, indexed by topic and partition because every batch needs a lookup.
     partitions: Vec<Vec<PartitionEntry>>,
-    /// Partitions where a batch expired that may or may not be in the log, and the sequence after it: nothing new is
-    /// sent there before the rest has ended.
+    /// Partitions with an expired batch that may be in the log, and the sequence after that batch. They accept no new
+    /// batch until the others have ended.
     unresolved: BTreeMap<PartitionKey, i32>,
-    /// Their batches in flight begin at sequence 0 in the next epoch.
+    /// Partitions whose in-flight batches restart at sequence 0 in the next epoch.
     to_rewrite: BTreeSet<PartitionKey>,
     retry_backoff: Duration,
     request_timeout: Duration,
@@ -186,7 +185,7 @@ impl TransactionManager {
         self.producer
     }
 
-    /// A transactional producer has this id and epoch from now on: every sequence begins at 0 (`resetSequenceNumbers`).
+    /// Sets a transactional producer's id and epoch, and restarts all sequences at 0 (`resetSequenceNumbers`).
     pub fn begin_epoch(&mut self, producer_id: i64, epoch: i16) {
         self.producer = ProducerIdAndEpoch { producer_id, epoch };
         self.state = ManagerState::Ready;
@@ -194,12 +193,12 @@ impl TransactionManager {
         self.unresolved.clear();
     }
 
-    /// A transactional producer cannot continue.
+    /// Stops a transactional producer permanently.
     pub fn end(&mut self, error: ClientError) {
         self.state = ManagerState::FatalError(error);
     }
 
-    /// Whether the transaction must be aborted because nobody knows if a batch is in the log.
+    /// Returns whether the transaction must be aborted because a batch may or may not be in the log.
     pub fn take_doubt(&mut self) -> bool {
         std::mem::take(&mut self.is_in_doubt)
     }
@@ -211,7 +210,7 @@ impl TransactionManager {
         }
     }
 
-    /// It has an id, and no sequence is in doubt: what it mostly is.
+    /// Returns whether the producer has an id and no unresolved sequence, which is the usual case.
     pub fn is_settled(&self) -> bool {
         self.state == ManagerState::Ready
             && self.unresolved.is_empty()
@@ -219,15 +218,10 @@ impl TransactionManager {
             && self.moved_up.is_empty()
     }
 
-    /// When an id is to be asked for again.
+    /// Returns the time of the next InitProducerId retry.
     pub fn deadline(&self) -> Option<Time> {
-        match self.state {
-            ManagerState::Uninitialized { retry_at } if retry_at > Time::ZERO => Some(retry_at),
-            ManagerState::Uninitialized { .. }
-            | ManagerState::Initializing
-            | ManagerState::Ready
-            | ManagerState::FatalError(_) => None,
-        }
+        let ManagerState::Uninitialized { retry_at } = self.state else { return None };
+        (retry_at > Time::ZERO).then_some(retry_at)
     }
 
     /// Asks any broker for an id if there is none (`bumpIdempotentEpochAndResetIdIfNeeded`, `InitProducerIdHandler`).
@@ -239,13 +233,9 @@ impl TransactionManager {
         tag: T,
         net: &mut Endpoint,
     ) {
-        match self.state {
-            _ if self.is_transactional => return,
-            ManagerState::Uninitialized { retry_at } if retry_at <= now => {}
-            ManagerState::Uninitialized { .. }
-            | ManagerState::Initializing
-            | ManagerState::Ready
-            | ManagerState::FatalError(_) => return,
+        let is_due = matches!(self.state, ManagerState::Uninitialized { retry_at } if retry_at <= now);
+        if self.is_transactional || !is_due {
+            return;
         }
         let start = self.rng.random_range(0..=u32::MAX) as usize;
         let retry_at = match metadata.choose_node(now, start, rpc) {
@@ -259,7 +249,7 @@ impl TransactionManager {
                 self.state = ManagerState::Initializing;
                 return;
             }
-            // Its outcome is an event.
+            // An event will report the outcome.
             NodeChoice::Connecting => Time::ZERO,
             NodeChoice::Connect(peer) => {
                 rpc.connect(now, peer, net);
@@ -270,7 +260,7 @@ impl TransactionManager {
         self.state = ManagerState::Uninitialized { retry_at };
     }
 
-    /// The response to [`TransactionManager::maybe_init`]. An error that is returned fails every record that waits.
+    /// Handles the response to [`TransactionManager::maybe_init`]. A returned error fails all pending records.
     pub fn on_init_response(&mut self, now: Time, result: Result<Reply, RpcError>) -> Option<ClientError> {
         if self.state != ManagerState::Initializing {
             return None;
@@ -328,9 +318,8 @@ impl TransactionManager {
         self.partitions[topic].resize_with(partition as usize + 1, PartitionEntry::default);
     }
 
-    /// Whether a partition's first batch may be sent now (`RecordAccumulator.shouldStopDrainBatchesForPartition`).
-    /// `first`: what it says of its producer, if it was sent before: then it waits for its turn among the others that
-    /// are sent again, which makes it one request in flight.
+    /// Returns whether a partition's first batch may be sent (`shouldStopDrainBatchesForPartition`). `first` is its
+    /// state if it was sent before. Retries go out one at a time, in the order of their sequences.
     pub fn may_drain(&self, key: PartitionKey, first: Option<ProducerState>) -> bool {
         if self.producer == ProducerIdAndEpoch::NONE || self.fatal_error().is_some() {
             return false;
@@ -338,7 +327,7 @@ impl TransactionManager {
         let Some(entry) = self.entry(key) else { return true };
         let in_flight = entry.in_flight.first().map(|batch| batch.state);
         match (first, in_flight) {
-            // In the new epoch, sequence 0 must not overtake what is on its way in the old one.
+            // Sequence 0 of the new epoch must not overtake in-flight batches of the old one.
             (None, Some(_)) if entry.producer != self.producer => false,
             (None, _) => !self.unresolved.contains_key(&key),
             (Some(first), Some(in_flight)) => first.base_sequence == in_flight.base_sequence,
@@ -346,7 +335,7 @@ impl TransactionManager {
         }
     }
 
-    /// Gives a batch of so many records its sequence.
+    /// Assigns the next sequences to a batch.
     pub fn assign(&mut self, key: PartitionKey, records: usize) -> ProducerState {
         let producer = self.producer;
         assert!(producer != ProducerIdAndEpoch::NONE, "nothing is sent without a producer id");
@@ -363,8 +352,7 @@ impl TransactionManager {
         state
     }
 
-    /// A batch was too large and becomes several that share its sequences: what each says, and its records
-    /// (`removeInFlightBatch`, `addInFlightBatch`).
+    /// Replaces an oversized batch with its parts. Each part is given by its state and record count.
     pub fn split(&mut self, key: PartitionKey, state: ProducerState, parts: &[(Option<ProducerState>, usize)]) {
         assert!(parts.first().is_some_and(|(first, _)| *first == Some(state)), "the parts go on with its sequences");
         let in_flight = &mut self.entry_mut(key).in_flight;
@@ -375,7 +363,7 @@ impl TransactionManager {
         in_flight.splice(at..=at, parts.iter().filter_map(tracked));
     }
 
-    /// A batch was acknowledged (`handleCompletedBatch`): in time, or after it was given up.
+    /// Notes that a batch was acknowledged, possibly after it had expired (`handleCompletedBatch`).
     pub fn complete(&mut self, key: PartitionKey, state: ProducerState, records: usize) {
         let entry = self.entry_mut(key);
         let last_sequence = increment(state.base_sequence, records as i32 - 1);
@@ -383,8 +371,8 @@ impl TransactionManager {
         entry.in_flight.retain(|batch| batch.state != state);
     }
 
-    /// Whether a refused batch is worth another try (`canRetry`); it may be one in the next epoch. `was_reassigned`: it
-    /// got another sequence after it was sent. `knows_log_start`: the response names the log start offset.
+    /// Returns whether a rejected batch may be retried, possibly in the next epoch (`canRetry`). `was_reassigned` says
+    /// that its sequence changed after it was sent, and `knows_log_start` that the response has a log start offset.
     pub fn can_retry(
         &mut self,
         key: PartitionKey,
@@ -407,7 +395,7 @@ impl TransactionManager {
             }
             ErrorCode::OutOfOrderSequenceNumber => {
                 let is_next = self.entry(key).is_none_or(|entry| entry.is_next(state.base_sequence));
-                // A gap for sure: the batch follows on what was acknowledged, or on what was given up.
+                // The gap is certain if the batch directly follows an acknowledged or an expired one.
                 let is_gap = match self.unresolved.get(&key) {
                     None => !was_reassigned && is_next,
                     Some(next) => *next == state.base_sequence,
@@ -417,15 +405,15 @@ impl TransactionManager {
                 }
                 true
             }
-            // The producer's last transaction is still ending. The library knows this error as it was before Kafka 4.0, when it
-            // could not be retried.
+            // The previous transaction is still ending. The protocol library predates Kafka 4.0, which made this
+            // retriable.
             ErrorCode::ConcurrentTransactions => true,
             _ => error.is_retriable(),
         }
     }
 
-    /// A batch has failed for good (`handleFailedBatch`). `error`: none when it expired. `adjusts`: it was refused, not
-    /// out of retries, so that its sequence is free and those behind it would wait forever.
+    /// Notes that a batch has failed permanently (`handleFailedBatch`). `error` is `None` if it expired. `adjusts` says
+    /// that it was rejected with retries left, so its sequences are free and later batches must not wait for them.
     pub fn fail_batch(&mut self, key: PartitionKey, state: ProducerState, error: Option<ErrorCode>, adjusts: bool) {
         let tracked =
             self.entry(key).and_then(|entry| entry.in_flight.iter().find(|batch| batch.state == state).copied());
@@ -455,7 +443,7 @@ impl TransactionManager {
         }
     }
 
-    /// A batch expired after it was sent at least twice: nobody knows whether it is in the log.
+    /// Notes that a retried batch has expired, so it may or may not be in the log.
     pub fn mark_unresolved(&mut self, key: PartitionKey, state: ProducerState, records: usize) {
         let next = state.base_sequence.saturating_add(records as i32);
         let known = self.unresolved.entry(key).or_insert(next);
@@ -467,8 +455,8 @@ impl TransactionManager {
         self.to_rewrite.insert(key);
     }
 
-    /// Looks at the partitions that have nothing in flight any more (`maybeResolveSequences`): either what came after
-    /// the batch that expired was acknowledged, or the next sequence might not be the broker's.
+    /// Resolves the partitions that have nothing in flight any more (`maybeResolveSequences`). Unless the last batch
+    /// was acknowledged, the broker may expect another sequence than the producer.
     pub fn resolve_sequences(&mut self) {
         let drained = |key: &PartitionKey| self.entry(*key).is_none_or(|entry| entry.in_flight.is_empty());
         let resolved: Vec<PartitionKey> = self.unresolved.keys().copied().filter(drained).collect();
@@ -483,14 +471,13 @@ impl TransactionManager {
         }
     }
 
-    /// Bumps the epoch if that is due (`bumpIdempotentProducerEpoch`). Returns whose batches in flight get another
-    /// state by it, and which.
+    /// Bumps the epoch if required, and returns the batches whose state changes (`bumpIdempotentProducerEpoch`).
     pub fn maybe_bump_epoch(&mut self) -> Vec<(PartitionKey, Vec<Reassigned>)> {
         if !std::mem::take(&mut self.epoch_bump_required) {
             return std::mem::take(&mut self.moved_up);
         }
         if self.defects.has(Defect::SequencesRestartInTheSameEpoch) {
-            // The broker treats what comes as something that it has seen.
+            // The broker then treats new batches as duplicates.
         } else if self.producer.epoch == i16::MAX {
             self.producer = ProducerIdAndEpoch::NONE;
             self.state = ManagerState::Uninitialized { retry_at: Time::ZERO };
@@ -538,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_again_goes_one_by_one_in_the_order_of_sequences() {
+    fn retries_go_out_one_by_one_in_sequence_order() {
         let mut manager = manager(Defects::NONE);
         let (first, second) = (manager.assign(P, 1), manager.assign(P, 1));
         assert!(!manager.may_drain(P, Some(second)) && manager.may_drain(P, Some(first)));

@@ -1,8 +1,7 @@
-//! A producer's transactions (KIP-98, KIP-360, KIP-447, KIP-890): the requests to its coordinators, and their order. The part of Kafka's
-//! `TransactionManager` that is not about sequences; those are in [`TransactionManager`].
+//! A producer's transactional requests and their order (KIP-98, KIP-360, KIP-447, KIP-890). This is the part of Kafka's
+//! `TransactionManager` that does not track sequences; [`TransactionManager`] has the rest.
 //!
-//! One request is in flight at a time. Errors fall into the classes of KIP-1050: some are retried here, some can only be
-//! followed by an abort of the transaction, and the others end the producer.
+//! One request is in flight at a time. An error is retriable, abortable or fatal (KIP-1050).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,6 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 
+use super::by_topic::topic_entry;
 use super::error::ClientError;
 use super::metadata::{Metadata, NodeChoice};
 use super::transaction_manager::{ProducerIdAndEpoch, TransactionManager};
@@ -30,36 +30,36 @@ const INIT_PRODUCER_ID_VERSION: i16 = 4;
 /// The last version for clients; later ones are for brokers.
 const ADD_PARTITIONS_VERSION: i16 = 3;
 const ADD_OFFSETS_VERSION: i16 = 3;
-/// Before and since `transaction.version` 2.
+/// The versions before and since `transaction.version` 2.
 const TXN_OFFSET_COMMIT_VERSIONS: (i16, i16) = (4, 5);
 const END_TXN_VERSIONS: (i16, i16) = (4, 5);
 /// `FindCoordinatorRequest.CoordinatorType`
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
-/// `ADD_PARTITIONS_RETRY_BACKOFF_MS`: the end of the last transaction is a matter of milliseconds.
+/// `ADD_PARTITIONS_RETRY_BACKOFF_MS`. It is short because the previous transaction ends within milliseconds.
 const ADD_PARTITIONS_BACKOFF: Duration = Duration::from_millis(20);
 
-/// How a producer stands with its transactions, for the application.
+/// The transactional state of a producer, as the application sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TransactionState {
-    /// `initTransactions` continues.
+    /// `initTransactions` is in progress.
     Initializing,
     /// No transaction is open.
     Ready,
     /// Records and offsets can be added.
     Open,
-    /// `sendOffsetsToTransaction` continues.
+    /// `sendOffsetsToTransaction` is in progress.
     SendingOffsets,
-    /// `commitTransaction` or `abortTransaction` continues.
+    /// `commitTransaction` or `abortTransaction` is in progress.
     Ending,
     /// The transaction can only be aborted.
     AbortableError(ClientError),
-    /// The producer can only be closed: mostly, another one with its id has taken over.
+    /// The producer can only be closed. Usually another producer with the same id has fenced it.
     FatalError(ClientError),
 }
 
-/// `ConsumerGroupMetadata`: the group member whose offsets a transaction commits. With its id and generation, the coordinator
-/// can reject a member that is no longer in the group (KIP-447).
+/// The group member whose offsets a transaction commits. The coordinator uses the id and the generation to reject a
+/// member that is no longer in the group (KIP-447).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsumerGroupMetadata {
     pub group_id: String,
@@ -97,9 +97,9 @@ impl Call {
 
 struct Offsets {
     group: ConsumerGroupMetadata,
-    /// Those that the group's coordinator has not taken yet.
+    /// The offsets that the group coordinator has not accepted yet.
     pending: Vec<(TopicPartition, Offset, LeaderEpoch)>,
-    /// The transaction's coordinator knows of the group; always under `transaction.version` 2.
+    /// AddOffsetsToTxn has succeeded, or `transaction.version` 2 does not need it.
     is_added: bool,
 }
 
@@ -109,24 +109,24 @@ pub(super) struct Transactions {
     request_timeout: Duration,
     retry_backoff: Duration,
     state: TransactionPhase,
-    /// `transaction.version` 2: brokers add partitions, and every transaction has an epoch of its own.
+    /// Under `transaction.version` 2, brokers add partitions and every transaction has its own epoch.
     is_version_2: bool,
-    /// The same for the next transaction; `None` before the first one.
+    /// The same for the next transaction, or `None` until the first one ends.
     is_next_version_2: Option<bool>,
     coordinator: Option<PeerId>,
     group_coordinator: Option<PeerId>,
-    /// Written to, and not yet known to the coordinator.
+    /// Partitions that have records but are not yet added at the coordinator.
     new_partitions: BTreeSet<(StrBytes, i32)>,
-    /// Named in the request under way (`pendingPartitionsInTransaction`).
+    /// The partitions of the request in flight (`pendingPartitionsInTransaction`).
     pending_partitions: BTreeSet<(StrBytes, i32)>,
     partitions: BTreeSet<(StrBytes, i32)>,
     offsets: Option<Offsets>,
-    /// The coordinator has heard of the transaction, or will from a broker.
+    /// The coordinator knows of the transaction, or a broker will notify it.
     is_started: bool,
-    /// The end of the transaction brings a new epoch (`epochBumpRequired`).
+    /// The epoch must be bumped when the transaction ends (`epochBumpRequired`).
     needs_epoch: bool,
-    /// A request to commit was sent: only its response tells what became of the transaction.
-    has_asked_to_commit: bool,
+    /// A commit request was sent, so only its response can reveal the outcome.
+    has_sent_commit: bool,
     is_in_flight: bool,
     retry_at: Time,
     rng: Rng,
@@ -150,7 +150,7 @@ impl Transactions {
             offsets: None,
             is_started: false,
             needs_epoch: false,
-            has_asked_to_commit: false,
+            has_sent_commit: false,
             is_in_flight: false,
             retry_at: Time::ZERO,
             rng,
@@ -182,19 +182,19 @@ impl Transactions {
     }
 
     pub fn may_have_committed(&self) -> bool {
-        self.has_asked_to_commit
+        self.has_sent_commit
     }
 
-    /// `beginTransaction`. `version`: `transaction.version` of the cluster.
+    /// `beginTransaction`. `version` is the cluster's `transaction.version`.
     pub fn begin(&mut self, version: i16) {
         assert!(self.state == TransactionPhase::Ready, "a transaction begins when the last one has ended");
         self.state = TransactionPhase::InTransaction;
         self.is_version_2 = self.is_next_version_2.unwrap_or(version >= 2);
-        self.has_asked_to_commit = false;
+        self.has_sent_commit = false;
     }
 
-    /// `commitTransaction` and `abortTransaction`, without waiting for them. If the cluster has been upgraded to `version` 2, the
-    /// next transaction uses it, with a new epoch that fences late requests (`maybeUpdateTransactionV2Enabled`).
+    /// Starts a commit or an abort. If the cluster has been upgraded to `version` 2, the next transaction uses that
+    /// version, with a new epoch that fences late requests (`maybeUpdateTransactionV2Enabled`).
     pub fn end(&mut self, is_commit: bool, version: i16) {
         self.needs_epoch |= !self.is_version_2 && version >= 2;
         self.is_next_version_2 = Some(self.is_version_2 || version >= 2);
@@ -216,7 +216,7 @@ impl Transactions {
         self.offsets = Some(Offsets { group, pending: offsets, is_added: self.is_version_2 });
     }
 
-    /// `maybeAddPartition`: a record was given to this partition.
+    /// Notes that the partition has received a record (`maybeAddPartition`).
     pub fn add_partition(&mut self, partition: &TopicPartition) {
         let TopicAndIndex { topic, partition, .. } = &**partition;
         let key = (topic.0.clone(), *partition);
@@ -234,12 +234,12 @@ impl Transactions {
         self.partitions.contains(&(topic.0.clone(), *partition))
     }
 
-    /// What was not sent yet is not sent any more.
+    /// Returns whether unsent batches must be dropped.
     pub fn drops_unsent(&self) -> bool {
         matches!(self.state, TransactionPhase::Aborting | TransactionPhase::AbortableError(_))
     }
 
-    /// The transaction can only be aborted (`transitionToAbortableError`); `bumps_epoch`: it leaves sequences in doubt.
+    /// `transitionToAbortableError`. `bumps_epoch` says that the error leaves sequences unresolved.
     pub fn fail(&mut self, error: ClientError, bumps_epoch: bool) {
         self.needs_epoch |= bumps_epoch
             && !self.is_version_2
@@ -249,18 +249,18 @@ impl Transactions {
                 self.state = TransactionPhase::AbortableError(error);
                 self.offsets = None;
             }
-            // An abort continues.
+            // An abort in progress continues.
             TransactionPhase::Aborting | TransactionPhase::AbortableError(_) | TransactionPhase::Ready => {}
         }
     }
 
-    /// When to try again; nothing while a request is in flight.
+    /// Returns the time of the next retry, or `None` while a request is in flight.
     pub fn deadline(&self, is_idle: bool) -> Option<Time> {
         let waits = !self.is_in_flight && self.retry_at > Time::ZERO && self.next(is_idle).is_some();
         waits.then_some(self.retry_at)
     }
 
-    /// The next request (`nextRequest`, in the order of `Priority`). `is_idle`: no record waits for its outcome.
+    /// Returns the next request by Kafka's `Priority` (`nextRequest`). `is_idle` says that no record is pending.
     fn next(&self, is_idle: bool) -> Option<Call> {
         match self.state {
             TransactionPhase::Initializing => return Some(Call::InitProducerId),
@@ -295,11 +295,11 @@ impl Transactions {
         if self.is_in_flight || self.retry_at > now {
             return;
         }
-        // What is waited for from here on is an event.
+        // From here on only an event can unblock the request, so no timer is needed.
         self.retry_at = Time::ZERO;
         let Some(call) = self.next(is_idle) else { return };
         if matches!(call, Call::End { .. }) && !self.is_started {
-            // Nothing was added: the coordinator knows of no transaction. The producer may need a new epoch now.
+            // Nothing was added, so the coordinator needs no EndTxn. The producer may still need a new epoch.
             self.complete();
             return self.drive(now, is_idle, manager, metadata, rpc, tag, net);
         }
@@ -335,7 +335,7 @@ impl Transactions {
                 rpc.send(now, peer, FIND_COORDINATOR_VERSION, &request, self.request_timeout, tag, net);
                 self.is_in_flight = true;
             }
-            // Its outcome is an event.
+            // An event will report the outcome.
             NodeChoice::Connecting => {}
             NodeChoice::Connect(peer) => rpc.connect(now, peer, net),
             NodeChoice::Blocked { until } => self.retry_at = until,
@@ -400,14 +400,8 @@ impl Transactions {
                         .with_committed_offset(offset.0)
                         .with_committed_leader_epoch(leader_epoch.0)
                         .with_committed_metadata(Some(StrBytes::default()));
-                    match topics.iter_mut().find(|of_topic| of_topic.name == *topic) {
-                        Some(of_topic) => of_topic.partitions.push(entry),
-                        None => topics.push(
-                            TxnOffsetCommitRequestTopic::default()
-                                .with_name(topic.clone())
-                                .with_partitions(vec![entry]),
-                        ),
-                    }
+                    let new = || TxnOffsetCommitRequestTopic::default().with_name(topic.clone());
+                    topic_entry(&mut topics, |t| t.name == *topic, new).partitions.push(entry);
                 }
                 let request = TxnOffsetCommitRequest::default()
                     .with_transactional_id(id)
@@ -421,7 +415,7 @@ impl Transactions {
                 rpc.send(now, peer, in_version(TXN_OFFSET_COMMIT_VERSIONS), &request, timeout, tag, net);
             }
             Call::End { is_commit } => {
-                self.has_asked_to_commit |= is_commit;
+                self.has_sent_commit |= is_commit;
                 let request = EndTxnRequest::default()
                     .with_transactional_id(id)
                     .with_producer_id(producer_id)
@@ -432,7 +426,7 @@ impl Transactions {
         }
     }
 
-    /// Takes a response. An error that is returned ends the producer.
+    /// Handles a response. A returned error is fatal for the producer.
     pub fn on_response<T>(
         &mut self,
         now: Time,
@@ -499,7 +493,7 @@ impl Transactions {
         let topics = response.map(|response| response.results_by_topic_v3_and_below);
         let partitions = topics.iter().flatten().flat_map(|topic| &topic.results_by_partition);
         let errors = partitions.filter_map(|partition| ErrorCode::try_from_code(partition.partition_error_code));
-        // Where one is refused the others are not attempted.
+        // If one partition is rejected, the others report OPERATION_NOT_ATTEMPTED.
         let error = errors.max_by_key(|error| *error != ErrorCode::OperationNotAttempted);
         if topics.is_none() {
             return Some(ErrorCode::NetworkException);
@@ -547,7 +541,7 @@ impl Transactions {
         self.offsets = None;
     }
 
-    /// What an error means: another try, the end of the transaction, or that of the producer, which is returned.
+    /// Schedules a retry, fails the transaction, or returns a fatal error.
     fn on_error(&mut self, now: Time, call: Call, error: ErrorCode) -> Option<ClientError> {
         let fatal = |error| Some(ClientError::Broker(error));
         let is_lost = matches!(
@@ -584,7 +578,7 @@ impl Transactions {
             | ErrorCode::IllegalGeneration
             | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::TopicAuthorizationFailed => self.fail(ClientError::Broker(error), false),
-            // Of partitions that do not exist, or not any more.
+            // A partition does not exist, or no longer exists.
             _ if call == Call::AddPartitions && error != ErrorCode::InvalidTxnState => {
                 self.new_partitions.clear();
                 self.fail(ClientError::Broker(error), false);
@@ -595,7 +589,7 @@ impl Transactions {
     }
 }
 
-/// An error code of a response; one that cannot be read counts as a lost connection.
+/// Converts a response's error code. An unreadable response counts as a lost connection.
 fn error_of(code: Option<i16>) -> Option<ErrorCode> {
     code.map_or(Some(ErrorCode::NetworkException), ErrorCode::try_from_code)
 }

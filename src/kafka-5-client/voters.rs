@@ -15,9 +15,9 @@ use super::delete_records::CallProgress;
 
 pub(super) struct VoterToChange {
     pub id: BrokerId,
-    /// Where the new voter listens. `None`: the voter is removed.
+    /// The address of the new voter, or `None` to remove the voter.
     pub endpoint: Option<HostPort>,
-    /// Known after the first response.
+    /// The directory id, which the first response provides.
     pub directory: Option<Uuid>,
 }
 
@@ -60,7 +60,7 @@ impl VoterToChange {
         }
     }
 
-    /// `None`: the request is to be sent again.
+    /// Returns `None` if the request must be retried.
     pub fn take_response(&mut self, reply: &Reply) -> Option<CallProgress> {
         let error = match (self.directory, &self.endpoint) {
             (None, _) => return self.find_directory(reply),
@@ -68,7 +68,7 @@ impl VoterToChange {
             (Some(_), None) => reply.decode::<RemoveRaftVoterRequest>().ok()?.error_code,
         };
         match ErrorCode::try_from_code(error) {
-            // That was not so when we looked, so an earlier attempt has succeeded.
+            // DescribeQuorum showed the opposite, so an earlier attempt has succeeded.
             Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => {
                 Some(CallProgress::End(Ok(AdminOutcome::Done)))
             }

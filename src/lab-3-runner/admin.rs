@@ -30,12 +30,7 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
             admin.create_partitions(now, &BTreeMap::from([(name(topic), *count)]), net);
         }
         AdminAction::MoveReplica { broker, log_dir, .. } => {
-            admin.move_replicas(
-                now,
-                (brokers[*broker as usize - 1].clone(), format!("data-{log_dir}")),
-                partitions,
-                net,
-            );
+            admin.move_replicas(now, brokers[*broker as usize - 1].clone(), format!("data-{log_dir}"), partitions, net);
         }
         AdminAction::UnregisterBroker(id) => drop(admin.unregister_broker(now, BrokerId(*id as i32), net)),
         AdminAction::AddController(number) => {

@@ -173,7 +173,7 @@ fn run(cluster: &Cluster, verb: Verb) -> Result<(), Trouble> {
         Verb::MoveReplica { of, broker, log_dir } => {
             let address = addresses(&cluster.metadata(None)?).remove(&broker);
             let address = address.ok_or_else(|| refused(&format!("broker {broker}"), ErrorCode::BrokerNotAvailable))?;
-            change(&|admin, now, net| admin.move_replicas(now, (address.clone(), log_dir.clone()), &of.partitions, net))
+            change(&|admin, now, net| admin.move_replicas(now, address.clone(), log_dir.clone(), &of.partitions, net))
         }
         Verb::UnregisterBroker { id } => change(&|admin, now, net| admin.unregister_broker(now, BrokerId(id), net)),
     }

@@ -1,5 +1,5 @@
-//! Partition assignors (`RangeAssignor`, `RoundRobinAssignor`, `StickyAssignor`, `CooperativeStickyAssignor`): the leader of
-//! a group decides who reads what. Racks (KIP-881) are not looked at.
+//! The assignors with which a classic group's leader distributes partitions (`RangeAssignor`, `RoundRobinAssignor`,
+//! `StickyAssignor`, `CooperativeStickyAssignor`). They ignore racks (KIP-881).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,13 +9,13 @@ use faultline_protocol::defect::{Defect, Defects};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
-/// What a member brings to an assignment.
+/// A member's input to an assignment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Subscriber {
     pub member: StrBytes,
     pub instance: Option<StrBytes>,
     pub topics: Vec<TopicName>,
-    /// What it owned when it joined, as of `generation`.
+    /// The partitions that the member owned in `generation`.
     pub owned: Vec<TopicPartition>,
     pub generation: i32,
 }
@@ -34,7 +34,7 @@ impl Subscriber {
 /// Each member's partitions. Every member has an entry.
 pub(super) type Assignment = BTreeMap<StrBytes, Vec<TopicPartition>>;
 
-/// Assigns the partitions of the subscribed topics that exist: `partitions` has their number.
+/// Assigns the partitions of the subscribed topics. `partitions` has the count of each topic.
 pub(super) fn assign(
     assignor: Assignor,
     partitions: &BTreeMap<TopicName, i32>,
@@ -49,7 +49,7 @@ pub(super) fn assign(
         Assignor::Sticky => sticky(partitions, subscribers, defects).0,
         Assignor::CooperativeSticky => {
             let (mut assignment, moving) = sticky(partitions, subscribers, defects);
-            // The next owner must wait until its owner has released it (KIP-429).
+            // The next owner must wait until the current owner has released the partition (KIP-429).
             for partitions in assignment.values_mut() {
                 partitions.retain(|partition| !moving.contains(partition));
             }
@@ -70,7 +70,7 @@ fn give(assignment: &mut Assignment, member: &StrBytes, topic: &TopicName, parti
     of_member.push(TopicPartition::new(topic, partition));
 }
 
-/// Topic by topic, each member gets a range; the first ones get one more where it does not come out even.
+/// Gives each member a range of each topic. The first members get one more if the count does not divide evenly.
 fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assignment {
     let mut assignment = nothing(sorted);
     for (topic, count) in partitions {
@@ -90,7 +90,7 @@ fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assig
     assignment
 }
 
-/// All partitions of all topics in turn.
+/// Deals out the partitions of all topics in turn.
 fn round_robin(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assignment {
     let mut assignment = nothing(sorted);
     let mut turn = 0;
@@ -109,7 +109,7 @@ fn round_robin(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) ->
     assignment
 }
 
-/// Balanced, and as much as possible as it was (`AbstractStickyAssignor`); also the partitions whose owner changes.
+/// Balances with as few moves as possible (`AbstractStickyAssignor`). Also returns the partitions that change owner.
 fn sticky(
     partitions: &BTreeMap<TopicName, i32>,
     subscribers: &[Subscriber],
@@ -136,8 +136,8 @@ fn sticky(
     (assignment, moving)
 }
 
-/// What each member may rightly claim to own: of two claims the one of the later generation counts, and of two of the
-/// same generation none (KAFKA-12984). Also the partitions of such claims.
+/// Returns each member's valid claims, and the contested partitions. The claim of the later generation wins, and two
+/// claims of the same generation both lose (KAFKA-12984).
 fn claims(
     partitions: &BTreeMap<TopicName, i32>,
     subscribers: &[Subscriber],
@@ -174,7 +174,7 @@ fn claims(
     (owned, contested)
 }
 
-/// All members subscribe to the same (`ConstrainedAssignmentBuilder`): everybody gets the smaller or the larger quota.
+/// Gives each member the smaller or the larger quota, when all subscribe alike (`ConstrainedAssignmentBuilder`).
 fn uniform(wanted: &[TopicPartition], owned: &BTreeMap<StrBytes, Vec<TopicPartition>>) -> Assignment {
     let members = owned.len();
     let (min, extra) = (wanted.len() / members, wanted.len() % members);
@@ -198,7 +198,7 @@ fn uniform(wanted: &[TopicPartition], owned: &BTreeMap<StrBytes, Vec<TopicPartit
     }
     let assigned: BTreeSet<TopicPartition> = assignment.values().flatten().cloned().collect();
     let mut free = wanted.iter().filter(|partition| !assigned.contains(partition)).cloned().peekable();
-    // First everybody gets the smaller quota, in turn; then some get one more.
+    // Members are first filled to the smaller quota in turn. Then some get one more.
     while free.peek().is_some() && !below_min.is_empty() {
         below_min.retain(|member| {
             let Some(partition) = free.next() else { return true };
@@ -218,8 +218,8 @@ fn uniform(wanted: &[TopicPartition], owned: &BTreeMap<StrBytes, Vec<TopicPartit
     assignment
 }
 
-/// Members subscribe to different topics. Kafka's `GeneralAssignmentBuilder` moves partitions until no move improves the
-/// balance; here what is free goes to the reader that has least, and then the fullest give to the emptiest.
+/// Assigns when subscriptions differ. Each free partition goes to its least loaded subscriber, and then partitions move
+/// from fuller to emptier members. This simplifies Kafka's `GeneralAssignmentBuilder`.
 fn mixed(
     wanted: &[TopicPartition],
     subscribers: &[Subscriber],
@@ -236,7 +236,7 @@ fn mixed(
         let least = least.expect("a wanted topic has a reader");
         assignment.get_mut(&least).expect("every member has an entry").push(*partition);
     }
-    // Each move lowers the sum of squares: this ends.
+    // The loop ends because each move lowers the sum of the squared loads.
     while let Some((from, to, partition)) = wanted.iter().find_map(|partition| {
         let from = assignment.iter().find(|(_, of)| of.contains(partition)).map(|(member, _)| member.clone())?;
         let to = readers(partition).into_iter().min_by_key(|member| (assignment[member].len(), member.clone()))?;
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn round_robin_goes_on_across_topics_and_skips_who_does_not_read() {
+    fn round_robin_continues_across_topics_and_skips_non_subscribers() {
         let members = [subscriber("a", &["t", "u"], &[], -1), subscriber("b", &["u"], &[], -1)];
         let assignment = assign_rightly(Assignor::RoundRobin, &topics(&[("t", 2), ("u", 3)]), &members);
         assert_eq!(print(&assignment), "a: t-0 t-1 u-1 | b: u-0 u-2");
@@ -340,15 +340,15 @@ mod tests {
     }
 
     #[test]
-    fn what_two_members_claim_in_one_generation_is_nobodys_for_one_generation() {
+    fn a_contested_partition_has_no_owner_for_one_generation() {
         let members = [subscriber("a", &["t"], &[("t", 0)], 4), subscriber("b", &["t"], &[("t", 0), ("t", 1)], 4)];
         let assignment = assign_rightly(Assignor::CooperativeSticky, &topics(&[("t", 2)]), &members);
         assert_eq!(print(&assignment), "a:  | b: t-1");
     }
 
     proptest! {
-        /// Every partition that has a reader goes to one reader; balanced where all read the same; nothing moves
-        /// when nothing has changed.
+        /// Every subscribed partition has one owner, equal subscriptions are balanced, and nothing moves without a
+        /// change.
         #[test]
         fn every_partition_has_one_reader(
             counts in prop::collection::vec(0..6_i32, 1..4),

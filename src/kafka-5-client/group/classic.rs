@@ -85,8 +85,8 @@ pub(super) struct ClassicMembership {
     member: Member,
     state: State,
     joins: u64,
-    /// The last generation whose SyncGroup succeeded, so the coordinator has stored it. Another coordinator may reuse the
-    /// id of a generation that was only announced.
+    /// The last generation whose SyncGroup succeeded, so the coordinator has stored it. Another coordinator may reuse
+    /// the id of a generation that was only announced.
     synced_generation: i32,
     needs_rejoin: bool,
     join_at: Time,

@@ -12,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::context::{Call, Context, Step};
 use super::membership::{Member, Membership};
+use crate::by_topic::topic_entry;
 
 const OFFSET_COMMIT_VERSION: i16 = 9;
 /// A synchronous commit is retried for this long (`default.api.timeout.ms`).
@@ -250,12 +251,8 @@ impl PendingCommit {
                 .with_committed_offset(offset.0)
                 .with_committed_leader_epoch(leader_epoch.0)
                 .with_committed_metadata(Some(StrBytes::default()));
-            let name = &partition.topic;
-            match topics.iter_mut().find(|other| other.name == *name) {
-                Some(of_topic) => of_topic.partitions.push(entry),
-                None => topics
-                    .push(OffsetCommitRequestTopic::default().with_name(name.clone()).with_partitions(vec![entry])),
-            }
+            let new = || OffsetCommitRequestTopic::default().with_name(partition.topic.clone());
+            topic_entry(&mut topics, |t| t.name == partition.topic, new).partitions.push(entry);
         }
         OffsetCommitRequest::default()
             .with_group_id(member.group_id.clone())

@@ -1,5 +1,5 @@
-//! Membership under `group.protocol=consumer` (KIP-848). Heartbeats carry the whole protocol, and the coordinator computes
-//! the assignment. The member reconciles an assignment by first revoking the partitions that are not in it.
+//! Membership under `group.protocol=consumer` (KIP-848). Heartbeats carry the whole protocol, and the coordinator
+//! computes the assignment. The member reconciles an assignment by first revoking the partitions that are not in it.
 //!
 //! Kafka's background thread hands the callbacks to the application thread, and since 4.1 also the commit before them.
 //! Here that work happens in poll.
@@ -222,8 +222,8 @@ impl ConsumerMembershipManager {
         Some(AssignmentChange::Clear)
     }
 
-    /// Advances the reconciliation: commit, revoke, assign, acknowledge (`maybeReconcile`). The commit is retried only until
-    /// the rebalance timeout, because a later one could overwrite the commits of the next owner
+    /// Advances the reconciliation: commit, revoke, assign, acknowledge (`maybeReconcile`). The commit is retried only
+    /// until the rebalance timeout, because a later one could overwrite the commits of the next owner
     /// (`maybeAutoCommitSyncBeforeRevocation`).
     fn reconcile(
         &mut self,
@@ -254,7 +254,7 @@ impl ConsumerMembershipManager {
     }
 
     /// Starts to reconcile the present target. A later target waits until that has ended. With auto-commit, only a poll
-    /// starts it, because only then has the application processed its records (`maybeReconcile(canCommit)`, KAFKA-18641).
+    /// starts it, because only then has the application processed its records (KAFKA-18641).
     fn maybe_begin_reconciliation(&mut self, step: &mut Step<'_>, cx: &mut Context) {
         let (None, Some(target)) = (&self.reconciliation, &self.target) else { return };
         for name in cx.application.topics() {

@@ -95,8 +95,8 @@ pub(crate) enum Call {
     FetchOffsets(OffsetFetch),
 }
 
-/// The group's connections and timer (`ConsumerNetworkClient`). The connections are separate from the consumer's, so that
-/// a waiting fetch cannot delay a heartbeat.
+/// The group's connections and timer (`ConsumerNetworkClient`). The connections are separate from the consumer's, so
+/// that a waiting fetch cannot delay a heartbeat.
 pub(crate) struct NetworkClient {
     rpc: RpcClient<Call>,
     request_timeout: Duration,

@@ -1,11 +1,11 @@
 //! The consumer's side of a consumer group. [`Group`] routes events to parts that each own their state: [`coordinator`]
-//! finds the coordinator, [`commits`] and [`offsets`] write and read committed offsets, and one [`Membership`] keeps the
-//! consumer in the group, either [`classic`] or [`consumer_protocol`].
+//! finds the coordinator, [`commits`] and [`offsets`] write and read committed offsets, and one [`Membership`] keeps
+//! the consumer in the group, either [`classic`] or [`consumer_protocol`].
 //!
 //! Kafka's consumer has two threads. The work of the application thread (joining, applying an assignment, automatic
 //! commits) happens only in [`Group::poll`]. The work of the background thread happens on every event and timer. The
-//! application acts as the rebalance listener between two polls. A rebalance that revokes partitions therefore waits for
-//! the next poll, and for the commits that the application made meanwhile.
+//! application acts as the rebalance listener between two polls. A rebalance that revokes partitions therefore waits
+//! for the next poll, and for the commits that the application made meanwhile.
 
 mod assignors;
 mod classic;

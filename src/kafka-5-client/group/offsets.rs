@@ -12,6 +12,7 @@ use kafka_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, Of
 use super::Action;
 use super::context::{Call, Context, Step};
 use super::membership::Member;
+use crate::by_topic::topic_entry;
 
 const OFFSET_FETCH_VERSION: i16 = 9;
 
@@ -54,11 +55,8 @@ impl CommittedOffsets {
         }
         let mut topics: Vec<OffsetFetchRequestTopics> = Vec::new();
         for TopicAndIndex { topic, partition, .. } in partitions.iter().map(|partition| &**partition) {
-            let at = topics.iter().position(|other| other.name == *topic).unwrap_or_else(|| {
-                topics.push(OffsetFetchRequestTopics::default().with_name(topic.clone()));
-                topics.len() - 1
-            });
-            topics[at].partition_indexes.push(*partition);
+            let new = || OffsetFetchRequestTopics::default().with_name(topic.clone());
+            topic_entry(&mut topics, |t| t.name == *topic, new).partition_indexes.push(*partition);
         }
         let mut group = OffsetFetchRequestGroup::default().with_group_id(member.group_id.clone());
         group.topics = Some(topics);

@@ -1,5 +1,4 @@
-//! What members of a classic group tell each other through the coordinator, which does not look at it
-//! (`ConsumerProtocol`, and the user data of the sticky assignors).
+//! The subscriptions and assignments of a classic group, which are opaque to the coordinator (`ConsumerProtocol`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use faultline_config::Assignor;
@@ -14,7 +13,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::assignors::Subscriber;
 
-/// The newest versions: owned partitions (KIP-429), generation (KIP-792), rack (KIP-881).
+/// The newest version has owned partitions (KIP-429), the generation (KIP-792) and the rack (KIP-881).
 const VERSION: i16 = 3;
 
 type ByTopic = IndexMap<TopicName, Vec<i32>, FxBuildHasher>;
@@ -31,13 +30,13 @@ fn flat(topic: &TopicName, partitions: &[i32]) -> Vec<TopicPartition> {
     partitions.iter().map(|partition| TopicPartition::new(topic, *partition)).collect()
 }
 
-/// What a member says of itself under one assignor. `owned` is what it still owns: nothing under eager assignors, which
-/// release everything first; the sticky one then tells what it `had`.
+/// Encodes a subscription for one assignor. `owned` is empty under the eager assignors, which release everything first.
+/// The sticky assignor therefore sends its `previous` partitions.
 pub(super) fn encode_subscription(
     assignor: Assignor,
     topics: &[TopicName],
     owned: &[TopicPartition],
-    had: &[TopicPartition],
+    previous: &[TopicPartition],
     generation: i32,
 ) -> Bytes {
     let owned = by_topic(owned).into_iter().map(|(topic, partitions)| {
@@ -45,7 +44,7 @@ pub(super) fn encode_subscription(
     });
     let message = ConsumerProtocolSubscription::default()
         .with_topics(topics.iter().map(|topic| topic.0.clone()).collect())
-        .with_user_data(user_data(assignor, had, generation))
+        .with_user_data(user_data(assignor, previous, generation))
         .with_owned_partitions(owned.collect())
         .with_generation_id(generation);
     let mut out = BytesMut::new();
@@ -55,15 +54,15 @@ pub(super) fn encode_subscription(
 }
 
 /// `StickyAssignor.serializeTopicPartitionAssignment`, `CooperativeStickyAssignor.subscriptionUserData`.
-fn user_data(assignor: Assignor, had: &[TopicPartition], generation: i32) -> Option<Bytes> {
+fn user_data(assignor: Assignor, previous: &[TopicPartition], generation: i32) -> Option<Bytes> {
     let mut out = BytesMut::new();
     match assignor {
         Assignor::Range | Assignor::RoundRobin => return None,
         Assignor::Sticky if generation < 0 => return None,
         Assignor::Sticky => {
-            let had = by_topic(had);
-            out.put_i32(i32::try_from(had.len()).expect("topics of one member"));
-            for (topic, partitions) in had {
+            let previous = by_topic(previous);
+            out.put_i32(i32::try_from(previous.len()).expect("topics of one member"));
+            for (topic, partitions) in previous {
                 out.put_i16(i16::try_from(topic.len()).expect("a topic's name"));
                 out.put_slice(topic.as_bytes());
                 out.put_i32(i32::try_from(partitions.len()).expect("partitions of one member"));
@@ -76,7 +75,7 @@ fn user_data(assignor: Assignor, had: &[TopicPartition], generation: i32) -> Opt
     Some(out.freeze())
 }
 
-/// A member as its subscription describes it. What cannot be read is a member without topics.
+/// Decodes a subscription. An unreadable one yields a member without topics.
 pub(super) fn decode_subscription(
     assignor: Assignor,
     member: StrBytes,
@@ -96,20 +95,20 @@ pub(super) fn decode_subscription(
     match assignor {
         Assignor::Range | Assignor::RoundRobin => {}
         Assignor::Sticky => {
-            if let Some((had, of)) = message.user_data.and_then(decode_sticky) {
-                (owned, generation) = (had, of);
+            if let Some((previous, of)) = message.user_data.and_then(decode_sticky) {
+                (owned, generation) = (previous, of);
             }
         }
         Assignor::CooperativeSticky => {
-            let told = message.user_data.filter(|data| data.len() >= 4).map(|mut data| data.get_i32());
-            generation = told.unwrap_or(generation);
+            let sent = message.user_data.filter(|data| data.len() >= 4).map(|mut data| data.get_i32());
+            generation = sent.unwrap_or(generation);
         }
     }
     Subscriber { topics: message.topics.into_iter().map(TopicName).collect(), owned, generation, ..nothing }
 }
 
 fn decode_sticky(mut data: Bytes) -> Option<(Vec<TopicPartition>, i32)> {
-    let mut had = Vec::new();
+    let mut previous = Vec::new();
     for _ in 0..data.try_get_i32().ok()? {
         let len = usize::try_from(data.try_get_i16().ok()?).ok()?;
         if data.len() < len {
@@ -117,10 +116,10 @@ fn decode_sticky(mut data: Bytes) -> Option<(Vec<TopicPartition>, i32)> {
         }
         let topic = TopicName(StrBytes::try_from(data.split_to(len)).ok()?);
         for _ in 0..data.try_get_i32().ok()? {
-            had.push(TopicPartition::new(&topic, data.try_get_i32().ok()?));
+            previous.push(TopicPartition::new(&topic, data.try_get_i32().ok()?));
         }
     }
-    Some((had, data.try_get_i32().unwrap_or(-1)))
+    Some((previous, data.try_get_i32().unwrap_or(-1)))
 }
 
 pub(super) fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
@@ -134,7 +133,7 @@ pub(super) fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
     out.freeze()
 }
 
-/// Sorted; empty for an empty assignment, none for one that cannot be read.
+/// Returns the sorted partitions, or `None` if the assignment is unreadable.
 pub(super) fn decode_assignment(mut bytes: Bytes) -> Option<Vec<TopicPartition>> {
     if bytes.is_empty() {
         return Some(Vec::new());
@@ -157,16 +156,16 @@ mod tests {
 
     #[test]
     fn a_subscription_comes_back_as_its_assignor_reads_it() {
-        let had = [TopicPartition::new("t", 1), TopicPartition::new("u", 0)];
+        let previous = [TopicPartition::new("t", 1), TopicPartition::new("u", 0)];
         let member = || StrBytes::from_static_str("m");
         for assignor in [Assignor::Range, Assignor::RoundRobin, Assignor::Sticky, Assignor::CooperativeSticky] {
             let is_cooperative = assignor == Assignor::CooperativeSticky;
-            let owned = if is_cooperative { &had[..] } else { &[] };
-            let encoded = encode_subscription(assignor, &[name("t"), name("u")], owned, &had, 7);
+            let owned = if is_cooperative { &previous[..] } else { &[] };
+            let encoded = encode_subscription(assignor, &[name("t"), name("u")], owned, &previous, 7);
             let subscriber = decode_subscription(assignor, member(), None, encoded);
             assert_eq!((subscriber.topics, subscriber.generation), (vec![name("t"), name("u")], 7));
             let remembers = is_cooperative || assignor == Assignor::Sticky;
-            assert_eq!(subscriber.owned, if remembers { had.to_vec() } else { Vec::new() }, "{assignor:?}");
+            assert_eq!(subscriber.owned, if remembers { previous.to_vec() } else { Vec::new() }, "{assignor:?}");
         }
     }
 

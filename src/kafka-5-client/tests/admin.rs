@@ -131,7 +131,7 @@ fn records_are_deleted_where_their_partitions_leaders_are() {
         let partitions = &body.topics[0].partitions;
         let offsets: Vec<(i32, i64)> = partitions.iter().map(|p| (p.partition_index, p.offset)).collect();
         calls.lock().unwrap().push((id, offsets));
-        // The first to be asked leads no more, as it says once.
+        // The first broker responds once that it is no longer the leader.
         let error = if std::mem::take(&mut refusals) > 0 { ErrorCode::NotLeaderOrFollower.code() } else { 0 };
         let result = |p: &DeleteRecordsPartition| {
             let code = if p.partition_index == 2 { ErrorCode::OffsetOutOfRange.code() } else { error };

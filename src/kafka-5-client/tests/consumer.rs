@@ -1,4 +1,4 @@
-//! The consumer against scripted brokers that hold a log of batches in hand.
+//! The consumer against scripted brokers that serve a prepared log.
 
 use faultline_config::{ConsumerConfig, OffsetReset};
 use faultline_protocol::{ErrorCode, Offset, ResetReason, TopicPartition};
@@ -14,19 +14,19 @@ use super::*;
 use crate::records::tests::batch;
 use crate::{ClientError, Consumer, ConsumerError, ConsumerRecord, PositionReset};
 
-/// What one broker would serve of partition 0 of topic `t`.
+/// One broker's replica of partition 0 of topic `t`.
 #[derive(Default)]
 pub(super) struct Served {
     pub log_start: i64,
     /// (base offset, records, leader epoch), contiguous.
     batches: Vec<(i64, i64, i32)>,
-    /// Response to every fetch instead of data.
+    /// The broker returns this error for every fetch.
     pub fetch_error: Option<ErrorCode>,
-    /// How long it takes over errors.
+    /// The delay of an error response.
     pub errs_after: Duration,
-    /// Where a consumer that stands in a rack is sent, so many times.
+    /// The preferred replica for a consumer with a rack, and the number of times that it is named.
     pub refers_to: Option<(i32, usize)>,
-    /// Applied to the bytes of each fetch.
+    /// This function alters the bytes of each fetch.
     damage: Option<fn(Bytes) -> Bytes>,
     pub fetches: usize,
 }
@@ -36,7 +36,7 @@ impl Served {
         self.batches.last().map_or(self.log_start, |(base, count, _)| base + count)
     }
 
-    /// Where the last epoch not above `epoch` ends.
+    /// Returns the end of the last epoch that is not above `epoch`.
     fn epoch_end(&self, epoch: i32) -> (i32, i64) {
         let upto = self.batches.iter().rev().find(|(_, _, e)| *e <= epoch);
         upto.map_or((-1, -1), |(base, count, e)| (*e, base + count))
@@ -222,7 +222,7 @@ fn a_sought_position_is_read_from_and_a_batch_around_it_is_cut() {
     let offsets = simulate(&cluster, script(&served), |world, mut net| {
         Box::pin(async move {
             let mut consumer = Consumer::new(&world, config(OffsetReset::None), vec![address(1)]);
-            // Before anything is sent: assign alone would report the missing position.
+            // The seek comes first, because assign alone would report the missing position.
             consumer.assign(vec![], &mut net);
             consumer.assign(vec![partition()], &mut net);
             assert!(consumer.seek(&partition(), Offset(7)));
@@ -428,6 +428,6 @@ fn of_a_paused_partition_nothing_is_handed_out_or_fetched_until_it_is_resumed() 
             })
         }
     });
-    // What was fetched before waits.
+    // The records that were already fetched wait too.
     assert_eq!((first, paused, fetches, rest), (4, 0, 0, vec![4, 5, 6, 7, 8, 9]));
 }

@@ -17,17 +17,17 @@ use super::consumer::{Served, served};
 use super::*;
 use crate::Consumer;
 
-/// When the member is to release its only partition, and the coordinator stores nothing any more.
+/// At this time the member must release its only partition, and the coordinator stops storing commits.
 const REVOKED_AT: Time = Time::from_millis(1_000);
-/// Of heartbeats, and of the application's polls.
+/// The interval of heartbeats and of the application's polls.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 struct Coordinator {
-    /// It sends members away, to look for another one.
+    /// The coordinator tells members to look for another one.
     is_unavailable: bool,
     lookups: usize,
-    /// Of the commits since.
+    /// The times at which it rejected a commit.
     refused_at: Vec<Time>,
     released_at: Option<Time>,
 }
@@ -88,7 +88,7 @@ impl Coordinator {
     }
 }
 
-/// A member of the group until then: how many records it was handed, and what its coordinator saw.
+/// Runs a member until the given time. Returns its record count and the coordinator's observations.
 fn consume(coordinator: Coordinator, until: Time) -> (usize, Coordinator) {
     let cluster = Cluster::new(&[1], &[("t", &[(1, 0)])]);
     let (coordinator, served) = (shared(coordinator), served(0, &[(0, 10, 0)]));
@@ -140,7 +140,7 @@ fn a_commit_before_a_rebalance_is_tried_until_the_rebalance_timeout_and_no_longe
 fn a_coordinator_that_sends_members_away_is_not_looked_for_again_at_once() {
     let unavailable = Coordinator { is_unavailable: true, ..Coordinator::default() };
     let (records, coordinator) = consume(unavailable, Time::from_millis(1_000));
-    // Every retry.backoff.ms.
+    // The member retries every retry.backoff.ms.
     assert_eq!(records, 0);
     assert!((8..=10).contains(&coordinator.lookups), "{} lookups", coordinator.lookups);
 }

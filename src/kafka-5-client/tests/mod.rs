@@ -1,5 +1,4 @@
-//! The clients against brokers scripted by hand, in the simulated world: what a broker answers, when, or that it
-//! does not, is part of the test.
+//! The clients against scripted brokers in the simulated world. Each test decides whether, when and how they respond.
 
 mod admin;
 mod consumer;
@@ -30,7 +29,7 @@ const PORT: u16 = 9092;
 /// A test that needs longer than this, in simulated time, hangs.
 const TEST_TIME_MAX: Duration = Duration::from_secs(600);
 
-/// What a scripted broker does with a request.
+/// A scripted broker's reaction to a request.
 enum Response {
     Now(Bytes),
     After(Duration, Bytes),
@@ -42,7 +41,7 @@ fn respond<R: Request>(request: &RequestFrame, body: &R::Response) -> Response {
     Response::Now(encode_response::<R>(body, request.api_version, request.correlation_id).unwrap())
 }
 
-/// What the brokers' metadata says. `topics`: name and per partition (leader, leader epoch).
+/// The brokers' metadata. `topics` has each name with the leader and leader epoch of each partition.
 #[derive(Clone, Default)]
 struct Cluster {
     brokers: Vec<i32>,
@@ -104,7 +103,7 @@ fn address(broker: i32) -> HostPort {
     HostPort::new(machine(broker), PORT)
 }
 
-/// What the brokers do with requests other than ApiVersions and Metadata: (broker, request, now).
+/// The brokers' reaction to requests other than ApiVersions and Metadata, given the broker, request and time.
 type Script = Shared<dyn FnMut(i32, &RequestFrame, Time) -> Response + Send>;
 
 struct ScriptedBroker {

@@ -1,7 +1,8 @@
 //! Golden scripts for the producer: what it sends, to whom, and what becomes of each record.
 //!
-//! The brokers do what `answers` says with one produce request after another, and then take everything. A response is `ok`,
-//! an error, `silence` or `disconnect`; after `kept:` the records are in the log all the same. Leaders check sequences.
+//! The brokers do what `answers` says with one produce request after another, and then take everything. A response is
+//! `ok`, an error, `silence` or `disconnect`; after `kept:` the records are in the log all the same. Leaders check
+//! sequences.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -41,15 +42,15 @@ fn scripts_have_their_golden_output() {
 
 #[derive(Default)]
 struct Brokers {
-    /// What they do with the next produce requests, and with all after those.
+    /// The responses to the next produce requests, and to all later ones.
     responses: VecDeque<String>,
     then: String,
-    /// The same for those that ask for a producer id.
+    /// The same for InitProducerId requests.
     ids: VecDeque<String>,
-    /// Larger batches are refused.
+    /// Larger batches are rejected.
     bytes_max: Option<usize>,
     logs: BTreeMap<i32, Log>,
-    /// What happened, at the brokers and at the client.
+    /// The events at the brokers and at the client.
     lines: Vec<String>,
     shown: String,
 }
@@ -187,7 +188,7 @@ fn topic_name() -> TopicName {
     TopicName(StrBytes::from_static_str("t"))
 }
 
-/// So long that with `batch.size=1` no two share a batch.
+/// Values are so long that no two share a batch with `batch.size=1`.
 fn record(partition: i32, value: &str) -> ProducerRecord {
     ProducerRecord {
         topic: topic_name(),
@@ -261,7 +262,7 @@ impl Bench {
             "finish" => {
                 self.drive(now + TEST_TIME_MAX, true).await;
                 let seconds = (self.world.now() - now).as_secs();
-                // With acks=0 the last request is on its way.
+                // With acks=0 the last request is still in flight.
                 self.drive(self.world.now() + Duration::from_millis(50), false).await;
                 if seconds > 0 {
                     self.brokers.lock().unwrap().lines.push(format!("after {seconds} s"));
@@ -315,8 +316,8 @@ async fn drive_once(producer: &mut Producer, net: &mut Endpoint, end: Time) {
     }
 }
 
-/// Sends `count` numbered records, one every three milliseconds, to brokers whose responses repeat `pattern`. The reports, and
-/// the log of partition 0.
+/// Sends `count` numbered records, one every three milliseconds, to brokers whose responses repeat `pattern`. The
+/// reports, and the log of partition 0.
 fn send_under(pattern: &[&str], keys: &'static [(&str, &str)], count: usize) -> (Vec<DeliveryReport>, Vec<String>) {
     let cluster = Cluster::new(&[1, 2], &[("t", &[(1, 0), (2, 0), (1, 0)])]);
     let responses = pattern.iter().cycle().take(10 * count).map(|word| (*word).to_owned()).collect();
