@@ -1,5 +1,5 @@
-//! What a controller responds whether it is active or not: it describes itself and its quorum to tools with
-//! `--bootstrap-controller` (KIP-919), and it rejects requests that only the active controller serves.
+//! The responses that need no active controller. A controller describes itself and its quorum to tools that use
+//! `--bootstrap-controller` (KIP-919), and rejects requests that only the active controller serves.
 
 use bytes::Bytes;
 use faultline_protocol::wire::{RequestFrame, encode_response};
@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::{Asked, Controller, ControllerConfig, SERVED, ServeError, Served, envelope};
+use super::{ActiveRequest, Controller, ControllerConfig, SERVED, ServeError, Served, envelope};
 
 impl Controller {
     pub(super) fn node(&self) -> Node<'_> {
@@ -25,7 +25,7 @@ impl Controller {
         Node { served: &SERVED, cluster_id, id: *node_id, image: &self.state.image, config }
     }
 
-    /// Names the configured controllers, and the leader among them. Kafka names those that have registered.
+    /// Lists the configured controllers and their leader. Kafka lists the registered ones instead.
     pub(super) fn describe_cluster(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
         let controller = |(id, address): &(BrokerId, HostPort)| {
             DescribeClusterBroker::default()
@@ -37,8 +37,7 @@ impl Controller {
         let controllers = self.config.controllers.iter().map(controller).collect();
         let leader = self.quorum.leader().unwrap_or(BrokerId::NONE);
         let response = self.node().describe_cluster(&frame.body()?, EndpointType::Controller, controllers, leader);
-        let response = encode_response::<DescribeClusterRequest>(&response, frame.api_version, frame.correlation_id)?;
-        Ok(Served::Response(response.into()))
+        Served::with::<DescribeClusterRequest>(frame, &response)
     }
 
     pub(super) fn describe_configs(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
@@ -50,13 +49,12 @@ impl Controller {
             ("log.dirs", self.disk.volume(log_dir).path),
         ]);
         let response = self.node().describe_configs(&frame.body()?, identity);
-        let response = encode_response::<DescribeConfigsRequest>(&response, frame.api_version, frame.correlation_id)?;
-        Ok(Served::Response(response.into()))
+        Served::with::<DescribeConfigsRequest>(frame, &response)
     }
 }
 
 /// The response of a controller that is not active. `None` if the request cannot be read.
-pub(super) fn not_controller(Asked { key, request, .. }: &Asked) -> Option<Bytes> {
+pub(super) fn not_controller(ActiveRequest { key, request, .. }: &ActiveRequest) -> Option<Bytes> {
     let reject = match key {
         ApiKey::Envelope => {
             let response = EnvelopeResponse::default().with_error_code(ErrorCode::NotController.code());

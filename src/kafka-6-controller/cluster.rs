@@ -1,4 +1,4 @@
-//! Who is in the cluster: broker registrations (Kafka's `ClusterControlManager`).
+//! Broker registrations (`ClusterControlManager`).
 
 use faultline_config::features::{METADATA_VERSION, MetadataVersion};
 use faultline_protocol::defect::Defect;
@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::replication;
 use super::state::{ControllerState, Decision};
 
-/// A request's broker epoch must be that of the broker's registration.
+/// Checks that a request's broker epoch matches the broker's registration.
 pub fn check_broker_epoch(
     state: &ControllerState,
     broker: BrokerId,
@@ -23,9 +23,9 @@ pub fn check_broker_epoch(
     state.image.brokers.get(&broker).filter(|b| b.epoch == epoch).ok_or(ErrorCode::StaleBrokerEpoch)
 }
 
-/// Registers a broker. The same incarnation amends its registration and keeps its epoch and state; another one gets
-/// epoch `next_offset`, starts fenced, and leaves every ISR; it stays eligible to lead only if its predecessor's stop was
-/// orderly. While that predecessor's session lasts it is refused.
+/// Registers a broker. The same incarnation amends its registration and keeps its epoch and state. A new incarnation is
+/// rejected while its predecessor's session lasts. It then gets epoch `next_offset`, starts fenced and leaves every
+/// ISR. It stays eligible to lead only if its predecessor shut down cleanly.
 ///
 /// Errors: DUPLICATE_BROKER_REGISTRATION, INVALID_REGISTRATION, UNSUPPORTED_VERSION.
 pub fn register_broker(
@@ -37,7 +37,7 @@ pub fn register_broker(
     let broker = BrokerId(request.broker_id.0);
     let existing = state.image.brokers.get(&broker);
     let amended = existing.filter(|b| b.incarnation == request.incarnation_id);
-    // A request may have been overtaken by the broker's next incarnation, which is alive.
+    // A delayed request may arrive after the broker's next incarnation has registered.
     let is_alive = state.heartbeats.has_valid_session(now, broker);
     let is_stale = existing.is_some() && amended.is_none() && is_alive;
     if is_stale && !state.config.defects.has(Defect::AcceptStaleRegistration) {
@@ -68,7 +68,7 @@ pub fn register_broker(
     Ok(Decision { records, response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0) })
 }
 
-/// Forgets a broker that does not come back; it leaves every ISR and ELR, because the next broker with its id may be empty
+/// Removes a broker permanently. It leaves every ISR and ELR, because the next broker with its id may be empty
 /// (`ReplicationControlManager.handleBrokerUnregistered`).
 pub fn unregister_broker(
     state: &ControllerState,
@@ -88,7 +88,7 @@ pub fn unregister_broker(
     Decision { records, response: UnregisterBrokerResponse::default().with_error_message(None) }
 }
 
-/// What can be told from the request alone, and from the other brokers' directories. Returns the first listener.
+/// Validates a registration's log directories and metadata version. Returns the first listener.
 fn check_registration(state: &ControllerState, request: &BrokerRegistrationRequest) -> Result<HostPort, ErrorCode> {
     let is_taken = |directory: &Uuid| {
         let others = state.image.brokers.values().filter(|b| b.id.0 != request.broker_id.0);

@@ -1,5 +1,4 @@
-//! Changes of configurations at run time (`ConfigurationControlManager`, with what `ConfigAdminManager` checks before it):
-//! those of topics, of groups, of one broker, and of all brokers.
+//! Dynamic configuration of topics, groups and brokers (`ConfigurationControlManager`, `ConfigAdminManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use super::topics::{ApiError, MAX_RECORDS_PER_USER_OP, check_config, check_toget
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// What happens to one key (`AlterConfigOp.OpType`).
+/// `AlterConfigOp.OpType`
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Operation {
     Set,
@@ -41,7 +40,7 @@ impl Operation {
     }
 }
 
-/// One key of one resource. `operation`: by its number in the request.
+/// A change to one key of one resource. `operation` is the id from the request.
 struct Change<'a> {
     key: &'a str,
     operation: i8,
@@ -55,7 +54,7 @@ struct Resource<'a> {
     name: &'a str,
 }
 
-/// IncrementalAlterConfigs (KIP-339): what a request does not name stays. Each resource changes as a whole or not at all.
+/// IncrementalAlterConfigs (KIP-339) keeps the keys that a request omits. Each resource changes atomically.
 pub fn incremental_alter_configs(
     state: &ControllerState,
     request: &IncrementalAlterConfigsRequest,
@@ -81,7 +80,7 @@ pub fn incremental_alter_configs(
     Decision { records, response: IncrementalAlterConfigsResponse::default().with_responses(responses.collect()) }
 }
 
-/// AlterConfigs: what a request does not name goes back to its default (`legacyAlterConfigs`).
+/// AlterConfigs resets the keys that a request omits to their defaults (`legacyAlterConfigs`).
 pub fn alter_configs(state: &ControllerState, request: &AlterConfigsRequest) -> Decision<AlterConfigsResponse> {
     let wanted = request.resources.iter().map(|resource| {
         let resource_name = resource.resource_name.as_str();
@@ -116,7 +115,7 @@ fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
     }
 }
 
-/// What is set for a resource now.
+/// Returns the keys that are currently set for a resource.
 fn current<'a>(state: &'a ControllerState, resource: Resource<'_>) -> Option<&'a BTreeMap<String, String>> {
     match resource.kind {
         TOPIC_RESOURCE => state.image.topic(resource.name).map(|topic| &topic.config),
@@ -125,7 +124,7 @@ fn current<'a>(state: &'a ControllerState, resource: Resource<'_>) -> Option<&'a
     }
 }
 
-/// The records of all resources that may change, and an outcome for each resource.
+/// Returns the records for all valid changes, and an outcome for each resource.
 fn alter(
     state: &ControllerState,
     wanted: &[(Resource<'_>, Vec<Change<'_>>)],
@@ -156,8 +155,7 @@ fn alter(
     (records, outcomes)
 }
 
-/// A replica that was eligible to lead under another `min.insync.replicas` is not any more (KIP-966,
-/// `createClearElrRecordsAsNeeded`).
+/// A change of `min.insync.replicas` clears the eligible leader replicas (KIP-966, `createClearElrRecordsAsNeeded`).
 fn cleared_elr(records: &[MetadataRecord]) -> Vec<MetadataRecord> {
     let cleared = records.iter().filter_map(|record| match record {
         MetadataRecord::Config { resource_type, resource_name, name, .. } if name == MIN_INSYNC_REPLICAS => {
@@ -230,7 +228,7 @@ fn check_resource(state: &ControllerState, resource: Resource<'_>) -> Result<(),
     }
 }
 
-/// The value of a key after an operation; none: the key is not set.
+/// Returns the value of a key after an operation, or `None` if the key is then unset.
 fn new_value(
     resource: Resource<'_>,
     change: &Change<'_>,
@@ -264,7 +262,7 @@ fn new_value(
     })
 }
 
-/// Keys whose value is a list, among those of topics and those that a running broker can change.
+/// Returns whether a topic key or a dynamic broker key holds a list.
 fn is_list(key: &str) -> bool {
     matches!(
         key,
@@ -341,10 +339,10 @@ fn check_of_group(state: &ControllerState, key: &str, value: &str) -> Result<(),
     error(ErrorCode::InvalidConfig, format!("{key} must be in the range {min} to {max} inclusive."))
 }
 
-/// Whether a broker's key can change at run time (`DynamicBrokerConfig.validateConfigs`). Kafka accepts every key that it
-/// does not know, because a plugin may read it.
+/// Whether a broker's key can change at run time (`DynamicBrokerConfig.validateConfigs`). Kafka accepts every key that
+/// it does not know, because a plugin may read it.
 fn is_dynamic(key: &str) -> bool {
-    /// Kafka has these at run time only (`QuotaConfig`).
+    /// In Kafka these keys exist only as dynamic configuration (`QuotaConfig`).
     const THROTTLES: [&str; 3] = [
         "leader.replication.throttled.rate",
         "follower.replication.throttled.rate",

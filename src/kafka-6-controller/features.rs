@@ -26,7 +26,7 @@ const RESULTS_UP_TO: i16 = 1;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The features of a new cluster, as far as they are in its metadata.
+/// Returns the feature records of a new cluster.
 pub fn initial_levels(config: &BrokerConfig) -> Vec<MetadataRecord> {
     let levels = [(METADATA_VERSION, config.metadata_version.0), (ELR_VERSION, config.initial_elr_version())];
     levels.into_iter().filter(|(_, level)| *level > 0).map(|(name, level)| feature_level(name, level)).collect()
@@ -59,8 +59,8 @@ pub fn with_elr_safety(state: &ControllerState, mut records: Vec<MetadataRecord>
     records
 }
 
-/// UpdateFeatures: all of the updates, or none. The caller takes a record for `kraft.version` out, because the quorum
-/// writes its own.
+/// Applies all updates of an UpdateFeatures request, or none. The caller removes a record for `kraft.version`, because
+/// the quorum writes its own.
 pub fn update_features(
     state: &ControllerState,
     request: &UpdateFeaturesRequest,
@@ -92,7 +92,7 @@ pub fn update_features(
     };
     let results = request.feature_updates.iter().filter(|_| api_version <= RESULTS_UP_TO).map(result);
     let response = UpdateFeaturesResponse::default().with_error_message(None).with_results(results.collect());
-    // The other levels may depend on it.
+    // `metadata.version` goes first, because the other features may depend on it.
     records.sort_by_key(|record| *record != feature_level(METADATA_VERSION, metadata_version.0));
     Decision { records: with_elr_safety(state, records), response }
 }
@@ -112,8 +112,9 @@ fn update_feature(
         let message = format!("Invalid update version {wanted} for feature {name}. {reason}");
         error(ErrorCode::InvalidUpdateVersion, message)
     };
-    let may_go_down = if api_version == 0 { update.allow_downgrade } else { DOWNGRADES.contains(&update.upgrade_type) };
-    if api_version > 0 && !may_go_down && update.upgrade_type != UPGRADE {
+    let may_downgrade =
+        if api_version == 0 { update.allow_downgrade } else { DOWNGRADES.contains(&update.upgrade_type) };
+    if api_version > 0 && !may_downgrade && update.upgrade_type != UPGRADE {
         return invalid("The controller does not support the given upgrade type.");
     }
     if wanted < 0 {
@@ -131,13 +132,13 @@ fn update_feature(
         return Ok(Some(feature_level(name, wanted)));
     }
     let current = state.image.level_of(name, &state.config);
-    if wanted < current && !may_go_down {
+    if wanted < current && !may_downgrade {
         return invalid(
             "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe \
              downgrade.",
         );
     }
-    if wanted > current && may_go_down {
+    if wanted > current && may_downgrade {
         return invalid("Can't downgrade to a newer version.");
     }
     if wanted == current {

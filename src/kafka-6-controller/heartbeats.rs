@@ -1,5 +1,5 @@
-//! What the controller knows of brokers' sessions (Kafka's `BrokerHeartbeatManager`): soft state, never in the
-//! metadata log. It begins anew when a controller becomes active, with a fresh session for every broker.
+//! Broker sessions (`BrokerHeartbeatManager`). They are soft state and never enter the metadata log. A controller that
+//! becomes active starts a fresh session for every broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,14 +10,13 @@ use faultline_world::Time;
 /// One broker's session (`BrokerHeartbeatState`).
 #[derive(Clone, Debug, PartialEq)]
 struct Session {
-    /// When it ends unless the broker is heard again: it begins with the first heartbeat in an epoch, fenced or not
-    /// (`BrokerHeartbeatTracker`). `None`: it has not begun, or the broker was fenced for its end.
+    /// The expiry time. A session starts with the first heartbeat of an epoch, even of a fenced broker
+    /// (`BrokerHeartbeatTracker`). This is `None` before that, and after the broker was fenced for expiry.
     until: Option<Time>,
     fenced: bool,
-    /// Last metadata offset that the broker has applied, as it says; -1: none.
+    /// The last metadata offset that the broker has reported as applied, or -1.
     metadata_offset: Offset,
-    /// Offset that every active broker must have applied before this one may shut down; `None`: it is not
-    /// shutting down.
+    /// During a controlled shutdown, the offset that all active brokers must apply before this one may stop.
     controlled_shutdown_offset: Option<Offset>,
 }
 
@@ -40,9 +39,9 @@ impl BrokerControlState {
     }
 }
 
-/// What a heartbeat asks for.
+/// The fields of a heartbeat that decide the broker's next state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Wish {
+pub struct HeartbeatRequest {
     pub want_fence: bool,
     pub want_shut_down: bool,
     /// Last metadata offset that the broker has applied.
@@ -63,15 +62,15 @@ impl BrokerHeartbeatManager {
         BrokerHeartbeatManager { session_timeout, sessions: BTreeMap::new() }
     }
 
-    /// Sees to it that the broker is known, and fenced or not as its registration says.
+    /// Tracks the broker, with the fencing state of its registration.
     pub fn register(&mut self, broker: BrokerId, fenced: bool) {
         let known = self.sessions.get(&broker);
         let offset = known.filter(|s| s.fenced != fenced).map_or(NO_OFFSET, |s| s.metadata_offset);
         self.touch(broker, fenced, offset);
     }
 
-    /// Notes a sign of life.
-    pub fn hear(&mut self, now: Time, broker: BrokerId) {
+    /// Starts or renews the broker's session.
+    pub fn renew(&mut self, now: Time, broker: BrokerId) {
         if let Some(session) = self.sessions.get_mut(&broker) {
             let until = Some(now + self.session_timeout);
             assert!(session.until <= until, "time does not go back");
@@ -86,10 +85,10 @@ impl BrokerHeartbeatManager {
         }
     }
 
-    /// Notes what a broker is now, and how far it has applied the metadata.
+    /// Records a broker's fencing state and applied metadata offset.
     pub fn touch(&mut self, broker: BrokerId, fenced: bool, metadata_offset: Offset) {
         let known = self.sessions.get(&broker);
-        // Being fenced ends a controlled shutdown: the next heartbeat is told to shut down at once.
+        // Fencing ends a controlled shutdown. The next heartbeat response lets the broker stop at once.
         let controlled_shutdown_offset = known.filter(|_| !fenced).and_then(|s| s.controlled_shutdown_offset);
         let until = known.and_then(|session| session.until);
         let session = Session { until, fenced, metadata_offset, controlled_shutdown_offset };
@@ -100,7 +99,7 @@ impl BrokerHeartbeatManager {
         self.sessions.remove(&broker);
     }
 
-    /// The session of a broker that is being fenced is over.
+    /// Ends the session of a broker that is being fenced.
     pub fn fence(&mut self, broker: BrokerId) {
         if let Some(session) = self.sessions.get_mut(&broker) {
             session.fenced = true;
@@ -108,25 +107,25 @@ impl BrokerHeartbeatManager {
         }
     }
 
-    // Kafka's session is still valid in the very nanosecond of its timeout. Here it is not, so that the check that is
-    // scheduled for that instant finds what it was scheduled for.
+    // Kafka's session is still valid at the instant of its timeout. Here it is not, so that a check scheduled for that
+    // instant finds the expired session.
     pub fn has_valid_session(&self, now: Time, broker: BrokerId) -> bool {
         self.sessions.get(&broker).and_then(|session| session.until).is_some_and(|until| now < until)
     }
 
-    /// When the oldest session ends.
+    /// Returns the earliest expiry of any session.
     pub fn next_check(&self) -> Option<Time> {
         self.sessions.values().filter_map(|session| session.until).min()
     }
 
-    /// The broker whose session ended first, if any did. Brokers are fenced one by one, so that each decision sees
-    /// the effects of the one before (`BrokerHeartbeatTracker.maybeRemoveExpired`).
+    /// Returns the broker whose session expired first. Brokers are fenced one by one, so that each decision sees the
+    /// effects of the previous one (`BrokerHeartbeatTracker.maybeRemoveExpired`).
     pub fn find_one_stale_broker(&self, now: Time) -> Option<BrokerId> {
         let sessions = self.sessions.iter().filter_map(|(id, session)| Some((session.until?, *id)));
         sessions.filter(|(until, _)| *until <= now).min().map(|(_, id)| id)
     }
 
-    /// Not in the middle of a controlled shutdown (`usableBrokers`), fenced or not.
+    /// Returns whether the broker, fenced or not, is outside of a controlled shutdown (`usableBrokers`).
     pub fn is_usable(&self, broker: BrokerId) -> bool {
         self.sessions.get(&broker).is_some_and(|s| s.controlled_shutdown_offset.is_none())
     }
@@ -144,12 +143,12 @@ impl BrokerHeartbeatManager {
         session.controlled_shutdown_offset.get_or_insert(offset);
     }
 
-    /// (current, next) state of a broker that has sent a heartbeat (`calculateNextBrokerState`).
+    /// Returns the current and the next state of a broker that has sent a heartbeat (`calculateNextBrokerState`).
     /// `registration_offset` is the metadata offset of its registration. Panics if the broker is not registered.
     pub fn calculate_next_state(
         &self,
         broker: BrokerId,
-        wish: Wish,
+        heartbeat: HeartbeatRequest,
         registration_offset: Offset,
         has_leaderships: impl Fn() -> bool,
     ) -> (BrokerControlState, BrokerControlState) {
@@ -162,16 +161,16 @@ impl BrokerHeartbeatManager {
                 (ControlledShutdown, if may_go { ShutdownNow } else { ControlledShutdown })
             }
             (None, true) => {
-                let caught_up = wish.metadata_offset >= registration_offset;
-                let next = match wish {
-                    Wish { want_shut_down: true, .. } => ShutdownNow,
-                    Wish { want_fence: false, .. } if caught_up => Unfenced,
-                    Wish { .. } => Fenced,
+                let caught_up = heartbeat.metadata_offset >= registration_offset;
+                let next = match heartbeat {
+                    HeartbeatRequest { want_shut_down: true, .. } => ShutdownNow,
+                    HeartbeatRequest { want_fence: false, .. } if caught_up => Unfenced,
+                    HeartbeatRequest { .. } => Fenced,
                 };
                 (Fenced, next)
             }
             (None, false) => {
-                let next = match (wish.want_fence, wish.want_shut_down) {
+                let next = match (heartbeat.want_fence, heartbeat.want_shut_down) {
                     (true, true) => ShutdownNow,
                     (true, false) => Fenced,
                     (false, true) if has_leaderships() => ControlledShutdown,
@@ -201,32 +200,32 @@ mod tests {
         Time::from_millis(millis)
     }
 
-    fn wish(want_fence: bool, want_shut_down: bool, metadata_offset: i64) -> Wish {
-        Wish { want_fence, want_shut_down, metadata_offset: Offset(metadata_offset) }
+    fn heartbeat(want_fence: bool, want_shut_down: bool, metadata_offset: i64) -> HeartbeatRequest {
+        HeartbeatRequest { want_fence, want_shut_down, metadata_offset: Offset(metadata_offset) }
     }
 
     #[test]
     fn a_fenced_broker_is_unfenced_once_it_has_applied_its_registration() {
         let mut manager = manager();
         manager.register(B1, true);
-        let next = |wish| manager.calculate_next_state(B1, wish, Offset(10), || false);
-        assert_eq!(next(wish(false, false, 9)), (Fenced, Fenced));
-        assert_eq!(next(wish(false, false, 10)), (Fenced, Unfenced));
-        assert_eq!(next(wish(true, false, 10)), (Fenced, Fenced));
-        assert_eq!(next(wish(false, true, 0)), (Fenced, ShutdownNow));
-        assert_eq!(next(wish(true, true, 0)), (Fenced, ShutdownNow));
+        let next = |heartbeat| manager.calculate_next_state(B1, heartbeat, Offset(10), || false);
+        assert_eq!(next(heartbeat(false, false, 9)), (Fenced, Fenced));
+        assert_eq!(next(heartbeat(false, false, 10)), (Fenced, Unfenced));
+        assert_eq!(next(heartbeat(true, false, 10)), (Fenced, Fenced));
+        assert_eq!(next(heartbeat(false, true, 0)), (Fenced, ShutdownNow));
+        assert_eq!(next(heartbeat(true, true, 0)), (Fenced, ShutdownNow));
     }
 
     #[test]
     fn an_unfenced_broker_shuts_down_at_once_only_without_leaderships() {
         let mut manager = manager();
         manager.register(B1, false);
-        let next = |wish, leads| manager.calculate_next_state(B1, wish, Offset(0), move || leads);
-        assert_eq!(next(wish(false, false, 5), true), (Unfenced, Unfenced));
-        assert_eq!(next(wish(false, true, 5), false), (Unfenced, ShutdownNow));
-        assert_eq!(next(wish(false, true, 5), true), (Unfenced, ControlledShutdown));
-        assert_eq!(next(wish(true, false, 5), true), (Unfenced, Fenced));
-        assert_eq!(next(wish(true, true, 5), true), (Unfenced, ShutdownNow));
+        let next = |heartbeat, leads| manager.calculate_next_state(B1, heartbeat, Offset(0), move || leads);
+        assert_eq!(next(heartbeat(false, false, 5), true), (Unfenced, Unfenced));
+        assert_eq!(next(heartbeat(false, true, 5), false), (Unfenced, ShutdownNow));
+        assert_eq!(next(heartbeat(false, true, 5), true), (Unfenced, ControlledShutdown));
+        assert_eq!(next(heartbeat(true, false, 5), true), (Unfenced, Fenced));
+        assert_eq!(next(heartbeat(true, true, 5), true), (Unfenced, ShutdownNow));
     }
 
     #[test]
@@ -239,7 +238,7 @@ mod tests {
         manager.maybe_update_controlled_shutdown_offset(B1, Offset(8));
         manager.maybe_update_controlled_shutdown_offset(B1, Offset(99));
         let next = |manager: &BrokerHeartbeatManager, leads| {
-            manager.calculate_next_state(B1, wish(false, true, 8), Offset(0), move || leads).1
+            manager.calculate_next_state(B1, heartbeat(false, true, 8), Offset(0), move || leads).1
         };
         assert_eq!(next(&manager, false), ControlledShutdown);
         manager.touch(B2, false, Offset(8));
@@ -257,7 +256,7 @@ mod tests {
         assert!(!manager.is_usable(B1));
         manager.register(B1, true);
         assert!(manager.is_usable(B1));
-        let states = manager.calculate_next_state(B1, wish(false, true, 0), Offset(9), || true);
+        let states = manager.calculate_next_state(B1, heartbeat(false, true, 0), Offset(9), || true);
         assert_eq!(states, (Fenced, ShutdownNow));
     }
 
@@ -267,8 +266,8 @@ mod tests {
         assert_eq!(manager.next_check(), None);
         manager.register(B2, false);
         manager.register(B1, false);
-        manager.hear(ms(1_000), B2);
-        manager.hear(ms(2_000), B1);
+        manager.renew(ms(1_000), B2);
+        manager.renew(ms(2_000), B1);
         let due = manager.next_check().expect("two sessions");
         assert_eq!(due, ms(10_000));
         assert_eq!(manager.find_one_stale_broker(ms(9_999)), None);
@@ -287,7 +286,7 @@ mod tests {
         manager.register(B1, true);
         assert!(!manager.has_valid_session(ms(0), B1));
         assert_eq!(manager.next_check(), None);
-        manager.hear(ms(5), B1);
+        manager.renew(ms(5), B1);
         assert!(manager.has_valid_session(ms(9_004), B1));
         manager.register(B1, false);
         assert!(manager.has_valid_session(ms(9_004), B1), "the same epoch");

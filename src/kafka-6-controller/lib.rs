@@ -1,15 +1,15 @@
-//! The controller: owner of the cluster's metadata (Kafka's `QuorumController` with its managers, over
-//! `KafkaRaftClient`). It registers brokers, watches their sessions, elects leaders and keeps topics.
+//! The controller owns the cluster's metadata (`QuorumController` with its managers, on top of `KafkaRaftClient`). It
+//! registers brokers, watches their sessions, elects leaders and manages topics.
 //!
-//! Every change takes the same steps: *decide* (plain functions on [`state::ControllerState`] that return records),
-//! *append* to the metadata log, *flush*, *commit* (the high watermark passes the records), *replay* them into the
-//! state, *answer*.
+//! Every change takes the same steps: *decide* (plain functions on `ControllerState` that return records), *append* to
+//! the metadata log, *flush*, *commit* (the high watermark passes the records), *replay* them into the state,
+//! *respond*.
 //!
-//! One of the controllers is active: the leader of their [`quorum`](crate::quorum), to which `raft` is the way. The others
-//! replay what is committed, and take over when they are elected. A decision waits until the one before it is committed.
-//! Kafka decides on what is not committed yet, and goes back when it is deposed.
+//! The leader of the [`quorum`] is the active controller, and `raft` carries the quorum's messages. The others replay
+//! committed records, and take over when they are elected. A decision waits until the previous one is committed. Kafka
+//! instead decides on uncommitted state, and reverts it when it loses the leadership.
 //!
-//! It knows nothing of producers, consumers or replicas' logs. Brokers read its log with Fetch.
+//! The controller knows nothing of producers, consumers or replicas' logs. Brokers read its log with Fetch.
 
 mod clients;
 mod cluster;
@@ -76,7 +76,7 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// `Uuid.METADATA_TOPIC_ID`
 pub const METADATA_TOPIC_ID: Uuid = Uuid::from_u128(1);
 
-/// Served APIs: (key, lowest, highest version).
+/// The served APIs, each with its lowest and highest version.
 const SERVED: [(ApiKey, i16, i16); 29] = [
     (ApiKey::Envelope, 0, 0),
     (ApiKey::Fetch, 12, 18),
@@ -109,30 +109,30 @@ const SERVED: [(ApiKey, i16, i16); 29] = [
     (ApiKey::DescribeConfigs, 1, 4),
 ];
 
-/// A check that had more to do than fits into one batch goes on after this (`QuorumController`).
+/// A check whose work did not fit into one batch continues after this delay (`QuorumController`).
 const CHECK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
-/// How one controller is set up.
+/// The configuration of one controller.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
     pub cluster_id: String,
     pub node_id: BrokerId,
-    /// Where it listens. The host is the machine's name in observations.
+    /// The listener's address. The host is also the machine's name in observations.
     pub listen: HostPort,
-    /// It listens elsewhere after the next start, so the metadata log keeps the address that it has.
+    /// The next start uses another address, so the address in the metadata log is not updated.
     pub is_address_temporary: bool,
     /// All controllers, this one included. With `kraft.version` 0 they are the voters (`controller.quorum.voters`).
     pub controllers: Vec<(BrokerId, HostPort)>,
-    /// Cluster-wide settings: of these the controller uses sessions, elections and topic defaults.
+    /// The cluster-wide settings. The controller uses those for sessions, elections and topic defaults.
     pub broker: BrokerConfig,
     /// Directory of the metadata log (`metadata.log.dir`).
     pub log_dir: String,
-    /// All brokers that the log names have ended, so nobody waits for the end of their sessions.
+    /// All brokers in the log are known to be dead, so their sessions expire at once.
     pub are_brokers_dead: bool,
 }
 
 impl ControllerConfig {
-    /// For one of `controllers`, in a cluster of our own.
+    /// Configures one of `controllers`, with Faultline's own cluster id.
     pub fn new(node_id: BrokerId, controllers: &[(BrokerId, HostPort)], broker: BrokerConfig, log_dir: &str) -> Self {
         let (_, listen) = controllers.iter().find(|(id, _)| *id == node_id).expect("it is one of the controllers");
         ControllerConfig {
@@ -149,11 +149,11 @@ impl ControllerConfig {
 
     fn open_log(&self, world: &World, directory: Option<Uuid>) -> io::Result<MetadataLog> {
         let new_id = || directory.unwrap_or_else(|| random_uuid(&mut world.rng("directory-id")));
-        let place = (&world.disk(), self.log_dir.as_str());
-        MetadataLog::open(place, world.now(), new_id, &self.broker.metadata_log, self.broker.defects)
+        let BrokerConfig { metadata_log, defects, .. } = &self.broker;
+        MetadataLog::open(&world.disk(), &self.log_dir, world.now(), new_id, metadata_log, *defects)
     }
 
-    /// Prepares the directory of a new cluster, as `kafka-storage format` does. `voters`: those of `kraft.version` 1.
+    /// Prepares a new cluster's directory, as `kafka-storage format` does. Only `kraft.version` 1 has `voters`.
     pub fn format(&self, world: &World, voters: Option<Vec<Voter>>) -> io::Result<()> {
         let own = voters.iter().flatten().find(|voter| voter.id == self.node_id).map(|voter| voter.directory);
         let mut records = features::initial_levels(&self.broker);
@@ -168,20 +168,20 @@ impl ControllerConfig {
     }
 }
 
-/// These controllers with new directory ids (`kafka-storage format --initial-controllers`).
+/// Gives each controller a new directory id (`kafka-storage format --initial-controllers`).
 pub fn initial_voters(controllers: &[(BrokerId, HostPort)], mut rng: Rng) -> Vec<Voter> {
     let voter = |(id, endpoint)| Voter { id, directory: random_uuid(&mut rng), endpoint };
     controllers.iter().cloned().map(voter).collect()
 }
 
-/// What a response needs to know of its request.
-struct Asked {
+/// A request that is being served.
+struct ActiveRequest {
     key: ApiKey,
     to: ReplyTo,
     request: RequestFrame,
 }
 
-/// A response that is given once everything up to `offset` is committed (`DeferredEventQueue`).
+/// A response that is sent once everything up to `offset` is committed (`DeferredEventQueue`).
 struct Deferred {
     offset: Offset,
     conn: ConnId,
@@ -197,24 +197,30 @@ struct ParkedFetch {
     deadline: Time,
 }
 
-/// What became of a request.
+/// The outcome of serving a request.
 enum Served {
     Response(BytesList),
     /// The response comes later.
     Later,
-    /// It is served once the last decision is committed.
+    /// The request is served again once the last decision is committed.
     Waits,
-    /// Only the active controller serves it.
+    /// Only the active controller serves the request.
     NotController,
 }
 
-/// Why a request got no response.
+impl Served {
+    fn with<R: Request>(frame: &RequestFrame, response: &R::Response) -> Result<Served, ServeError> {
+        Ok(Served::Response(encode_response::<R>(response, frame.api_version, frame.correlation_id)?.into()))
+    }
+}
+
+/// The reason why a request got no response.
 #[derive(Debug, thiserror::Error)]
 enum ServeError {
     /// The connection is closed.
     #[error(transparent)]
     Wire(#[from] WireError),
-    /// The controller stops: it must not decide on what it cannot write down.
+    /// The controller halts, because it must not make decisions that it cannot persist.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -224,7 +230,7 @@ pub struct Controller {
     world: World,
     disk: Disk,
     config: ControllerConfig,
-    /// Name in observations.
+    /// The machine's name in observations.
     machine: Name,
     observer: Observer,
     log: MetadataLog,
@@ -233,27 +239,27 @@ pub struct Controller {
     /// The voters, unless the log names others.
     initial_voters: Vec<Voter>,
     /// The request that waits for a change of the voters.
-    changing: Option<voters::Changing>,
+    voter_change: Option<voters::VoterChangeRequest>,
     state: ControllerState,
-    /// It has begun an epoch of the quorum, and has not been deposed.
+    /// This controller has begun an epoch of the quorum, and still leads it.
     is_elected: bool,
-    /// It leads the quorum, and has replayed all that was committed before.
+    /// This controller leads the quorum, and has replayed all earlier committed records.
     is_active: bool,
     topic_ids: Rng,
-    /// In the log, and not replayed: not committed, as far as it knows.
+    /// The records in the log that are not known to be committed, and so are not replayed yet.
     uncommitted: VecDeque<LoggedRecord>,
-    /// Changes by records before this one were observed by an earlier run.
+    /// An earlier process has already reported the changes below this offset.
     observes_from: Offset,
     deferred: VecDeque<Deferred>,
-    /// Requests to other controllers that wait for the disk, in the order in which they leave.
+    /// Requests to other controllers that wait for the disk, in send order.
     held: VecDeque<(Outgoing, IoWait)>,
     fetches: Vec<ParkedFetch>,
     connections: Connections,
     /// The request of each connection that is being served.
-    asked: BTreeMap<ConnId, Asked>,
+    active: BTreeMap<ConnId, ActiveRequest>,
     /// Requests that wait for a commit.
     waiting: Vec<(ConnId, Bytes)>,
-    /// When leaders are balanced and unclean leaders elected next; `None`: nothing to do, or switched off.
+    /// The times of the next leader balancing and unclean election. `None` means no work, or switched off.
     balance_at: Option<Time>,
     elect_unclean_at: Option<Time>,
     /// Something changed that the two checks depend on.
@@ -262,9 +268,8 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Opens the metadata log and takes its place in the quorum. The only voter is active at once, in a new leader epoch.
-    /// Every broker known to a new active controller gets a fresh session: it takes a whole session timeout until a dead
-    /// broker is fenced.
+    /// Opens the metadata log and joins the quorum. A sole voter becomes active at once, in a new epoch. A new active
+    /// controller gives every broker a fresh session, so a dead broker is fenced only after a full session timeout.
     pub fn open(world: World, config: ControllerConfig, observer: Observer) -> io::Result<Controller> {
         let (now, log) = (world.now(), config.open_log(&world, None)?);
         let (settings, rng) = (config.broker.quorum.clone(), world.rng("quorum"));
@@ -298,11 +303,11 @@ impl Controller {
             state,
             is_elected: false,
             is_active: false,
-            // Several controllers may each know of a change first. A single one has observed all of it.
+            // With several controllers, any of them may be the first to see a change. A sole one has reported them all.
             observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
             peers: Peers::new(&world, &config),
             initial_voters,
-            changing: None,
+            voter_change: None,
             world,
             config,
             log,
@@ -312,7 +317,7 @@ impl Controller {
             held: VecDeque::new(),
             fetches: Vec::new(),
             connections,
-            asked: BTreeMap::new(),
+            active: BTreeMap::new(),
             waiting: Vec::new(),
             balance_at: None,
             elect_unclean_at: None,
@@ -329,17 +334,17 @@ impl Controller {
             controller.commit(now)?;
         }
         controller.schedule_checks(now);
-        // Nobody waits for what a start takes.
+        // No response waits for the disk work of the start.
         controller.disk.take_wait();
         Ok(controller)
     }
 
-    /// It may decide: everything before is committed.
+    /// Returns whether this controller is active and all earlier decisions are committed.
     fn can_decide(&self) -> bool {
         self.is_active && self.uncommitted.is_empty()
     }
 
-    /// Step two: appends the records of one decision. No-op for none.
+    /// Appends the records of one decision, if it has any.
     fn append(&mut self, records: Vec<MetadataRecord>) -> io::Result<()> {
         if records.is_empty() {
             return Ok(());
@@ -356,7 +361,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Steps three to five: flushes, and replays what is known to be committed.
+    /// Flushes the log, and replays the records that are known to be committed.
     fn commit(&mut self, now: Time) -> io::Result<()> {
         if self.log.is_dirty() {
             self.log.flush()?;
@@ -387,7 +392,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Everything committed is in the image, so that a snapshot of it can stand for the log before.
+    /// Writes a snapshot. The image must contain all committed records.
     fn write_snapshot(&mut self, now: Time) -> io::Result<()> {
         let image = &self.state.image;
         let end = LogEnd { epoch: LeaderEpoch(image.last_epoch), offset: Offset(image.next_offset) };
@@ -399,7 +404,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Begins with what a snapshot says instead of the records that it stands for.
+    /// Replaces the state with that of a snapshot.
     fn load_snapshot(&mut self, now: Time, end: LogEnd) -> io::Result<()> {
         let snapshot = self.log.load_snapshot(end)?;
         self.state.load(MetadataImage::of_snapshot(&snapshot, end.offset, end.epoch));
@@ -411,13 +416,13 @@ impl Controller {
         if self.is_alone() {
             return;
         }
-        // Other controllers write the same at another time.
+        // The timestamp is left out, because other controllers write the same snapshot at other times.
         let content = Snapshot { last_timestamp_ms: 0, ..snapshot }.encode(end.epoch, 0);
         let LogEnd { offset, epoch: last_epoch } = end;
         self.observe_quorum(now, QuorumEvent::Snapshot { offset, last_epoch, crc: crc32c(&content) });
     }
 
-    /// Records before it are committed, as far as it knows.
+    /// Returns the offset below which records are known to be committed.
     fn committed(&self) -> Offset {
         self.quorum.high_watermark().unwrap_or(Offset::ZERO)
     }
@@ -435,7 +440,7 @@ impl Controller {
     fn advance(&mut self, net: &mut Endpoint) {
         while !self.is_finished {
             let now = self.world.now();
-            if let Err(e) = self.follow_quorum(now, net) {
+            if let Err(e) = self.poll_quorum(now, net) {
                 return self.halt(&e);
             }
             if self.has_to_commit() {
@@ -458,7 +463,7 @@ impl Controller {
         self.is_finished = true;
     }
 
-    /// Step six: answers, and fetches that have something to read now.
+    /// Sends the responses whose records are committed, and completes the fetches that now have data.
     fn respond_to_committed(&mut self, net: &mut Endpoint) {
         let high_watermark = self.committed();
         while let Some(deferred) = self.deferred.pop_front_if(|d| d.offset < high_watermark) {
@@ -468,7 +473,7 @@ impl Controller {
             self.resume_waiting();
         }
         let (end, high_watermark) = (self.log.end_offset(), self.high_watermark());
-        self.complete_fetches(net, |fetch| fetch.wanted.has_news(end, high_watermark));
+        self.complete_fetches(net, |fetch| fetch.wanted.has_data(end, high_watermark));
     }
 
     fn complete_fetches(&mut self, net: &mut Endpoint, is_due: impl Fn(&ParkedFetch) -> bool) {
@@ -485,10 +490,10 @@ impl Controller {
         }
     }
 
-    /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an envelope
-    /// gets its response in an envelope.
+    /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an
+    /// envelope gets its response in an envelope.
     fn respond(&mut self, conn: ConnId, response: impl Into<BytesList>, net: &mut Endpoint) {
-        let Some(Asked { key, to, .. }) = self.asked.remove(&conn) else { return };
+        let Some(ActiveRequest { key, to, .. }) = self.active.remove(&conn) else { return };
         let mut response = response.into();
         if key == ApiKey::Envelope {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
@@ -498,16 +503,16 @@ impl Controller {
         self.connections.respond_with(to, response, net);
     }
 
-    /// Responds that this controller is not active. The sender has to find the active one, and to ask again.
-    fn refuse(&mut self, conn: ConnId, net: &mut Endpoint) {
-        let Some(asked) = self.asked.remove(&conn) else { return };
-        let Some(response) = clients::not_controller(&asked) else { return self.close(conn, net) };
+    /// Responds that this controller is not active. The sender must find the active one and retry.
+    fn reject(&mut self, conn: ConnId, net: &mut Endpoint) {
+        let Some(active) = self.active.remove(&conn) else { return };
+        let Some(response) = clients::not_controller(&active) else { return self.close(conn, net) };
         self.connections.delay(conn, self.take_backlog());
-        self.connections.respond_with(asked.to, response.into(), net);
+        self.connections.respond_with(active.to, response.into(), net);
     }
 
-    /// What the next message waits for: all disk calls so far, and earlier messages. Kafka's raft client appends, flushes and
-    /// responds in one thread.
+    /// Returns the disk work that the next message must wait for, including that of earlier messages. Kafka's raft
+    /// client appends, flushes and responds in one thread.
     fn take_backlog(&self) -> Option<IoWait> {
         let earlier = IoWait::both(self.connections.last_wait(), self.held.back().map(|(_, wait)| *wait));
         IoWait::both(earlier, self.disk.take_wait())
@@ -535,7 +540,7 @@ impl Controller {
 
     fn receive(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {
         self.connections.put_off(conn, frame, net);
-        // It had sent too many requests.
+        // The connection was closed because it had sent too many requests.
         if !self.connections.owns(conn) {
             self.forget(conn);
         }
@@ -548,7 +553,7 @@ impl Controller {
 
     fn forget(&mut self, conn: ConnId) {
         self.connections.forget(conn);
-        self.asked.remove(&conn);
+        self.active.remove(&conn);
         self.fetches.retain(|f| f.conn != conn);
         self.deferred.retain(|d| d.conn != conn);
     }
@@ -558,10 +563,10 @@ impl Controller {
             Ok(Served::Response(response)) => self.respond(conn, response, net),
             Ok(Served::Later) => {}
             Ok(Served::Waits) => {
-                self.asked.remove(&conn);
+                self.active.remove(&conn);
                 self.waiting.push((conn, frame));
             }
-            Ok(Served::NotController) => self.refuse(conn, net),
+            Ok(Served::NotController) => self.reject(conn, net),
             Err(ServeError::Wire(e)) => {
                 tracing::warn!("controller {} closes a connection: {e}", self.config.node_id);
                 self.close(conn, net);
@@ -575,20 +580,22 @@ impl Controller {
         let unserved = || WireError { what: "request", reason: format!("API key {}", request.api_key) };
         let key = faultline_server::api_of(&SERVED, &request).ok_or_else(unserved)?;
         let to = ReplyTo { conn, api_version: request.api_version, correlation_id: request.correlation_id };
-        let is_in_envelope = self.asked.contains_key(&conn);
-        self.asked.entry(conn).or_insert_with(|| Asked { key, to, request: request.clone() });
+        let is_in_envelope = self.active.contains_key(&conn);
+        self.active.entry(conn).or_insert_with(|| ActiveRequest { key, to, request: request.clone() });
         match key {
             ApiKey::ApiVersions => Ok(Served::Response(self.node().api_versions(&request)?.into())),
             ApiKey::DescribeCluster => self.describe_cluster(&request),
             ApiKey::DescribeConfigs => self.describe_configs(&request),
-            // What a client has asked a broker (KIP-590).
+            // A broker has forwarded a client's request (KIP-590).
             ApiKey::Envelope if !is_in_envelope => {
                 let envelope: EnvelopeRequest = request.body()?;
                 self.serve(now, conn, envelope.request_data)
             }
             ApiKey::Fetch => self.fetch(now, conn, &request),
             ApiKey::FetchSnapshot => self.fetch_snapshot(now, &request),
-            ApiKey::Vote | ApiKey::BeginQuorumEpoch | ApiKey::EndQuorumEpoch => self.serve_voter(now, key, &request),
+            ApiKey::Vote => self.vote(now, &request),
+            ApiKey::BeginQuorumEpoch => self.begin_quorum_epoch(now, &request),
+            ApiKey::EndQuorumEpoch => self.end_quorum_epoch(now, &request),
             ApiKey::UpdateRaftVoter => self.update_voter(now, &request),
             _ if !self.is_active => Ok(Served::NotController),
             ApiKey::AddRaftVoter => self.add_voter(now, conn, &request),
@@ -601,8 +608,14 @@ impl Controller {
             ApiKey::AllocateProducerIds => self.allocate_producer_ids(conn, &request),
             ApiKey::ElectLeaders => self.elect_leaders(conn, &request),
             ApiKey::CreateTopics => self.create_topics(conn, &request),
-            ApiKey::DeleteTopics => self.delete_topics(conn, &request),
-            ApiKey::CreatePartitions => self.create_partitions(conn, &request),
+            ApiKey::DeleteTopics => {
+                let decision = topics::delete_topics(&self.state, &request.body()?, request.api_version);
+                self.submit::<DeleteTopicsRequest>(conn, &request, decision)
+            }
+            ApiKey::CreatePartitions => {
+                let decision = partitions::create_partitions(&self.state, &request.body()?);
+                self.submit::<CreatePartitionsRequest>(conn, &request, decision)
+            }
             ApiKey::IncrementalAlterConfigs => {
                 let decision = configs::incremental_alter_configs(&self.state, &request.body()?);
                 self.submit::<IncrementalAlterConfigsRequest>(conn, &request, decision)
@@ -636,8 +649,8 @@ impl Controller {
         }
     }
 
-    /// Appends a decision's records and defers its response until they are committed; without records the response waits
-    /// for what is not committed yet (`ControllerWriteEvent.run`).
+    /// Appends a decision's records and defers its response until they are committed. A response without records waits
+    /// for earlier uncommitted records (`ControllerWriteEvent.run`).
     fn submit<R: Request>(
         &mut self,
         conn: ConnId,
@@ -649,7 +662,7 @@ impl Controller {
         let Some((offset, ..)) = self.uncommitted.back() else {
             return Ok(Served::Response(encoded.into()));
         };
-        assert!(self.deferred.back().is_none_or(|last| last.offset <= *offset), "answers wait in order");
+        assert!(self.deferred.back().is_none_or(|last| last.offset <= *offset), "responses wait in order");
         self.deferred.push_back(Deferred { offset: *offset, conn, response: encoded.into() });
         Ok(Served::Later)
     }
@@ -716,17 +729,7 @@ impl Controller {
         self.submit::<CreateTopicsRequest>(conn, frame, decision)
     }
 
-    fn delete_topics(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = topics::delete_topics(&self.state, &frame.body()?, frame.api_version);
-        self.submit::<DeleteTopicsRequest>(conn, frame, decision)
-    }
-
-    fn create_partitions(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = partitions::create_partitions(&self.state, &frame.body()?);
-        self.submit::<CreatePartitionsRequest>(conn, frame, decision)
-    }
-
-    /// As after every write event of `QuorumController`: both checks run only while there is something for them to do.
+    /// Schedules leader balancing and unclean elections if they have work, as `QuorumController` does after each write.
     fn schedule_checks(&mut self, now: Time) {
         if !std::mem::take(&mut self.reschedule_checks) || !self.is_active {
             return;
@@ -783,7 +786,7 @@ fn check_again(now: Time, records: &[MetadataRecord]) -> Option<Time> {
     (records.len() >= replication::MAX_ELECTIONS_PER_CHECK).then(|| now + CHECK_AGAIN_AFTER)
 }
 
-/// An envelope with a response, or with why there is none.
+/// Encodes an envelope that carries a response or an error.
 fn envelope(response: &EnvelopeResponse, correlation_id: i32) -> Bytes {
     encode_response::<EnvelopeRequest>(response, 0, correlation_id).expect("it has room for any response")
 }
@@ -834,10 +837,10 @@ impl Process for Controller {
 
     fn deadline(&self) -> Option<Time> {
         let fetches = self.fetches.iter().map(|f| f.deadline);
-        // While a decision waits for its commit, there is no other.
+        // The checks cannot run while a decision waits for its commit.
         let checks = [self.state.heartbeats.next_check(), self.balance_at, self.elect_unclean_at];
         let checks = checks.into_iter().flatten().filter(|_| self.can_decide());
-        // Those behind the first one wait for at least as long.
+        // Later requests wait at least as long as the first.
         let first = self.held.front().and_then(|(_, wait)| self.disk.over_at(*wait));
         let others = [self.quorum.deadline(), self.peers.deadline(), self.connections.deadline(), first];
         fetches.chain(checks).chain(others.into_iter().flatten()).min()

@@ -1,5 +1,5 @@
-//! `__cluster_metadata-0` on this controller's disk, with its snapshots, and the quorum's state beside it (`KafkaRaftLog`,
-//! `FileQuorumStateStore`). Who leads, and what is committed, is decided in [`quorum`](crate::quorum).
+//! `__cluster_metadata-0` on this controller's disk, with its snapshots and the quorum's state (`KafkaRaftLog`,
+//! `FileQuorumStateStore`). [`quorum`](crate::quorum) decides the leader and the high watermark.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ use crate::quorum::{ElectionState, LogEnd, VoterSet};
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES` and `MAX_FETCH_SIZE_BYTES`
 const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// The log with its snapshots, and what was last stored of the quorum's state.
+/// The log with its snapshots and the stored election state.
 pub struct MetadataLog {
     disk: Disk,
     /// Path of the log's directory.
@@ -32,9 +32,9 @@ pub struct MetadataLog {
     election: Option<ElectionState>,
     pub directory_id: Uuid,
     log: Log,
-    /// By where the log ended that they stand for.
+    /// The snapshots, keyed by the end of the log that each replaces.
     snapshots: BTreeMap<LogEnd, SnapshotFile>,
-    /// Appended since the last snapshot.
+    /// The bytes appended since the last snapshot.
     new_bytes: u64,
     snapshot_at: Time,
     /// Records were appended since the last flush.
@@ -45,36 +45,37 @@ pub struct MetadataLog {
 #[derive(Clone, Copy)]
 struct SnapshotFile {
     bytes: u64,
-    /// Of the last record that it stands for.
+    /// The timestamp of the last record that the snapshot covers.
     last_timestamp_ms: i64,
 }
 
 /// A piece of a snapshot's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SnapshotPiece {
-    /// Of the whole file.
+    /// The size of the whole file.
     pub file_bytes: u64,
     pub content: Bytes,
 }
 
-/// A record with where it stands.
+/// A record with its offset and epoch.
 pub type LoggedRecord = (Offset, LeaderEpoch, MetadataRecord);
 
-/// What a follower or observer gets for its fetch offset.
+/// The result of a fetch by a follower or an observer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Fetched {
     /// Whole batches; empty at the end of the log.
     Records(BytesList),
-    /// The fetcher's log is not a prefix of ours: the last of its epochs that we know ends at `end_offset`.
+    /// The fetcher's log has diverged. The last epoch that both logs share ends at `end_offset` here.
     Diverging { epoch: LeaderEpoch, end_offset: Offset },
-    /// What the fetcher lacks is only in a snapshot.
+    /// The records that the fetcher needs exist only in this snapshot.
     Snapshot(LogEnd),
 }
 
 impl MetadataLog {
     /// Opens the log in `path`, creating it on first use. `new_id` makes the directory's id.
     pub fn open(
-        (disk, path): (&Disk, &str),
+        disk: &Disk,
+        path: &str,
         now: Time,
         new_id: impl FnOnce() -> Uuid,
         config: &MetadataLogConfig,
@@ -109,7 +110,7 @@ impl MetadataLog {
             is_dirty: false,
             defects,
         };
-        // It was fetched, and the process ended before the log was cut.
+        // The process may have died between fetching a snapshot and truncating the log.
         log.truncate_to_latest_snapshot()?;
         let (start, latest) = (log.start_offset(), log.latest_snapshot());
         if start > Offset::ZERO && latest.is_none_or(|latest| latest.offset < start) {
@@ -119,7 +120,7 @@ impl MetadataLog {
         Ok(log)
     }
 
-    /// What was last stored of the quorum's state; `None`: nothing ever.
+    /// Returns the stored election state, or `None` if there never was one.
     pub fn election(&self) -> Option<ElectionState> {
         self.election
     }
@@ -133,7 +134,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// An empty log continues its snapshot (`lastFetchedEpoch`).
+    /// Returns the log's end. An empty log takes the epoch of its snapshot (`lastFetchedEpoch`).
     pub fn end(&self) -> LogEnd {
         let epoch = match self.log.latest_epoch() {
             LeaderEpoch::NONE => self.latest_snapshot().map_or(LeaderEpoch(0), |latest| latest.epoch),
@@ -151,13 +152,11 @@ impl MetadataLog {
         self.log.log_start()
     }
 
-    /// Records were appended since the last flush.
     pub fn is_dirty(&self) -> bool {
         self.is_dirty
     }
 
-    /// Appends `records`, at least one, as one batch: a decision is never half in the log. Returns the offset of the
-    /// first one.
+    /// Appends at least one record and returns the first offset. They form one batch, so that a decision is atomic.
     pub fn append(&mut self, records: &[MetadataRecord], epoch: LeaderEpoch, timestamp_ms: i64) -> io::Result<Offset> {
         let base_offset = self.end_offset();
         assert!(self.log.latest_epoch() <= epoch, "each leader begins a new epoch");
@@ -169,7 +168,7 @@ impl MetadataLog {
         Ok(base_offset)
     }
 
-    /// Appends and flushes what the leader sent, and returns the new records.
+    /// Appends and flushes the leader's batches, and returns the new records.
     pub fn append_as_follower(&mut self, batches: &Bytes, timestamp_ms: i64) -> io::Result<Vec<LoggedRecord>> {
         let end = self.end_offset();
         self.log.append_as_follower(batches, timestamp_ms).map_err(append_error)?;
@@ -179,7 +178,7 @@ impl MetadataLog {
         Ok(records.into_iter().filter(|(offset, ..)| (end..self.end_offset()).contains(offset)).collect())
     }
 
-    /// Removes what the leader does not have. One truncation may not suffice (`KafkaRaftLog.truncateToEndOffset`).
+    /// Removes the records that the leader lacks. This can take several rounds (`KafkaRaftLog.truncateToEndOffset`).
     pub fn truncate_to_end_of(&mut self, epoch: LeaderEpoch, end_offset: Offset) -> io::Result<()> {
         let to = match self.log.epochs().end_offset_for(epoch, self.end_offset()) {
             Some((known, end)) if known == epoch => end.min(end_offset),
@@ -191,7 +190,7 @@ impl MetadataLog {
 
     /// Makes everything appended durable.
     pub fn flush(&mut self) -> io::Result<()> {
-        // What is answered before it is on disk may be taken back.
+        // With the defect, a power loss can undo a decision after its response was sent.
         if !self.defects.has(Defect::MetadataNoFsync) {
             self.log.flush()?;
         }
@@ -204,16 +203,15 @@ impl MetadataLog {
         self.log.maybe_increment_high_watermark(offset);
     }
 
-    /// What follows `fetch_offset`, for a fetcher whose last record has `last_fetched_epoch`
-    /// (`RaftLog.validateOffsetAndEpoch`). [`LeaderEpoch::NONE`]: it does not say, and divergence is found only
-    /// when it has more than we have. It gets nothing from `up_to` on.
+    /// Reads from `fetch_offset` to `up_to`, after checking `last_fetched_epoch` (`RaftLog.validateOffsetAndEpoch`).
+    /// With [`LeaderEpoch::NONE`], divergence is detected only if the fetcher's log is longer than this one.
     pub fn read(&self, fetch_offset: Offset, last_fetched_epoch: LeaderEpoch, up_to: Offset) -> io::Result<Fetched> {
         if let (Some(earliest), Some(latest)) = (self.snapshots.keys().next(), self.latest_snapshot()) {
             let start = self.start_offset();
             let is_other = last_fetched_epoch != LeaderEpoch::NONE
                 && (last_fetched_epoch < earliest.epoch
                     || fetch_offset == start && last_fetched_epoch != earliest.epoch);
-            // With an empty log, a snapshot is always the shorter way (`KafkaRaftClient.tryCompleteFetchRequest`).
+            // A fetcher with an empty log always gets the snapshot (`KafkaRaftClient.tryCompleteFetchRequest`).
             if fetch_offset == Offset::ZERO || fetch_offset < start || is_other {
                 return Ok(Fetched::Snapshot(latest));
             }
@@ -251,8 +249,6 @@ impl MetadataLog {
         Ok(records)
     }
 
-    // Snapshots (KIP-630).
-
     pub fn latest_snapshot(&self) -> Option<LogEnd> {
         self.snapshots.keys().next_back().copied()
     }
@@ -263,15 +259,15 @@ impl MetadataLog {
         Snapshot::decode(&content).map_err(|reason| invalid_data(format!("{}: {reason}", self.snapshot_path(snapshot))))
     }
 
-    /// There is so much new metadata that it is time for a snapshot (`SnapshotGenerator.publishLogDelta`).
+    /// Returns whether enough bytes or time have accumulated for a snapshot (`SnapshotGenerator.publishLogDelta`).
     pub fn is_snapshot_due(&self, now: Time) -> bool {
         let interval = self.config.snapshot_interval;
         self.new_bytes >= self.config.bytes_between_snapshots
             || self.new_bytes > 0 && !interval.is_zero() && now.since(self.snapshot_at) >= interval
     }
 
-    /// Writes the snapshot that stands for the log before `end`, and deletes what need not be kept any more. Nobody waits for
-    /// the disk: in Kafka a thread of its own does this.
+    /// Writes a snapshot of the log before `end`, and applies retention. No response waits for this disk work, because
+    /// Kafka does it in a separate thread.
     pub fn write_snapshot(
         &mut self,
         now: Time,
@@ -308,7 +304,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// The file is complete and durable: gives it its name.
+    /// Gives a complete and flushed snapshot file its final name.
     fn keep_snapshot(&mut self, end: LogEnd) -> io::Result<()> {
         self.disk.rename(&self.partial_path(end), &self.snapshot_path(end))?;
         self.disk.sync_dir(&self.dir)?;
@@ -316,7 +312,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Deletes the oldest snapshots, and the log before the next one, while there is too much or they are too old
+    /// Deletes the oldest snapshots and the log before the next one while a retention limit is exceeded
     /// (`KafkaRaftLog.maybeClean`). The latest snapshot stays.
     fn delete_oldest(&mut self, now: Time, wall_clock_ms: i64) -> io::Result<()> {
         let MetadataLogConfig { retention_bytes, retention_ms, .. } = self.config;
@@ -361,8 +357,8 @@ impl MetadataLog {
         Ok(Ok(SnapshotPiece { file_bytes, content }))
     }
 
-    /// Stores a piece of a snapshot that the leader sent, and returns where the next one begins. `None`: that was the last one,
-    /// and the log continues the snapshot now.
+    /// Stores a piece of the leader's snapshot and returns the next position. After the last piece it returns `None`,
+    /// and the log restarts at the snapshot's end.
     pub fn store_piece(&mut self, end: LogEnd, position: u64, piece: &SnapshotPiece) -> io::Result<Option<u64>> {
         let path = self.partial_path(end);
         let mut file = if position == 0 { self.disk.create(&path)? } else { self.disk.open(&path)? };
@@ -381,7 +377,7 @@ impl MetadataLog {
         Ok(None)
     }
 
-    /// A log that ends before the latest snapshot begins again behind it.
+    /// Restarts the log at the end of the latest snapshot, if it ends before that.
     fn truncate_to_latest_snapshot(&mut self) -> io::Result<()> {
         let ours = LogEnd { epoch: self.log.latest_epoch().max(LeaderEpoch(0)), offset: self.end_offset() };
         let Some(latest) = self.latest_snapshot().filter(|latest| *latest > ours) else { return Ok(()) };
@@ -397,7 +393,6 @@ impl MetadataLog {
         format!("{}{PARTIAL_SUFFIX}", self.snapshot_path(end))
     }
 
-    /// Orderly stop.
     pub fn close(&mut self) -> io::Result<()> {
         self.log.close()
     }
@@ -405,11 +400,11 @@ impl MetadataLog {
 
 /// `Snapshots.SUFFIX`
 const SNAPSHOT_SUFFIX: &str = ".checkpoint";
-/// What follows [`SNAPSHOT_SUFFIX`] while a snapshot is written or fetched.
+/// This follows [`SNAPSHOT_SUFFIX`] while a snapshot is written or fetched.
 const PARTIAL_SUFFIX: &str = ".part";
-/// And when Kafka is about to delete it.
+/// This follows it when Kafka is about to delete the snapshot.
 const DELETED_SUFFIX: &str = ".deleted";
-/// What `kafka-storage format` wrote for the first leader (`Snapshots.BOOTSTRAP_SNAPSHOT_ID`). It stands for nothing of the log.
+/// The id of the snapshot from `kafka-storage format`, which replaces no records (`Snapshots.BOOTSTRAP_SNAPSHOT_ID`).
 const BOOTSTRAP: LogEnd = LogEnd { epoch: LeaderEpoch(0), offset: Offset::ZERO };
 /// The first batch of a snapshot is shorter, unless there are hundreds of voters.
 const HEADER_BYTES_MAX: usize = 64 << 10;
@@ -423,8 +418,7 @@ impl SnapshotFile {
     }
 }
 
-/// The snapshots in the log's directory. Removes those that are not complete, or below the log's start
-/// (`KafkaRaftLog.recoverSnapshots`).
+/// Lists the snapshots, and removes those that are incomplete or below the log start (`KafkaRaftLog.recoverSnapshots`).
 fn recover_snapshots(disk: &Disk, dir: &str, log_start: Offset) -> io::Result<BTreeMap<LogEnd, SnapshotFile>> {
     let mut snapshots = BTreeMap::new();
     for name in disk.read_dir(dir)? {
@@ -449,7 +443,7 @@ fn snapshot_end(file: &str) -> Option<LogEnd> {
     Some(LogEnd { epoch: LeaderEpoch(epoch.parse().ok()?), offset: Offset(offset.parse().ok()?) })
 }
 
-/// What the metadata log in `path` says, committed or not, and the ids of the voters if it knows them. It changes no file.
+/// Returns the image of the log in `path`, committed or not, and the voters' ids if known. It changes no file.
 pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<BrokerId>)> {
     let dir = format!("{path}/{METADATA_LOG}");
     let read = |name: &str| disk.open(&format!("{dir}/{name}")).and_then(|file| file.read_at(0, file.len() as usize));
@@ -503,8 +497,8 @@ fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> i
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-/// `QuorumStateData`, version 0 as with `kraft.version` 0, where the voters are configured and do not change. Version 1 has
-/// fewer fields, and says which disk got the vote.
+/// `QuorumStateData`. Version 0 belongs to `kraft.version` 0 and lists the configured voters. Version 1 has fewer
+/// fields, and adds the directory id of the voter that got the vote.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct QuorumState {
@@ -578,7 +572,7 @@ impl QuorumStateFile {
         serde_json::from_slice(&content).map(Some).map_err(invalid_data)
     }
 
-    /// Replaces the file at once and durably: a leader epoch must never be used twice.
+    /// Replaces the file atomically and durably, because a leader epoch must never be used twice.
     fn write(&self, state: &QuorumState) -> io::Result<()> {
         let temporary = format!("{}.tmp", self.path());
         let mut file = self.disk.create(&temporary)?;

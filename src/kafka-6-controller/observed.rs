@@ -1,18 +1,18 @@
-//! What a record of the metadata log changes, as somebody who observes the cluster wants to know it.
+//! Turns the changes of metadata records into events for an observer of the cluster.
 
 use faultline_protocol::observe::ControllerEvent;
 use faultline_protocol::{BrokerEpoch, TopicPartition};
 use faultline_server::metadata::{ImageChanges, MetadataImage, MetadataRecord, PartitionState};
 
-/// What an observation needs to know of the metadata before the record.
+/// The part of the metadata before a record that is needed to describe the record's change.
 pub struct Before {
-    /// `None` if it is new.
+    /// The partition's state, or `None` if it is new.
     partition: Option<PartitionState>,
     /// The broker was fenced, or not registered.
     fenced: bool,
-    /// `None` if it was not registered.
+    /// The broker's epoch, or `None` if it was not registered.
     broker_epoch: Option<BrokerEpoch>,
-    /// Those of a topic that is deleted.
+    /// The partitions of a topic that is being deleted.
     partitions: Vec<TopicPartition>,
 }
 
@@ -38,7 +38,7 @@ impl Before {
         before
     }
 
-    /// States what the record has changed. `image` and `changes` are those after it.
+    /// Reports the record's changes. `image` and `changes` are those after the record.
     pub fn state_change(
         &self,
         image: &MetadataImage,
@@ -53,7 +53,7 @@ impl Before {
                 let after = &topic.partitions[partition];
                 let is_unclean = |before: &PartitionState| {
                     let mut known = before.isr.iter().chain(&before.elr).chain(&before.last_known_elr);
-                    // It came into the ISR with this record, which completed its move.
+                    // The leader joined the ISR with this record, which completed its reassignment.
                     let has_moved = before.adding.contains(&after.leader) && !after.is_reassigning();
                     after.has_leader() && !has_moved && !known.any(|replica| *replica == after.leader)
                 };

@@ -1,5 +1,4 @@
-//! One partition's next state: replicas, leader, ISR, eligible leader replicas, leader recovery (Kafka's
-//! `PartitionChangeBuilder`). Pure: state in, record out.
+//! Computes the record for a partition's next replicas, leader, ISR and ELR (`PartitionChangeBuilder`).
 
 use faultline_config::MetadataVersion;
 use faultline_protocol::BrokerId;
@@ -9,14 +8,14 @@ use uuid::Uuid;
 use super::reassignments::Reassignment;
 use super::state::ControllerState;
 
-/// How far an election may go.
+/// The kind of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Election {
-    /// The preferred replica if it is in the ISR, else whatever keeps the partition online.
+    /// Elects the preferred replica if it is in the ISR, and otherwise acts like `Online`.
     Preferred,
-    /// The current leader if it still may lead, else the first in-sync replica in replica order.
+    /// Keeps the current leader if possible, or else elects the first in-sync replica in replica order.
     Online,
-    /// As online, and as a last resort any live replica: acknowledged records may be lost.
+    /// Acts like `Online`, but elects any live replica as a last resort. Acknowledged records may be lost.
     Unclean,
 }
 
@@ -31,28 +30,28 @@ struct Elected {
 pub struct PartitionChangeBuilder<'a, F> {
     partition: &'a PartitionState,
     is_acceptable_leader: F,
-    /// Below this size of the ISR those who leave it stay eligible (`min.insync.replicas`); `None` where eligible leader
-    /// replicas are off (KIP-966).
+    /// If the ISR falls below this size, its former members stay eligible. `None` means that ELR is off (KIP-966).
     elr_below: Option<usize>,
     election: Election,
     metadata_version: MetadataVersion,
     target_isr: Vec<BrokerId>,
     target_elr: Vec<BrokerId>,
-    /// It came back from a stop that was not orderly, and may have lost committed records.
+    /// A broker that has restarted after an unclean shutdown, and may have lost committed records.
     unclean_shutdown: Option<BrokerId>,
     target_leader_recovering: bool,
     target: Reassignment,
-    /// Log directories that differ from those that the partition has.
+    /// The replicas whose log directory changes.
     directories: Vec<(BrokerId, Uuid)>,
 }
 
 impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
-    /// `is_acceptable_leader`: the broker is alive, neither fenced nor shutting down.
+    /// `is_acceptable_leader` must accept only brokers that are neither fenced nor shutting down.
     pub fn new(
+        state: &ControllerState,
+        topic: &TopicImage,
         partition: &'a PartitionState,
-        (state, topic): (&ControllerState, &TopicImage),
         is_acceptable_leader: F,
-    ) -> PartitionChangeBuilder<'a, F> {
+    ) -> Self {
         PartitionChangeBuilder {
             partition,
             is_acceptable_leader,
@@ -73,8 +72,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self
     }
 
-    /// The ISR that the partition shall have. If its last member goes, the partition has no leader. Without eligible leader
-    /// replicas the ISR then stays as it is, so that this member can be elected again.
+    /// Sets the target ISR. If it is empty, the partition has no leader. Without ELR the old ISR then stays, so that
+    /// its last member can be elected again.
     pub fn target_isr(mut self, isr: Vec<BrokerId>) -> Self {
         self.target_isr = isr;
         self
@@ -85,13 +84,13 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self
     }
 
-    /// The log directory of a replica, where it is another than before. A new replica needs one.
+    /// Sets the log directory of a replica. A new replica needs one.
     pub fn directory(mut self, replica: BrokerId, directory: Uuid) -> Self {
         self.directories.push((replica, directory));
         self
     }
 
-    /// The replicas that the partition shall have, and what there is to do until it has them.
+    /// Sets the target replicas, with those still to be added and removed.
     pub fn target(mut self, target: Reassignment) -> Self {
         self.target = target;
         self
@@ -102,8 +101,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self
     }
 
-    /// The change, or `None` if nothing changes. The leader epoch is raised only by a change of leader: a shrinking
-    /// ISR alone does not since metadata version 3.6 (KAFKA-15021).
+    /// Returns the change, or `None` if nothing changes. Since metadata version 3.6, an ISR shrink alone does not bump
+    /// the leader epoch (KAFKA-15021).
     pub fn build(mut self, topic_id: Uuid, partition_id: i32) -> Option<MetadataRecord> {
         let partition = self.partition;
         if let Some((replicas, isr)) = self.target.completed(&self.target_isr) {
@@ -115,7 +114,7 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self.populate_target_elr();
         let elected = self.elect_leader();
         let leader = (elected.leader != partition.leader).then_some(elected.leader);
-        // An unclean leader knows nothing of the others' logs: the ISR is the leader alone (KIP-704).
+        // An unclean leader knows nothing of the other logs, so it is the only member of the ISR (KIP-704).
         let was_unclean = leader.is_some() && elected.unclean;
         let is_eligible = leader.is_some() && self.target_elr.contains(&elected.leader);
         if was_unclean || is_eligible {
@@ -132,14 +131,16 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         assert!(may_be_empty || !next_isr.is_empty());
         assert!(next_isr.iter().all(|member| self.target.replicas.contains(member)));
         assert!(elected.leader == BrokerId::NONE || next_isr.contains(&elected.leader));
-        assert!(!self.target_elr.iter().any(|eligible| next_isr.contains(eligible)), "who is in sync needs no list");
+        assert!(
+            !self.target_elr.iter().any(|eligible| next_isr.contains(eligible)),
+            "the ISR and the ELR are disjoint"
+        );
         let leader_recovering = if self.target_leader_recovering != partition.leader_recovering {
             Some(self.target_leader_recovering)
         } else {
             (was_unclean && !partition.leader_recovering).then_some(true)
         };
-        // Replicas that go must not take part in the epoch that goes on without them
-        // (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
+        // A new epoch fences the removed replicas (`triggerLeaderEpochBumpForReplicaReassignmentIfNeeded`).
         let loses_replicas = !partition.replicas.iter().all(|replica| self.target.replicas.contains(replica));
         // `triggerLeaderEpochBumpForIsrShrinkIfNeeded`
         let shrink_needs_epoch = self.metadata_version < MetadataVersion::SHRINK_KEEPS_EPOCH
@@ -162,8 +163,8 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         (!change.is_no_op()).then_some(MetadataRecord::PartitionChange { topic_id, partition: partition_id, change })
     }
 
-    /// While the ISR is smaller than `min.insync.replicas` nothing is committed, so whoever leaves it holds all that is
-    /// (`maybePopulateTargetElr`).
+    /// Nothing is committed while the ISR is below `min.insync.replicas`, so a replica that leaves it then has all
+    /// committed records (`maybePopulateTargetElr`).
     fn populate_target_elr(&mut self) {
         let Some(min_isr) = self.elr_below else { return };
         if self.target_isr.len() >= min_isr {
@@ -175,7 +176,7 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         self.target_elr.dedup();
     }
 
-    /// The log directories of all replicas, if any is another than before.
+    /// Returns the log directories of all replicas, if any has changed.
     fn next_directories(&self) -> Option<Vec<Uuid>> {
         let next = |replica: &BrokerId| {
             let changed = self.directories.iter().find(|(changed, _)| changed == replica);
@@ -186,7 +187,7 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         (!next.iter().copied().eq(now)).then_some(next)
     }
 
-    /// Who led last is known for as long as nobody leads (`maybeUpdateLastKnownLeader`).
+    /// Remembers the last leader while the partition has none (`maybeUpdateLastKnownLeader`).
     fn next_last_known(&self, leader: Option<BrokerId>) -> Option<Vec<BrokerId>> {
         self.elr_below?;
         let known = &self.partition.last_known_elr;
@@ -201,7 +202,7 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         (self.target_isr.contains(&replica) || is_eligible) && (self.is_acceptable_leader)(replica)
     }
 
-    /// With nobody in sync and nobody eligible, the last leader is the best that there is (`canElectLastKnownLeader`).
+    /// The last leader is the best choice when both the ISR and the ELR are empty (`canElectLastKnownLeader`).
     fn last_known_leader(&self) -> Option<BrokerId> {
         let is_last_resort = self.elr_below.is_some() && self.target_isr.is_empty() && self.target_elr.is_empty();
         match self.partition.last_known_elr.as_slice() {
@@ -214,7 +215,7 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         let clean = |leader| Elected { leader, unclean: false };
         let replicas = &self.target.replicas;
         let preferred = replicas.first().filter(|_| self.election == Election::Preferred);
-        // The current leader stays if it may: an election never moves leadership without need.
+        // The current leader stays if it can, because an election never moves the leadership without need.
         let candidates = preferred.into_iter().chain([&self.partition.leader]).chain(replicas);
         if let Some(leader) = candidates.copied().find(|r| self.is_valid_new_leader(*r)) {
             return clean(leader);

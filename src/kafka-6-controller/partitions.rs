@@ -1,5 +1,4 @@
-//! More partitions for topics that there are (KIP-195: `ReplicationControlManager.createPartitions`, with what
-//! `ControllerApis` checks before it).
+//! Adds partitions to existing topics (KIP-195; `ControllerApis`, `ReplicationControlManager.createPartitions`).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +14,7 @@ use super::topics::{
     ApiError, MAX_RECORDS_PER_USER_OP, check_replicas, error, new_partition, place_replicas, repeated,
 };
 
-/// Grows topics to the numbers of partitions that are asked for, each on its own.
+/// Grows each topic to its requested partition count. One failure does not affect the others.
 pub fn create_partitions(
     state: &ControllerState,
     request: &CreatePartitionsRequest,
@@ -23,9 +22,9 @@ pub fn create_partitions(
     let mut records = Vec::new();
     let mut results: Vec<CreatePartitionsTopicResult> = Vec::new();
     let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     for topic in &request.topics {
-        if !answered.insert(&topic.name) {
+        if !seen.insert(&topic.name) {
             continue;
         }
         let grown = if repeated.contains(&topic.name) {

@@ -1,9 +1,8 @@
-//! Where the replicas of new partitions go: Kafka's `StripedReplicaPlacer`, without its random starts and shuffles, so
-//! that a topic's first partition is always led by the first broker.
+//! Places the replicas of new partitions. This is Kafka's `StripedReplicaPlacer` without its random starts and
+//! shuffles, so the first broker always leads a topic's first partition.
 //!
-//! Replicas go to racks in turn, in each rack to its brokers in turn, and to unfenced brokers before fenced ones; the
-//! first replica, the leader, is unfenced. Each partition begins one rack, and in each rack one broker, further on.
-//! Brokers without a rack are in one of their own.
+//! Replicas go round-robin to racks, and within a rack to its brokers, unfenced ones first. The leader is always
+//! unfenced. Each partition starts one rack, and one broker per rack, further on. Brokers without a rack share one.
 
 use std::collections::BTreeMap;
 
@@ -17,18 +16,18 @@ pub struct UsableBroker<'a> {
     pub is_fenced: bool,
 }
 
-/// Brokers that take their turns.
+/// A list of brokers that are used round-robin.
 #[derive(Default)]
-struct Turns {
+struct RoundRobin {
     brokers: Vec<BrokerId>,
-    /// How many had their turn for the current partition.
+    /// The number of brokers already used for the current partition.
     taken: usize,
-    /// Who is first.
+    /// The index of the first broker for the current partition.
     offset: usize,
     partition: usize,
 }
 
-impl Turns {
+impl RoundRobin {
     fn next(&mut self, partition: usize) -> Option<BrokerId> {
         let count = self.brokers.len();
         if count > 0 && self.partition != partition {
@@ -47,8 +46,8 @@ impl Turns {
 
 #[derive(Default)]
 struct Rack {
-    unfenced: Turns,
-    fenced: Turns,
+    unfenced: RoundRobin,
+    fenced: RoundRobin,
 }
 
 impl Rack {
@@ -59,7 +58,7 @@ impl Rack {
 
 /// Places the partitions of one topic, one after another.
 pub struct Placer {
-    /// In the order of their names.
+    /// The racks, sorted by name.
     racks: Vec<Rack>,
     brokers: usize,
     unfenced: usize,
@@ -72,8 +71,8 @@ impl Placer {
         let (mut brokers, mut unfenced) = (0, 0);
         for broker in usable {
             let rack = racks.entry(broker.rack).or_default();
-            let turns = if broker.is_fenced { &mut rack.fenced } else { &mut rack.unfenced };
-            turns.brokers.push(broker.id);
+            let list = if broker.is_fenced { &mut rack.fenced } else { &mut rack.unfenced };
+            list.brokers.push(broker.id);
             brokers += 1;
             unfenced += usize::from(!broker.is_fenced);
         }
@@ -84,18 +83,17 @@ impl Placer {
         Placer { racks: racks.into_values().collect(), brokers, unfenced, partitions: 0 }
     }
 
-    /// How many brokers replicas can be placed on.
+    /// Returns the number of usable brokers.
     pub fn brokers(&self) -> usize {
         self.brokers
     }
 
-    /// How many of them are not fenced.
+    /// Returns the number of usable brokers that are not fenced.
     pub fn unfenced(&self) -> usize {
         self.unfenced
     }
 
-    /// The replicas of the next partition, its leader first. `replication_factor` is from 1 to the number of brokers,
-    /// of which one at least is unfenced.
+    /// Returns the next partition's replicas, leader first. It needs enough brokers, of which one is unfenced.
     pub fn place(&mut self, replication_factor: usize) -> Vec<BrokerId> {
         assert!((1..=self.brokers).contains(&replication_factor) && self.unfenced > 0, "the caller has checked");
         let (partition, racks) = (self.partitions, self.racks.len());

@@ -1,4 +1,4 @@
-//! Producer ids, which brokers get from here in blocks (Kafka's `ProducerIdControlManager`, KIP-730).
+//! Allocates blocks of producer ids to brokers (`ProducerIdControlManager`, KIP-730).
 
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode};
 use faultline_server::metadata::MetadataRecord;

@@ -1,4 +1,4 @@
-//! Limits for clients (`ClientQuotaControlManager`). The brokers enforce them.
+//! Client quotas (`ClientQuotaControlManager`). The brokers enforce them.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,11 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasRespon
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, error, repeated};
 
-/// Quotas that brokers enforce, and those of Kafka that limit what is not measured here: the time of request handlers, changes
-/// of metadata, and new connections.
+/// Brokers enforce the first list. The second has Kafka's quotas on things that Faultline does not measure.
 const ENFORCED: [&str; 2] = ["producer_byte_rate", "consumer_byte_rate"];
 const NOT_MEASURED: [&str; 3] = ["request_percentage", "controller_mutation_rate", "connection_creation_rate"];
 
-/// AlterClientQuotas: each entity changes as a whole or not at all.
+/// Handles AlterClientQuotas. Each entity changes atomically.
 pub fn alter_client_quotas(
     state: &ControllerState,
     request: &AlterClientQuotasRequest,

@@ -1,5 +1,5 @@
-//! The way between this controller's place in the [`quorum`](crate::quorum) and everybody else: requests of other
-//! controllers and to them, and fetches of the metadata log (as much of `KafkaRaftClient` as is no decision).
+//! The I/O half of `KafkaRaftClient`. It carries the requests of the [`quorum`](crate::quorum) to and from other
+//! controllers, and serves fetches of the metadata log.
 
 use std::io;
 use std::time::Duration;
@@ -38,13 +38,14 @@ const FETCH_BYTES_MAX: i32 = 8 * 1024 * 1024;
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// An offset that is not known.
 const UNKNOWN: Offset = Offset(-1);
+const INVALID: i16 = ErrorCode::InvalidRequest.code();
 
 /// The connections to the other controllers.
 pub(super) struct Peers {
     rpc: RpcClient<Call>,
 }
 
-/// A request under way.
+/// A request in flight.
 struct Call {
     to: BrokerId,
     id: u64,
@@ -179,22 +180,22 @@ impl Controller {
     }
 }
 
-/// What a Fetch of the metadata log asks for.
+/// The parameters of a Fetch of the metadata log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MetadataFetch {
     topic_id: Uuid,
     replica: ReplicaKey,
     offset: Offset,
-    /// [`LeaderEpoch::NONE`]: any.
+    /// [`LeaderEpoch::NONE`] matches any epoch.
     leader_epoch: LeaderEpoch,
     last_fetched_epoch: LeaderEpoch,
-    /// As far as the fetcher knows. Before version 18 it does not say, and reads as the highest one.
+    /// The high watermark that the fetcher knows. Before version 18 it is absent and reads as the maximum.
     high_watermark: Offset,
     max_wait_ms: i32,
 }
 
 impl MetadataFetch {
-    /// `None` unless the request is for the one partition of the metadata log (`RaftUtil.hasValidTopicPartition`).
+    /// Returns `None` unless the request is for the metadata partition alone (`RaftUtil.hasValidTopicPartition`).
     fn read(request: &LibraryFetchRequest, api_version: i16) -> Option<MetadataFetch> {
         let [topic] = request.topics.as_slice() else { return None };
         let [partition] = topic.partitions.as_slice() else { return None };
@@ -216,7 +217,7 @@ impl MetadataFetch {
         })
     }
 
-    /// Controllers do, so they can truncate what is never committed.
+    /// Controllers store the log, so they can truncate records that are never committed.
     fn stores_log(&self) -> bool {
         !self.replica.directory.is_nil()
     }
@@ -228,9 +229,9 @@ impl MetadataFetch {
             || self.leader_epoch != LeaderEpoch::NONE && self.last_fetched_epoch > self.leader_epoch
     }
 
-    /// There is something for the fetcher: records, or, for a controller, a higher high watermark (KIP-1166). Brokers keep
-    /// only what is committed, so they get nothing else.
-    pub fn has_news(&self, log_end: Offset, high_watermark: Offset) -> bool {
+    /// Returns whether the fetcher has something to read. Brokers get only committed records. Controllers also get
+    /// uncommitted records and a higher high watermark (KIP-1166).
+    pub fn has_data(&self, log_end: Offset, high_watermark: Offset) -> bool {
         if self.stores_log() {
             self.offset < log_end || self.high_watermark < high_watermark
         } else {
@@ -243,13 +244,13 @@ impl MetadataFetch {
 const FETCH_RESPONSE_VERSION: i16 = 16;
 
 impl Controller {
-    /// The quorum's state is on disk before anybody hears of it: a vote must not be given twice.
+    /// Persists the election state before any message reveals it, because a vote must not be given twice.
     pub(super) fn store_election(&mut self) -> io::Result<()> {
         self.log.store_election(self.quorum.election(), self.quorum.voters())
     }
 
-    /// Does what is due in the quorum, and takes up or gives back the lead.
-    pub(super) fn follow_quorum(&mut self, now: Time, net: &mut Endpoint) -> io::Result<()> {
+    /// Polls the quorum, and takes over or steps down as the active controller.
+    pub(super) fn poll_quorum(&mut self, now: Time, net: &mut Endpoint) -> io::Result<()> {
         let outgoing = self.quorum.poll(now, self.log.end());
         self.store_election()?;
         if !self.quorum.is_leader() {
@@ -264,14 +265,14 @@ impl Controller {
         Ok(())
     }
 
-    /// The first record of a new epoch commits all that earlier ones left (Kafka's is a LeaderChangeMessage).
+    /// Appends the epoch's first record, which commits those of earlier epochs. Kafka's is a LeaderChangeMessage.
     pub(super) fn begin_epoch(&mut self, now: Time) -> io::Result<()> {
         self.is_elected = true;
         let LogEnd { epoch: last_epoch, offset: log_end } = self.log.end();
         self.observe_quorum(now, QuorumEvent::Elected { leader_epoch: self.quorum.epoch(), log_end, last_epoch });
         let is_level = |(.., record): &LoggedRecord| matches!(record, MetadataRecord::FeatureLevel { .. });
         let records = if self.state.image.features.is_empty() && !self.uncommitted.iter().any(is_level) {
-            // A new cluster (`ActivationRecordsGenerator`).
+            // This is a new cluster (`ActivationRecordsGenerator`).
             let formatted =
                 self.log.bootstrap()?.map(|snapshot| snapshot.records).filter(|records| !records.is_empty());
             features::with_elr_safety(
@@ -290,9 +291,9 @@ impl Controller {
             self.observe_quorum(now, QuorumEvent::Deposed { leader_epoch: self.quorum.epoch() });
             self.is_active = false;
             (self.balance_at, self.elect_unclean_at) = (None, None);
-            // Nobody knows whether these will be committed.
+            // The records of these responses may or may not be committed later.
             for deferred in std::mem::take(&mut self.deferred) {
-                self.refuse(deferred.conn, net);
+                self.reject(deferred.conn, net);
             }
         }
         self.resume_waiting();
@@ -301,110 +302,81 @@ impl Controller {
         }
     }
 
-    // What others ask.
-
-    /// Serves Vote, BeginQuorumEpoch and EndQuorumEpoch.
-    pub(super) fn serve_voter(&mut self, now: Time, key: ApiKey, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let (version, correlation_id) = (frame.api_version, frame.correlation_id);
-        let invalid = ErrorCode::InvalidRequest.code();
-        let response = match key {
-            ApiKey::Vote => {
-                let request: VoteRequest = frame.body()?;
-                let partition = request.topics.first().and_then(|topic| topic.partitions.first());
-                let body = match partition {
-                    None => VoteResponse::default().with_error_code(invalid),
-                    Some(partition) => {
-                        let log = LogEnd {
-                            epoch: LeaderEpoch(partition.last_offset_epoch),
-                            offset: Offset(partition.last_offset),
-                        };
-                        let body = RequestBody::Vote { log, is_pre_vote: partition.pre_vote };
-                        let from = (partition.replica_id.0, partition.replica_epoch);
-                        let directories = (partition.replica_directory_id, partition.voter_directory_id);
-                        let (error, leader, epoch, granted) = self.receive_from(now, from, directories, body)?;
-                        let partition = vote_response::PartitionData::default()
-                            .with_error_code(error)
-                            .with_leader_id(leader.into())
-                            .with_leader_epoch(epoch)
-                            .with_vote_granted(granted);
-                        let topic = vote_response::TopicData::default()
-                            .with_topic_name(request.topics[0].topic_name.clone())
-                            .with_partitions(vec![partition]);
-                        VoteResponse::default().with_topics(vec![topic])
-                    }
-                };
-                encode_response::<VoteRequest>(&body, version, correlation_id)?
-            }
-            ApiKey::BeginQuorumEpoch => {
-                let request: BeginQuorumEpochRequest = frame.body()?;
-                let partition = request.topics.first().and_then(|topic| topic.partitions.first());
-                let body = match partition {
-                    None => BeginQuorumEpochResponse::default().with_error_code(invalid),
-                    Some(partition) => {
-                        let from = (partition.leader_id.0, partition.leader_epoch);
-                        let (error, leader, epoch, _) = self.receive_from(
-                            now,
-                            from,
-                            (Uuid::nil(), partition.voter_directory_id),
-                            RequestBody::BeginQuorumEpoch,
-                        )?;
-                        let partition = begin_quorum_epoch_response::PartitionData::default()
-                            .with_error_code(error)
-                            .with_leader_id(leader.into())
-                            .with_leader_epoch(epoch);
-                        let topic = begin_quorum_epoch_response::TopicData::default()
-                            .with_topic_name(request.topics[0].topic_name.clone())
-                            .with_partitions(vec![partition]);
-                        BeginQuorumEpochResponse::default().with_topics(vec![topic])
-                    }
-                };
-                encode_response::<BeginQuorumEpochRequest>(&body, version, correlation_id)?
-            }
-            _ => {
-                let request: EndQuorumEpochRequest = frame.body()?;
-                let partition = request.topics.first().and_then(|topic| topic.partitions.first());
-                let body = match partition {
-                    None => EndQuorumEpochResponse::default().with_error_code(invalid),
-                    Some(partition) => {
-                        let candidates = partition.preferred_candidates.iter().map(|c| BrokerId(c.candidate_id.0));
-                        let successors = partition.preferred_successors.iter().copied().map(BrokerId);
-                        let body = RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
-                        let from = (partition.leader_id.0, partition.leader_epoch);
-                        let (error, leader, epoch, _) =
-                            self.receive_from(now, from, (Uuid::nil(), Uuid::nil()), body)?;
-                        let partition = end_quorum_epoch_response::PartitionData::default()
-                            .with_error_code(error)
-                            .with_leader_id(leader.into())
-                            .with_leader_epoch(epoch);
-                        let topic = end_quorum_epoch_response::TopicData::default()
-                            .with_topic_name(request.topics[0].topic_name.clone())
-                            .with_partitions(vec![partition]);
-                        EndQuorumEpochResponse::default().with_topics(vec![topic])
-                    }
-                };
-                encode_response::<EndQuorumEpochRequest>(&body, version, correlation_id)?
-            }
+    pub(super) fn vote(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let request: VoteRequest = frame.body()?;
+        let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
+            return Served::with::<VoteRequest>(frame, &VoteResponse::default().with_error_code(INVALID));
         };
-        Ok(Served::Response(response.into()))
+        let log = LogEnd { epoch: LeaderEpoch(asked.last_offset_epoch), offset: Offset(asked.last_offset) };
+        let from = ReplicaKey { id: BrokerId(asked.replica_id.0), directory: asked.replica_directory_id };
+        let body = RequestBody::Vote { log, is_pre_vote: asked.pre_vote };
+        let response =
+            self.receive_from(now, from, asked.voter_directory_id, LeaderEpoch(asked.replica_epoch), body)?;
+        let partition = vote_response::PartitionData::default()
+            .with_error_code(response.error_code())
+            .with_leader_id(response.leader_id().into())
+            .with_leader_epoch(response.epoch.0)
+            .with_vote_granted(response.vote_granted);
+        let topic = vote_response::TopicData::default()
+            .with_topic_name(request.topics[0].topic_name.clone())
+            .with_partitions(vec![partition]);
+        Served::with::<VoteRequest>(frame, &VoteResponse::default().with_topics(vec![topic]))
     }
 
-    /// The response's error code, leader, epoch, and vote.
+    pub(super) fn begin_quorum_epoch(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let (request, empty) = (frame.body::<BeginQuorumEpochRequest>()?, BeginQuorumEpochResponse::default());
+        let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
+            return Served::with::<BeginQuorumEpochRequest>(frame, &empty.with_error_code(INVALID));
+        };
+        let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
+        let epoch = LeaderEpoch(asked.leader_epoch);
+        let response = self.receive_from(now, from, asked.voter_directory_id, epoch, RequestBody::BeginQuorumEpoch)?;
+        let partition = begin_quorum_epoch_response::PartitionData::default()
+            .with_error_code(response.error_code())
+            .with_leader_id(response.leader_id().into())
+            .with_leader_epoch(response.epoch.0);
+        let topic = begin_quorum_epoch_response::TopicData::default()
+            .with_topic_name(request.topics[0].topic_name.clone())
+            .with_partitions(vec![partition]);
+        Served::with::<BeginQuorumEpochRequest>(frame, &empty.with_topics(vec![topic]))
+    }
+
+    pub(super) fn end_quorum_epoch(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let (request, empty) = (frame.body::<EndQuorumEpochRequest>()?, EndQuorumEpochResponse::default());
+        let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
+            return Served::with::<EndQuorumEpochRequest>(frame, &empty.with_error_code(INVALID));
+        };
+        let candidates = asked.preferred_candidates.iter().map(|c| BrokerId(c.candidate_id.0));
+        let successors = asked.preferred_successors.iter().copied().map(BrokerId);
+        let body = RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
+        let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
+        let response = self.receive_from(now, from, Uuid::nil(), LeaderEpoch(asked.leader_epoch), body)?;
+        let partition = end_quorum_epoch_response::PartitionData::default()
+            .with_error_code(response.error_code())
+            .with_leader_id(response.leader_id().into())
+            .with_leader_epoch(response.epoch.0);
+        let topic = end_quorum_epoch_response::TopicData::default()
+            .with_topic_name(request.topics[0].topic_name.clone())
+            .with_partitions(vec![partition]);
+        Served::with::<EndQuorumEpochRequest>(frame, &empty.with_topics(vec![topic]))
+    }
+
+    /// Hands a request to the quorum, and persists the election state before the response is sent.
     pub(super) fn receive_from(
         &mut self,
         now: Time,
-        (id, epoch): (i32, i32),
-        (directory, to_directory): (Uuid, Uuid),
+        from: ReplicaKey,
+        to_directory: Uuid,
+        epoch: LeaderEpoch,
         body: RequestBody,
-    ) -> io::Result<(i16, i32, i32, bool)> {
-        let request =
-            Request { from: ReplicaKey { id: BrokerId(id), directory }, to_directory, epoch: LeaderEpoch(epoch), body };
-        let Response { error, epoch, leader, vote_granted } = self.quorum.receive(now, &request, self.log.end());
+    ) -> io::Result<Response> {
+        let response = self.quorum.receive(now, &Request { from, to_directory, epoch, body }, self.log.end());
         self.store_election()?;
-        Ok((error.map_or(0, |e| e.code()), leader.unwrap_or(BrokerId::NONE).0, epoch.0, vote_granted))
+        Ok(response)
     }
 
-    /// Serves the metadata log (`KafkaRaftClient.handleFetchRequest`): at once if there is an error, a divergence or
-    /// something new, else once there is, or after `max_wait_ms`.
+    /// Serves a Fetch of the metadata log (`KafkaRaftClient.handleFetchRequest`). Without an error, a divergence or new
+    /// data, the response waits for data for at most `max_wait_ms`.
     pub(super) fn fetch(
         &mut self,
         now: Time,
@@ -420,7 +392,7 @@ impl Controller {
         };
         let read = self.read(now, &wanted)?;
         let is_empty = matches!(&read, Ok(Fetched::Records(bytes)) if bytes.is_empty());
-        if wanted.max_wait_ms == 0 || !is_empty || wanted.has_news(self.log.end_offset(), self.high_watermark()) {
+        if wanted.max_wait_ms == 0 || !is_empty || wanted.has_data(self.log.end_offset(), self.high_watermark()) {
             return Ok(Served::Response(self.fetch_response(&wanted, read, api_version, correlation_id)));
         }
         let deadline = now + Duration::from_millis(wanted.max_wait_ms as u64);
@@ -428,12 +400,12 @@ impl Controller {
         Ok(Served::Later)
     }
 
-    /// What a leader tells of it; -1 before it knows.
+    /// Returns the high watermark for a response, or -1 while it is unknown.
     pub(super) fn high_watermark(&self) -> Offset {
         self.quorum.high_watermark().unwrap_or(UNKNOWN)
     }
 
-    /// The outer error is our disk's, the inner one the fetcher's.
+    /// Reads for a Fetch. The outer error comes from the local disk, and the inner one is for the fetcher.
     pub(super) fn read(&mut self, now: Time, wanted: &MetadataFetch) -> io::Result<Result<Fetched, ErrorCode>> {
         if wanted.is_invalid() {
             return Ok(Err(ErrorCode::InvalidRequest));
@@ -473,7 +445,9 @@ impl Controller {
         match read {
             Ok(Fetched::Records(records)) => partition.records = records,
             Ok(Fetched::Diverging { epoch, end_offset }) => partition.diverging_epoch = Some((epoch, end_offset)),
-            Ok(Fetched::Snapshot(snapshot)) => return self.see_snapshot(wanted, snapshot, version, correlation_id),
+            Ok(Fetched::Snapshot(snapshot)) => {
+                return self.snapshot_response(wanted, snapshot, version, correlation_id);
+            }
             Err(_) => {}
         }
         let name = TopicName(StrBytes::from_static_str(METADATA_TOPIC));
@@ -483,8 +457,14 @@ impl Controller {
         response.encode(version, correlation_id)
     }
 
-    /// Only the metadata log has snapshots, so brokers need no faster way to say this.
-    fn see_snapshot(&self, wanted: &MetadataFetch, snapshot: LogEnd, version: i16, correlation_id: i32) -> BytesList {
+    /// Encodes a response that names a snapshot. The brokers' faster encoder lacks that field.
+    fn snapshot_response(
+        &self,
+        wanted: &MetadataFetch,
+        snapshot: LogEnd,
+        version: i16,
+        correlation_id: i32,
+    ) -> BytesList {
         let id = SnapshotId::default().with_end_offset(snapshot.offset.0).with_epoch(snapshot.epoch.0);
         let leader = LeaderIdAndEpoch::default()
             .with_leader_id(self.quorum.leader().unwrap_or(BrokerId::NONE).0.into())
@@ -508,8 +488,8 @@ impl Controller {
     /// Serves a piece of a snapshot (`KafkaRaftClient.handleFetchSnapshotRequest`).
     pub(super) fn fetch_snapshot(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: FetchSnapshotRequest = frame.body()?;
-        let [topic] = request.topics.as_slice() else { return self.refuse_snapshot(frame) };
-        let [asked] = topic.partitions.as_slice() else { return self.refuse_snapshot(frame) };
+        let [topic] = request.topics.as_slice() else { return self.reject_snapshot(frame) };
+        let [asked] = topic.partitions.as_slice() else { return self.reject_snapshot(frame) };
         let is_metadata = topic.name.as_str() == METADATA_TOPIC && asked.partition == 0;
         let snapshot =
             LogEnd { epoch: LeaderEpoch(asked.snapshot_id.epoch), offset: Offset(asked.snapshot_id.end_offset) };
@@ -546,19 +526,15 @@ impl Controller {
             .with_name(topic.name.clone())
             .with_partitions(vec![partition]);
         let response = FetchSnapshotResponse::default().with_topics(vec![topic]);
-        let response = encode_response::<FetchSnapshotRequest>(&response, frame.api_version, frame.correlation_id)?;
-        Ok(Served::Response(response.into()))
+        Served::with::<FetchSnapshotRequest>(frame, &response)
     }
 
-    fn refuse_snapshot(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let response = FetchSnapshotResponse::default().with_error_code(ErrorCode::InvalidRequest.code());
-        let response = encode_response::<FetchSnapshotRequest>(&response, frame.api_version, frame.correlation_id)?;
-        Ok(Served::Response(response.into()))
+    fn reject_snapshot(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let response = FetchSnapshotResponse::default().with_error_code(INVALID);
+        Served::with::<FetchSnapshotRequest>(frame, &response)
     }
 
-    // What others answer.
-
-    /// Handles an event if it is of a connection to another controller.
+    /// Handles an event if it belongs to a connection to another controller.
     pub(super) fn on_voter_event(&mut self, now: Time, event: &mut Event, net: &mut Endpoint) -> bool {
         let mut replies = Vec::new();
         let is_ours = self.peers.rpc.on_event(now, event, net, &mut replies);
@@ -603,7 +579,7 @@ impl Controller {
         };
         let mut high_watermark = Offset(high_watermark);
         if diverging_epoch.epoch >= 0 {
-            // What is left may still not be what the leader has: nothing of it is known to be committed.
+            // The remaining log may still diverge, so the leader's high watermark does not apply to it yet.
             high_watermark = UNKNOWN;
             let replayed = self.uncommitted.front().map_or(self.log.end_offset(), |(offset, ..)| *offset);
             self.log.truncate_to_end_of(LeaderEpoch(diverging_epoch.epoch), Offset(diverging_epoch.end_offset))?;
@@ -626,7 +602,7 @@ impl Controller {
         Ok(())
     }
 
-    /// When the snapshot is complete, it replaces what we knew: its end is committed.
+    /// Stores a piece of a snapshot. A complete snapshot replaces the state, and its end is committed.
     fn store_piece(&mut self, now: Time, piece: fetch_snapshot_response::PartitionSnapshot) -> io::Result<()> {
         let snapshot =
             LogEnd { epoch: LeaderEpoch(piece.snapshot_id.epoch), offset: Offset(piece.snapshot_id.end_offset) };
@@ -645,7 +621,7 @@ impl Controller {
         Ok(())
     }
 
-    // What the laboratory hears. A single controller has nobody to disagree with.
+    // A sole controller reports no quorum events, because it has nobody to disagree with.
 
     pub(super) fn is_alone(&self) -> bool {
         self.config.controllers.len() == 1
@@ -668,14 +644,14 @@ impl Controller {
     }
 }
 
-/// What a response brings.
+/// The payload of a response.
 enum Content {
     Nothing,
     Log(PartitionData),
     Snapshot(fetch_snapshot_response::PartitionSnapshot),
 }
 
-/// What a response says, and what it brings. `None`: it is malformed, or refuses the whole request.
+/// Returns a response's common fields and payload, or `None` if it is malformed or rejects the whole request.
 fn decode(api: ApiKey, reply: &Reply) -> Option<(Response, Content)> {
     let response = |error: i16, leader: i32, epoch: i32, vote_granted| Response {
         error: ErrorCode::try_from_code(error),

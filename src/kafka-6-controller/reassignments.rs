@@ -1,5 +1,5 @@
-//! Partitions that move to other brokers (KIP-455, KIP-860). The new replicas join the old ones; once all new ones are in
-//! sync, the old ones go.
+//! Partition reassignments (KIP-455, KIP-860). New replicas join the old ones, which leave once all new ones are in
+//! sync.
 
 use std::collections::BTreeSet;
 
@@ -23,17 +23,17 @@ use super::partition_change::{Election, PartitionChangeBuilder};
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, check_replicas, default_directory, error};
 
-/// The replicas of a partition, and which of them come and go (`PartitionReassignmentReplicas`).
+/// A partition's replicas, with those being added and removed (`PartitionReassignmentReplicas`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reassignment {
-    /// All of them. Those that go are at the end.
+    /// All replicas. Those being removed are at the end.
     pub replicas: Vec<BrokerId>,
     pub adding: Vec<BrokerId>,
     pub removing: Vec<BrokerId>,
 }
 
 impl Reassignment {
-    /// What is under way.
+    /// Returns the partition's current reassignment.
     pub fn of(partition: &PartitionState) -> Reassignment {
         Reassignment {
             replicas: partition.replicas.clone(),
@@ -42,7 +42,7 @@ impl Reassignment {
         }
     }
 
-    /// From replicas to others. Whoever is in both stays.
+    /// Returns the reassignment from `now` to `target`. A replica in both lists stays.
     fn between(now: &[BrokerId], target: &[BrokerId]) -> Reassignment {
         let difference = |of: &[BrokerId], without: &[BrokerId]| {
             let left: BTreeSet<BrokerId> = of.iter().copied().filter(|replica| !without.contains(replica)).collect();
@@ -53,8 +53,8 @@ impl Reassignment {
         Reassignment { replicas, adding: difference(target, now), removing }
     }
 
-    /// Replicas and ISR without those that go, if these can be spared: all new ones are in sync, and if there will be fewer
-    /// than before, all that stay (`maybeCompleteReassignment`).
+    /// Returns the final replicas and ISR if the reassignment can complete (`maybeCompleteReassignment`). All new
+    /// replicas must be in sync. If the replication factor shrinks, all remaining ones must be.
     pub fn completed(&self, isr: &[BrokerId]) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
         if self.adding.is_empty() && self.removing.is_empty() {
             return None;
@@ -70,8 +70,7 @@ impl Reassignment {
     }
 }
 
-/// Moves partitions to other brokers, each on its own; without a list of replicas, cancels what is under way
-/// (`alterPartitionReassignments`).
+/// Reassigns each partition independently. A partition without replicas is cancelled (`alterPartitionReassignments`).
 pub fn alter_partition_reassignments(
     state: &ControllerState,
     request: &AlterPartitionReassignmentsRequest,
@@ -144,7 +143,7 @@ fn change(
 ) -> Option<MetadataRecord> {
     let reassignment = Reassignment::between(&partition.replicas, target);
     let new = reassignment.adding.clone();
-    // As Kafka does: with nothing to add, what is being added already stays so; the same for removing.
+    // As in Kafka, an empty list of additions or removals keeps the list that is already in progress.
     let or_now = |next: Vec<BrokerId>, now: &Vec<BrokerId>| if next.is_empty() { now.clone() } else { next };
     let reassignment = Reassignment {
         replicas: reassignment.replicas,
@@ -152,15 +151,15 @@ fn change(
         removing: or_now(reassignment.removing, &partition.removing),
     };
     let mut builder =
-        PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b)).target(reassignment);
+        PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b)).target(reassignment);
     for broker in new {
         builder = builder.directory(broker, default_directory(state, broker));
     }
     builder.build(topic.id, index)
 }
 
-/// Back to the replicas from before (`PartitionReassignmentRevert`). If only new ones are in sync, an old one would lead that
-/// may lack records: that is up to `unclean.leader.election.enable`.
+/// Reverts to the original replicas (`PartitionReassignmentRevert`). If only new replicas are in sync, the next leader
+/// may lack records, so this needs `unclean.leader.election.enable`.
 fn cancel(
     state: &ControllerState,
     topic: &TopicImage,
@@ -186,14 +185,14 @@ fn cancel(
         isr.extend(replicas.first());
     }
     let election = if may_be_unclean { Election::Unclean } else { Election::Online };
-    let builder = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
+    let builder = PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
         .election(election)
         .target_isr(isr)
         .target(Reassignment { replicas, ..Reassignment::default() });
     Ok(builder.build(topic.id, index))
 }
 
-/// What is under way: of all topics, or of those asked for (`listPartitionReassignments`).
+/// Lists the reassignments in progress, for all topics or the requested ones (`listPartitionReassignments`).
 pub fn list_partition_reassignments(
     state: &ControllerState,
     request: &ListPartitionReassignmentsRequest,

@@ -1,5 +1,5 @@
-//! Leaders and ISRs (Kafka's `ReplicationControlManager`): what to do when brokers come, go and ask, and when leaders
-//! ask for another ISR. Plain functions on the state; they return records and a response.
+//! Leader and ISR decisions (`ReplicationControlManager`), for broker state changes, AlterPartition and elections. They
+//! are plain functions on the state that return records and a response.
 
 use faultline_protocol::defect::Defect;
 use faultline_protocol::wire::message_of;
@@ -18,15 +18,15 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::cluster::check_broker_epoch;
-use super::heartbeats::{BrokerControlState, Wish};
+use super::heartbeats::{BrokerControlState, HeartbeatRequest};
 use super::partition_change::{Election, PartitionChangeBuilder};
 use super::state::{ControllerState, Decision};
 
-/// Elections of one periodic check (`MAX_ELECTIONS_PER_IMBALANCE`).
+/// The maximum number of elections in one periodic check (`MAX_ELECTIONS_PER_IMBALANCE`).
 pub const MAX_ELECTIONS_PER_CHECK: usize = 1_000;
 
-/// What a heartbeat leads to. A broker that is [`BrokerControlState::ControlledShutdown`] afterwards may go once the
-/// others have applied the records of this decision.
+/// The outcome of a heartbeat. A broker that enters [`BrokerControlState::ControlledShutdown`] may stop once the others
+/// have applied the records of this decision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HeartbeatResponse {
     pub response: BrokerHeartbeatResponse,
@@ -42,12 +42,14 @@ pub fn process_broker_heartbeat(
 ) -> Result<Decision<HeartbeatResponse>, ErrorCode> {
     let broker = BrokerId(request.broker_id.0);
     check_broker_epoch(state, broker, BrokerEpoch(request.broker_epoch))?;
-    state.heartbeats.hear(now, broker);
+    state.heartbeats.renew(now, broker);
     let registration_offset = state.registration_offsets[&broker];
     let metadata_offset = Offset(request.current_metadata_offset);
-    let wish = Wish { want_fence: request.want_fence, want_shut_down: request.want_shut_down, metadata_offset };
+    let heartbeat =
+        HeartbeatRequest { want_fence: request.want_fence, want_shut_down: request.want_shut_down, metadata_offset };
     let has_leaderships = || state.has_leaderships(broker);
-    let (current, next) = state.heartbeats.calculate_next_state(broker, wish, registration_offset, has_leaderships);
+    let (current, next) =
+        state.heartbeats.calculate_next_state(broker, heartbeat, registration_offset, has_leaderships);
     let mut records = Vec::new();
     handle_directories_offline(state, broker, &request.offline_log_dirs, &mut records);
     if current != next {
@@ -71,8 +73,7 @@ pub fn process_broker_heartbeat(
     Ok(Decision { records, response: HeartbeatResponse { response, next } })
 }
 
-/// Log directories of a broker failed: their replicas leave every ISR, as if the broker were gone
-/// (`handleDirectoriesOffline`, KIP-858).
+/// Removes the replicas in a broker's failed log directories from every ISR (`handleDirectoriesOffline`, KIP-858).
 fn handle_directories_offline(
     state: &ControllerState,
     broker: BrokerId,
@@ -84,9 +85,9 @@ fn handle_directories_offline(
     if failed.is_empty() {
         return;
     }
-    let concerned = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker));
-    let concerned = concerned.filter(|(_, _, p)| failed.contains(&p.directory_of(broker)));
-    leader_and_isr_updates(state, Comings { removed: broker, ..Comings::default() }, records, concerned);
+    let affected = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker));
+    let affected = affected.filter(|(_, _, p)| failed.contains(&p.directory_of(broker)));
+    leader_and_isr_updates(state, BrokerChanges { removed: broker, ..BrokerChanges::default() }, records, affected);
     records.push(MetadataRecord::BrokerRegistrationChange {
         broker,
         broker_epoch: registration.epoch,
@@ -96,8 +97,8 @@ fn handle_directories_offline(
     });
 }
 
-/// A broker says in which of its log directories its replicas are (`handleAssignReplicasToDirs`). Those that are in one
-/// that is offline leave the ISR. Errors: STALE_BROKER_EPOCH.
+/// Records the log directories of a broker's replicas (`handleAssignReplicasToDirs`). Replicas in an offline directory
+/// leave the ISR. Errors: STALE_BROKER_EPOCH.
 pub fn assign_replicas_to_dirs(
     state: &ControllerState,
     request: &AssignReplicasToDirsRequest,
@@ -151,7 +152,7 @@ fn assign_to_dir(
         if candidate == broker { is_online } else { state.image.has_online_dir(partition, candidate) }
     };
     let may_lead = |candidate| state.is_active(candidate) && has_online_dir(candidate);
-    let mut builder = PartitionChangeBuilder::new(partition, (state, topic), may_lead).directory(broker, dir);
+    let mut builder = PartitionChangeBuilder::new(state, topic, partition, may_lead).directory(broker, dir);
     if !is_online {
         let isr = partition.isr.iter().copied().filter(|member| *member != broker).collect();
         builder = builder.election(online_or_unclean(state, topic)).target_isr(isr);
@@ -175,13 +176,13 @@ pub fn fence(state: &mut ControllerState, broker: BrokerId) -> Vec<MetadataRecor
     records
 }
 
-/// Out of every ISR, then fenced.
+/// Removes the broker from every ISR, and then fences it.
 fn handle_broker_fenced(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
     remove_from_isrs(state, broker, records);
     records.push(registration_change(state, broker, Some(true), None));
 }
 
-/// Unfenced, then leader of the partitions that have none and may have this one. Its registration still shows the
+/// Unfences the broker, and elects it for leaderless partitions where possible. Its registration still lists the
 /// directories that it reports as `offline` in the same heartbeat.
 fn handle_broker_unfenced(
     state: &ControllerState,
@@ -192,10 +193,10 @@ fn handle_broker_unfenced(
     records.push(registration_change(state, broker, Some(false), None));
     let leaderless =
         state.partitions().filter(|(_, _, p)| !p.has_leader() && !offline.contains(&p.directory_of(broker)));
-    leader_and_isr_updates(state, Comings { added: broker, ..Comings::default() }, records, leaderless);
+    leader_and_isr_updates(state, BrokerChanges { added: broker, ..BrokerChanges::default() }, records, leaderless);
 }
 
-/// Marked as shutting down, and out of every ISR.
+/// Marks the broker as shutting down, and removes it from every ISR.
 fn handle_broker_in_controlled_shutdown(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
     if !state.image.brokers[&broker].in_controlled_shutdown {
         records.push(registration_change(state, broker, None, Some(true)));
@@ -203,14 +204,14 @@ fn handle_broker_in_controlled_shutdown(state: &ControllerState, broker: BrokerI
     remove_from_isrs(state, broker, records);
 }
 
-/// Takes a broker out of the ISRs that it is in, and elects other leaders for what it leads.
+/// Removes a broker from its ISRs, and elects new leaders for the partitions that it leads.
 pub fn remove_from_isrs(state: &ControllerState, broker: BrokerId, records: &mut Vec<MetadataRecord>) {
     let in_isr = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker));
-    leader_and_isr_updates(state, Comings { removed: broker, ..Comings::default() }, records, in_isr);
+    leader_and_isr_updates(state, BrokerChanges { removed: broker, ..BrokerChanges::default() }, records, in_isr);
 }
 
-/// What is left of a broker's former incarnation goes (`handleBrokerShutdown`). After a stop that was not orderly it may lack
-/// committed records, so that it is not eligible any more (KIP-966).
+/// Removes a broker's former incarnation from the ISRs (`handleBrokerShutdown`). After an unclean shutdown it may lack
+/// committed records, so it also leaves the ELRs (KIP-966).
 pub fn handle_broker_shutdown(
     state: &ControllerState,
     broker: BrokerId,
@@ -220,8 +221,8 @@ pub fn handle_broker_shutdown(
     if was_orderly || !state.image.has_elr() {
         return remove_from_isrs(state, broker, records);
     }
-    let concerned = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker) || p.elr.contains(&broker));
-    leader_and_isr_updates(state, Comings { unclean: broker, ..Comings::default() }, records, concerned);
+    let affected = state.partitions().filter(|(_, _, p)| p.isr.contains(&broker) || p.elr.contains(&broker));
+    leader_and_isr_updates(state, BrokerChanges { unclean: broker, ..BrokerChanges::default() }, records, affected);
 }
 
 fn registration_change(
@@ -234,36 +235,36 @@ fn registration_change(
     MetadataRecord::BrokerRegistrationChange { broker, broker_epoch, fenced, in_controlled_shutdown, log_dirs: None }
 }
 
-/// Brokers that come or go, [`BrokerId::NONE`] for nobody. The state still shows them as they were before.
-struct Comings {
+/// The brokers that a decision adds or removes, or [`BrokerId::NONE`]. The state does not show the change yet.
+struct BrokerChanges {
     removed: BrokerId,
     added: BrokerId,
-    /// Goes, and may have lost what it had.
+    /// This broker is removed too, and may have lost records.
     unclean: BrokerId,
 }
 
-impl Default for Comings {
-    fn default() -> Comings {
-        Comings { removed: BrokerId::NONE, added: BrokerId::NONE, unclean: BrokerId::NONE }
+impl Default for BrokerChanges {
+    fn default() -> BrokerChanges {
+        BrokerChanges { removed: BrokerId::NONE, added: BrokerId::NONE, unclean: BrokerId::NONE }
     }
 }
 
 /// `generateLeaderAndIsrUpdates`
 fn leader_and_isr_updates<'a>(
     state: &ControllerState,
-    Comings { removed, added, unclean }: Comings,
+    BrokerChanges { removed, added, unclean }: BrokerChanges,
     records: &mut Vec<MetadataRecord>,
     partitions: impl Iterator<Item = (&'a TopicImage, i32, &'a PartitionState)>,
 ) {
-    let goes = |broker| broker == removed || broker == unclean;
+    let is_removed = |broker| broker == removed || broker == unclean;
     for (topic, index, partition) in partitions {
         let may_lead = |broker| {
-            !goes(broker)
+            !is_removed(broker)
                 && (broker == added || state.is_active(broker))
                 && state.image.has_online_dir(partition, broker)
         };
-        let isr = partition.isr.iter().copied().filter(|b| !goes(*b)).collect();
-        let builder = PartitionChangeBuilder::new(partition, (state, topic), may_lead)
+        let isr = partition.isr.iter().copied().filter(|b| !is_removed(*b)).collect();
+        let builder = PartitionChangeBuilder::new(state, topic, partition, may_lead)
             .election(online_or_unclean(state, topic))
             .unclean_shutdown(unclean)
             .target_isr(isr);
@@ -294,14 +295,14 @@ pub fn alter_partition(
             let of_partition = match alter_one_partition(state, broker, topic.topic_id, data, &isr) {
                 Ok((after, record)) => {
                     records.extend(record);
-                    // It completed a reassignment that takes the leader away.
+                    // The change may have completed a reassignment that removes the leader.
                     if after.leader == broker {
                         altered(data.partition_index, &after)
                     } else {
-                        refused(data.partition_index, ErrorCode::NewLeaderElected)
+                        rejected(data.partition_index, ErrorCode::NewLeaderElected)
                     }
                 }
-                Err(error) => refused(data.partition_index, error),
+                Err(error) => rejected(data.partition_index, error),
             };
             partitions.push(of_partition);
         }
@@ -310,7 +311,7 @@ pub fn alter_partition(
     Ok(Decision { records, response: AlterPartitionResponse::default().with_topics(topics) })
 }
 
-/// One member of a requested ISR; no epoch before version 3 (KIP-903): not checked.
+/// One member of a requested ISR. Before version 3 it has no epoch to check (KIP-903).
 type IsrMember = (BrokerId, BrokerEpoch);
 
 fn new_isr(data: &AlterPartitionData, api_version: i16) -> Vec<IsrMember> {
@@ -331,7 +332,7 @@ fn alter_one_partition(
     let topic = state.image.topics.get(&topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition = topic.partitions.get(&data.partition_index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     validate_alter_partition(state, broker, partition, data, isr)?;
-    let record = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
+    let record = PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
         .election(online_or_unclean(state, topic))
         .target_isr(isr.iter().map(|(b, _)| *b).collect())
         .target_leader_recovering(data.leader_recovery_state == RECOVERING)
@@ -347,7 +348,7 @@ fn alter_one_partition(
 const RECOVERED: i8 = 0;
 const RECOVERING: i8 = 1;
 
-/// `validateAlterPartitionData`, in Kafka's order: the first reason counts.
+/// `validateAlterPartitionData`. The checks are in Kafka's order, because the first error is returned.
 fn validate_alter_partition(
     state: &ControllerState,
     broker: BrokerId,
@@ -356,7 +357,7 @@ fn validate_alter_partition(
     isr: &[IsrMember],
 ) -> Result<(), ErrorCode> {
     let (leader_epoch, partition_epoch) = (partition.leader_epoch.0, partition.partition_epoch.0);
-    // A leader that knows more than we do has it from another controller.
+    // A leader with a newer epoch has it from a newer controller.
     if data.leader_epoch > leader_epoch || data.partition_epoch > partition_epoch {
         return Err(ErrorCode::NotController);
     }
@@ -366,7 +367,7 @@ fn validate_alter_partition(
     if broker != partition.leader {
         return Err(ErrorCode::InvalidRequest);
     }
-    // The request speaks of an ISR that has changed since (functions:459).
+    // The request is based on an ISR that has changed since.
     if data.partition_epoch < partition_epoch && !state.config.defects.has(Defect::NoPartitionEpoch) {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
@@ -388,7 +389,7 @@ fn validate_alter_partition(
     Ok(())
 }
 
-/// Alive, and still the incarnation that caught up with the leader (KIP-841, KIP-903).
+/// A replica must be active, and still be the incarnation that caught up with the leader (KIP-841, KIP-903).
 fn is_eligible_for_isr(state: &ControllerState, (broker, epoch): IsrMember) -> bool {
     let registration = state.image.brokers.get(&broker);
     let takes_any_epoch = || state.config.defects.has(Defect::NoBrokerEpochInIsr);
@@ -406,7 +407,7 @@ fn altered(partition_index: i32, after: &PartitionState) -> PartitionData {
         .with_partition_epoch(after.partition_epoch.0)
 }
 
-fn refused(partition_index: i32, error: ErrorCode) -> PartitionData {
+fn rejected(partition_index: i32, error: ErrorCode) -> PartitionData {
     PartitionData::default().with_partition_index(partition_index).with_error_code(error.code())
 }
 
@@ -417,8 +418,8 @@ pub enum ElectionType {
     Unclean,
 }
 
-/// Elects leaders as an operator asks (`electLeaders`). Without a list: all partitions, and only those that got or
-/// should have got another leader are in the response.
+/// Runs an operator's elections (`electLeaders`). Without a list it tries all partitions, and omits those that needed
+/// no election from the response.
 pub fn elect_leaders(
     state: &ControllerState,
     request: &ElectLeadersRequest,
@@ -487,7 +488,7 @@ fn elect_leader(
     if !needed {
         return Err(ErrorCode::ElectionNotNeeded);
     }
-    let builder = PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b));
+    let builder = PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b));
     builder.election(election).build(topic.id, index).ok_or(unavailable)
 }
 
@@ -495,7 +496,7 @@ fn elect_leader(
 pub fn maybe_balance_partition_leaders(state: &ControllerState) -> Vec<MetadataRecord> {
     let imbalanced = state.partitions().filter(|(_, _, p)| !p.has_preferred_leader());
     let changes = imbalanced.filter_map(|(topic, index, partition)| {
-        PartitionChangeBuilder::new(partition, (state, topic), |b| state.may_lead(partition, b))
+        PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
             .election(Election::Preferred)
             .build(topic.id, index)
     });

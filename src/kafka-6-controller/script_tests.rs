@@ -1,7 +1,7 @@
 //! Golden scripts for the controller's decisions.
 //!
-//! Records are replayed at once. Time stands still except for `advance`, which fences brokers whose session has ended, and
-//! `advance-unnoticed`, which does not.
+//! Records are replayed at once. Time stands still except for `advance`, which fences brokers whose session has ended,
+//! and `advance-unnoticed`, which does not.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -41,7 +41,7 @@ fn scripts_have_their_golden_output() {
     });
 }
 
-/// The first byte of each id; 0 for one that is reserved.
+/// Returns the first byte of each id, or 0 for a reserved one.
 fn bytes_of(ids: &[Uuid]) -> Vec<u8> {
     ids.iter().map(|id| id.as_bytes()[0]).collect()
 }
@@ -321,8 +321,8 @@ impl Bench {
         self.apply(decision.records);
     }
 
-    /// `alter-configs topic NAME KEY=VALUE …`, or `broker` without a name for all of them. `append:`, `subtract:` before a
-    /// key say what happens to its list; the words after the name are keys to delete. `legacy`: AlterConfigs.
+    /// `alter-configs topic NAME KEY=VALUE …`, or `broker` without a name for all of them. `append:`, `subtract:`
+    /// before a key say what happens to its list; the words after the name are keys to delete. `legacy`: AlterConfigs.
     fn alter_configs(&mut self, args: &Args<'_>) {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let kind = if args.words[1] == "topic" { TOPIC_RESOURCE } else { BROKER_RESOURCE };

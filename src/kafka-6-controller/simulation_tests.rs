@@ -27,7 +27,7 @@ use super::{Controller, ControllerConfig, METADATA_TOPIC, METADATA_TOPIC_ID};
 const CONTROLLER: &str = "controller";
 const MS: Duration = Duration::from_millis(1);
 
-/// What the test sees of it all.
+/// The test's view of the cluster.
 #[derive(Default)]
 struct Seen {
     observations: Vec<(Time, Observation)>,
@@ -89,7 +89,7 @@ fn add_controllers(sim: &Simulation, shared: &Shared, config: &BrokerConfig, cou
     }
 }
 
-/// One connection to the controller, made anew when it breaks.
+/// One connection to the controller, which is reopened when it breaks.
 struct Client {
     world: World,
     net: Endpoint,
@@ -157,7 +157,7 @@ impl Client {
     }
 }
 
-/// A broker without logs: registers, beats, follows the metadata log.
+/// A broker without logs. It registers, sends heartbeats and follows the metadata log.
 struct FakeBroker {
     id: i32,
     client: Client,
@@ -239,7 +239,7 @@ impl FakeBroker {
 }
 
 impl FakeBroker {
-    /// In pieces that are no batches.
+    /// Fetches the snapshot in pieces that ignore batch boundaries.
     async fn load_snapshot(&mut self, id: &SnapshotId) {
         use fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
         let mut content = BytesMut::new();
@@ -469,8 +469,8 @@ fn image_on_disk(sim: &Simulation) -> MetadataImage {
     image
 }
 
-/// What the controller promised survives its death: acknowledged topics, and what brokers have read. It dies once at a
-/// time that sweeps over registrations, topic creations and idling.
+/// Acknowledged topics and the records that brokers have read survive a controller crash. The time of the crash sweeps
+/// over registrations, topic creations and idling.
 fn what_is_committed_survives(die: fn(&Simulation)) {
     for round in 0..12 {
         simulate(100 + round, move |sim| async move {
@@ -666,7 +666,7 @@ fn a_fetcher_that_is_not_a_prefix_of_the_log_is_told_where_it_diverges() {
     });
 }
 
-/// What brokers ask for themselves, and what they hand on for clients in an envelope.
+/// Covers the brokers' own requests, and those that they forward for clients in an envelope.
 #[test]
 fn only_the_active_one_of_three_controllers_decides() {
     as_client_of(3, |mut client| async move {
@@ -695,7 +695,7 @@ fn only_the_active_one_of_three_controllers_decides() {
     });
 }
 
-/// As a tool with `--bootstrap-controller` does (KIP-919).
+/// Sends the requests of a tool with `--bootstrap-controller` (KIP-919).
 #[test]
 fn every_controller_names_the_active_one_and_the_others_reject_changes() {
     use kafka_protocol::messages::DescribeClusterRequest;

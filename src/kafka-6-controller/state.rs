@@ -1,5 +1,5 @@
-//! The controller's state machine: what the committed records say, and the soft state beside it. Decisions read it;
-//! only [`ControllerState::replay`] and the heartbeat manager's own methods change it.
+//! The controller's state machine, made of the committed records and soft state. Decisions read it. Only
+//! [`ControllerState::replay`] and the heartbeat manager's own methods change it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use faultline_world::Time;
 
 use super::heartbeats::BrokerHeartbeatManager;
 
-/// Records to append, and the response that is given once they are committed (`ControllerResult`).
+/// Records to append, and the response to send once they are committed (`ControllerResult`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision<R> {
     pub records: Vec<MetadataRecord>,
@@ -24,14 +24,14 @@ impl<R> Decision<R> {
     }
 }
 
-/// What `QuorumController` and its managers keep.
+/// The state of `QuorumController` and its managers.
 pub struct ControllerState {
     pub image: MetadataImage,
-    /// Offset of each broker's RegisterBrokerRecord: it is unfenced once it has applied it. Not always its epoch:
-    /// an amended registration keeps the epoch (`registerBrokerRecordOffsets`).
+    /// The offset of each broker's RegisterBrokerRecord, which the broker must apply before it is unfenced. It differs
+    /// from the epoch after an amended registration (`registerBrokerRecordOffsets`).
     pub registration_offsets: BTreeMap<BrokerId, Offset>,
     pub heartbeats: BrokerHeartbeatManager,
-    /// Brokers that registered before it are known to be dead.
+    /// Brokers that registered before this offset are known to be dead.
     pub dead_before: Offset,
     pub config: BrokerConfig,
 }
@@ -48,8 +48,7 @@ impl ControllerState {
         }
     }
 
-    /// Begins again with the image of a snapshot. Brokers may have registered with its last record
-    /// (`QuorumController.handleLoadSnapshot`).
+    /// Restarts from a snapshot's image. Its last offset stands in for all registration offsets (`handleLoadSnapshot`).
     pub fn load(&mut self, image: MetadataImage) {
         self.registration_offsets =
             image.brokers.keys().map(|broker| (*broker, Offset(image.next_offset - 1))).collect();
@@ -58,7 +57,7 @@ impl ControllerState {
         self.image = image;
     }
 
-    /// Becoming active: every known broker gets a fresh session (`ClusterControlManager.activate`), unless it is dead.
+    /// Gives every unfenced broker a fresh session, unless it is known to be dead (`ClusterControlManager.activate`).
     pub fn activate(&mut self, now: Time) {
         assert!(self.registration_offsets.keys().eq(self.image.brokers.keys()));
         self.heartbeats = BrokerHeartbeatManager::new(self.config.broker_session_timeout);
@@ -70,7 +69,7 @@ impl ControllerState {
             if self.registration_offsets[&broker.id] < self.dead_before {
                 self.heartbeats.end(now, broker.id);
             } else {
-                self.heartbeats.hear(now, broker.id);
+                self.heartbeats.renew(now, broker.id);
             }
         }
     }
@@ -110,12 +109,12 @@ impl ControllerState {
         self.image.apply(offset, epoch, record, changes);
     }
 
-    /// Neither fenced nor in controlled shutdown (`ClusterControlManager.isActive`): may lead and join an ISR.
+    /// An active broker is neither fenced nor in controlled shutdown, so it may lead and join an ISR (`isActive`).
     pub fn is_active(&self, broker: BrokerId) -> bool {
         self.image.brokers.get(&broker).is_some_and(|b| !b.fenced && !b.in_controlled_shutdown)
     }
 
-    /// Active, and the replica's log directory is online (`LeaderAcceptor`, KIP-858).
+    /// A leader must be active, and its replica's log directory must be online (`LeaderAcceptor`, KIP-858).
     pub fn may_lead(&self, partition: &PartitionState, broker: BrokerId) -> bool {
         self.is_active(broker) && self.image.has_online_dir(partition, broker)
     }
@@ -129,8 +128,8 @@ impl ControllerState {
         self.partitions().any(|(_, _, p)| p.leader == broker)
     }
 
-    /// The size of a topic's ISR below which those who leave it stay eligible: `min.insync.replicas`, capped by the number of
-    /// replicas (`getTopicEffectiveMinIsr`). `None`: eligible leader replicas are off.
+    /// Returns the ISR size below which former members stay eligible, or `None` if ELR is off. It is
+    /// `min.insync.replicas`, capped by the number of replicas (`getTopicEffectiveMinIsr`).
     pub fn elr_below(&self, topic: &TopicImage) -> Option<usize> {
         let own = topic.config.get("min.insync.replicas").and_then(|value| value.trim().parse().ok());
         let default = self.image.cluster_default("min.insync.replicas").and_then(|value| value.trim().parse().ok());

@@ -1,5 +1,4 @@
-//! Creation and deletion of topics (the rest of Kafka's `ReplicationControlManager`,
-//! with what `ControllerApis` checks before it).
+//! Creates and deletes topics (`ControllerApis`, `ReplicationControlManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,21 +20,20 @@ use super::METADATA_TOPIC;
 use super::placement::{Placer, UsableBroker};
 use super::state::{ControllerState, Decision};
 
-/// Records of one request at most (`MAX_RECORDS_PER_USER_OP`).
+/// The maximum number of records for one request.
 pub(super) const MAX_RECORDS_PER_USER_OP: usize = 10_000;
 
 /// Partitions that one request may create (`MAX_PARTITIONS_PER_BATCH`).
 const MAX_PARTITIONS_PER_BATCH: usize = 10_000;
 
-/// Why a topic is not created, changed or deleted: an error code and a sentence for people.
+/// An error code and message for a rejected change.
 pub(super) type ApiError = (ErrorCode, String);
 
 pub(super) fn error<T>(code: ErrorCode, message: impl Into<String>) -> Result<T, ApiError> {
     Err((code, message.into()))
 }
 
-/// Creates topics, each on its own: one that fails does not stop the others (`createTopics`). `new_topic_id` makes
-/// ids.
+/// Creates topics (`createTopics`). One failure does not affect the others. `new_topic_id` generates the ids.
 pub fn create_topics(
     state: &ControllerState,
     request: &CreateTopicsRequest,
@@ -44,11 +42,11 @@ pub fn create_topics(
     let mut records = Vec::new();
     let mut results: Vec<CreatableTopicResult> = Vec::new();
     let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let is_excessive = partitions_wanted(state, request) > MAX_PARTITIONS_PER_BATCH;
     for topic in &request.topics {
         let name = topic.name.as_str();
-        if !answered.insert(&topic.name) {
+        if !seen.insert(&topic.name) {
             continue;
         }
         let created = if is_excessive {
@@ -79,7 +77,7 @@ pub fn create_topics(
     Decision { records, response: CreateTopicsResponse::default().with_topics(results) }
 }
 
-/// What a request names more than once.
+/// Returns the items that a request names more than once.
 pub(super) fn repeated<T: Ord + Copy>(named: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     named.filter(|one| !seen.insert(*one)).collect()
@@ -151,7 +149,7 @@ pub(super) fn check_value(
     error(code, format!("Invalid value {value} for configuration {}: {reason}", key.name))
 }
 
-/// What must hold between a topic's `own` keys and the settings of the server (`LogConfig.validateTopicLogConfigValues`).
+/// Checks a topic's `own` keys together with the server's settings (`LogConfig.validateTopicLogConfigValues`).
 pub(super) fn check_together(state: &ControllerState, own: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let defaults = &state.config.log.compaction;
     let number = |key: &str| own.get(key)?.trim().parse::<u128>().ok();
@@ -211,7 +209,7 @@ fn create_topic(
     Ok((result, records))
 }
 
-/// Every configuration of a new topic, of which `own` are set (`computeEffectiveTopicConfigs`).
+/// Returns all keys of a new topic, given those that it sets (`computeEffectiveTopicConfigs`).
 fn effective_configs(state: &ControllerState, own: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
     let all_brokers = state.image.broker_configs.get("");
     let settings = Settings { broker: None, all_brokers, file: &state.config, identity: Vec::new() };
@@ -224,7 +222,7 @@ fn effective_configs(state: &ControllerState, own: &BTreeMap<String, String>) ->
     settings.of_topic(own).into_iter().map(config).collect()
 }
 
-/// A new partition is led by its first active replica; the ISR are the active replicas.
+/// Builds a new partition. Its active replicas form the ISR, and the first of them leads.
 pub(super) fn new_partition(
     state: &ControllerState,
     topic_id: Uuid,
@@ -261,8 +259,7 @@ pub(super) fn default_directory(state: &ControllerState, broker: BrokerId) -> Uu
     }
 }
 
-/// Replicas of each new partition, spread over racks and brokers. `first`: how many partitions the topic has already; the
-/// stripes go on where theirs ended.
+/// Spreads the replicas of new partitions over racks and brokers, continuing after the topic's `first` partitions.
 pub(super) fn place_replicas(
     state: &ControllerState,
     first: usize,
@@ -340,23 +337,23 @@ pub(super) fn check_replicas(
     replicas: &[BrokerId],
     replication_factor: Option<usize>,
 ) -> Result<(), ApiError> {
-    let refuse =
+    let reject =
         |what: String| error(ErrorCode::InvalidReplicaAssignment, format!("The manual partition assignment {what}"));
     let mut sorted = replicas.to_vec();
     sorted.sort();
     if sorted.is_empty() {
-        return refuse("includes an empty replica list.".to_owned());
+        return reject("includes an empty replica list.".to_owned());
     }
     for (at, broker) in sorted.iter().enumerate() {
         if !state.image.brokers.contains_key(broker) {
-            return refuse(format!("includes broker {broker}, but no such broker is registered."));
+            return reject(format!("includes broker {broker}, but no such broker is registered."));
         }
         if sorted[..at].last() == Some(broker) {
-            return refuse(format!("includes the broker {broker} more than once."));
+            return reject(format!("includes the broker {broker} more than once."));
         }
     }
     match replication_factor {
-        Some(others) if others != replicas.len() => refuse(format!(
+        Some(others) if others != replicas.len() => reject(format!(
             "includes a partition with {} replica(s), but this is not consistent with previous partitions, which have \
              {others} replica(s).",
             replicas.len()
@@ -365,8 +362,7 @@ pub(super) fn check_replicas(
     }
 }
 
-/// Deletes topics, by name or id (`ControllerApis.deleteTopics`). Answers are in the order of the request; Kafka
-/// shuffles them.
+/// Deletes topics by name or id (`ControllerApis.deleteTopics`). Results keep the request's order; Kafka shuffles them.
 pub fn delete_topics(
     state: &ControllerState,
     request: &DeleteTopicsRequest,
@@ -381,9 +377,9 @@ pub fn delete_topics(
     let mut records = Vec::new();
     let mut responses: Vec<DeletableTopicResult> = Vec::new();
     let repeated = repeated(found.iter().flatten());
-    let mut answered = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     for ((name, id), found_id) in wanted.iter().zip(&found) {
-        if !answered.insert((name, id)) {
+        if !seen.insert((name, id)) {
             continue;
         }
         let deleted = match found_id {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use faultline_config::features::KRAFT_VERSION;
 use faultline_protocol::observe::QuorumEvent;
 use faultline_protocol::wire::{RequestFrame, encode_response, message_of};
-use faultline_protocol::{BrokerId, ErrorCode, ReplicaKey, Voter};
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, ReplicaKey, Voter};
 use faultline_server::metadata::{ControlRecord, MetadataImage, MetadataRecord};
 use faultline_world::{ConnId, Endpoint, HostPort, Time};
 use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
@@ -30,12 +30,12 @@ use crate::quorum::{Progress, Rejection, RequestBody, VoterChange, VoterSet};
 const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// An AddRaftVoter or RemoveRaftVoter request without a response yet.
-pub(super) struct Changing {
+pub(super) struct VoterChangeRequest {
     conn: ConnId,
     correlation_id: i32,
 }
 
-/// The voters of a controller whose disk names none. With `kraft.version` 1 it learns them from the leader.
+/// Returns the voters for a controller whose disk names none. With `kraft.version` 1 it learns them from the leader.
 pub(super) fn configured(config: &ControllerConfig) -> Vec<Voter> {
     let controllers = config.controllers.iter().filter(|_| config.broker.kraft_version == 0);
     controllers.cloned().map(|(id, endpoint)| Voter { id, directory: Uuid::nil(), endpoint }).collect()
@@ -52,7 +52,7 @@ pub(super) fn latest(uncommitted: &VecDeque<LoggedRecord>, image: &MetadataImage
 }
 
 impl Controller {
-    /// The configuration knows best where a controller is now.
+    /// Returns a controller's address. The configuration takes precedence, because the log may be outdated.
     pub(super) fn address_of(&self, id: BrokerId) -> Option<&HostPort> {
         let joining = self.quorum.joining().filter(|voter| voter.id == id).map(|voter| &voter.endpoint);
         let configured = self.config.controllers.iter().find(|(known, _)| *known == id).map(|(_, address)| address);
@@ -94,7 +94,7 @@ impl Controller {
     /// Appends the voters that the quorum has decided on, and responds when a change has ended.
     pub(super) fn follow_change(&mut self, now: Time, net: &mut Endpoint) -> io::Result<()> {
         if let Some(result) = self.quorum.take_change_result()
-            && let Some(Changing { conn, correlation_id }) = self.changing.take()
+            && let Some(VoterChangeRequest { conn, correlation_id }) = self.voter_change.take()
         {
             self.respond(conn, change_response(result, correlation_id), net);
         }
@@ -106,40 +106,38 @@ impl Controller {
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
         let voter = key.and_then(|ReplicaKey { id, directory }| Ok(Voter { id, directory, endpoint: endpoint? }));
-        Ok(self.change_voters(
-            now,
-            Changing { conn, correlation_id: frame.correlation_id },
-            voter.map(VoterChange::Add),
-        ))
+        Ok(self.change_voters(now, conn, frame.correlation_id, voter.map(VoterChange::Add)))
     }
 
     pub(super) fn remove_voter(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: RemoveRaftVoterRequest = frame.body()?;
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
-        Ok(self.change_voters(
-            now,
-            Changing { conn, correlation_id: frame.correlation_id },
-            key.map(VoterChange::Remove),
-        ))
+        Ok(self.change_voters(now, conn, frame.correlation_id, key.map(VoterChange::Remove)))
     }
 
-    fn change_voters(&mut self, now: Time, changing: Changing, change: Result<VoterChange, Rejection>) -> Served {
+    fn change_voters(
+        &mut self,
+        now: Time,
+        conn: ConnId,
+        correlation_id: i32,
+        change: Result<VoterChange, Rejection>,
+    ) -> Served {
         let begun = change.and_then(|change| self.quorum.change_voters(now, change));
         if begun.is_err() {
-            return Served::Response(change_response(begun, changing.correlation_id).into());
+            return Served::Response(change_response(begun, correlation_id).into());
         }
-        self.changing = Some(changing);
+        self.voter_change = Some(VoterChangeRequest { conn, correlation_id });
         Served::Later
     }
 
     pub(super) fn update_voter(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: UpdateRaftVoterRequest = frame.body()?;
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
-        let error = match key.and(endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)))) {
-            Ok(endpoint) => {
-                let from = (request.voter_id, request.current_leader_epoch);
-                let directories = (request.voter_directory_id, Uuid::nil());
-                self.receive_from(now, from, directories, RequestBody::UpdateVoter { endpoint })?.0
+        let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
+        let error = match key.and_then(|key| Ok((key, endpoint?))) {
+            Ok((key, endpoint)) => {
+                let epoch = LeaderEpoch(request.current_leader_epoch);
+                self.receive_from(now, key, Uuid::nil(), epoch, RequestBody::UpdateVoter { endpoint })?.error_code()
             }
             Err((error, _)) => error.code(),
         };
@@ -184,7 +182,7 @@ impl Controller {
         self.submit::<UpdateFeaturesRequest>(conn, frame, Decision::read_only(response))
     }
 
-    /// What this leader knows of the quorum (`LeaderState.describeQuorum`).
+    /// Describes the quorum as this leader sees it (`LeaderState.describeQuorum`).
     pub(super) fn describe_quorum(
         &self,
         now: Time,

@@ -1,5 +1,5 @@
-//! Voters with a log, a disk and a network in memory, for the tests of this module. Every change is checked against what
-//! KRaft promises.
+//! Voters with an in-memory log, disk and network, for this module's tests. Every change is checked against KRaft's
+//! guarantees.
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Formatter, Result as FmtResult};
@@ -36,7 +36,7 @@ impl Debug for BenchRecord {
     }
 }
 
-/// What a response to a Fetch brings.
+/// The payload of a Fetch response.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Content {
     Nothing,
@@ -46,9 +46,9 @@ pub enum Content {
         high_watermark: Offset,
     },
     Diverging(LogEnd),
-    /// What comes next is in this snapshot only.
+    /// The next records exist only in this snapshot.
     SeeSnapshot(LogEnd),
-    /// All that the snapshot stands for.
+    /// All records that the snapshot covers.
     Snapshot(Vec<BenchRecord>),
 }
 
@@ -64,12 +64,12 @@ pub enum Payload {
 pub struct Message {
     pub from: BrokerId,
     pub to: BrokerId,
-    /// Of the request.
+    /// The id of the request.
     pub id: u64,
     pub payload: Payload,
 }
 
-/// What a process that breaks its duties towards [`Quorum`] would do.
+/// The ways in which a process can break its duties towards [`Quorum`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Neglect {
     Nothing,
@@ -89,9 +89,9 @@ pub struct Voter {
     /// `None` while it is down.
     pub quorum: Option<Quorum>,
     pub stored: Option<ElectionState>,
-    /// With what its snapshot stands for.
+    /// The log, including the records that its snapshot covers.
     pub log: Vec<BenchRecord>,
-    /// So many records are only in the snapshot.
+    /// The number of records that exist only in the snapshot.
     pub snapshot: usize,
 }
 
@@ -112,7 +112,7 @@ pub struct Bench {
     pub network: Vec<Message>,
     pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
     pub committed: Vec<BenchRecord>,
-    /// How the changes of voters ended.
+    /// The outcomes of the voter changes.
     pub results: Vec<Result<(), Rejection>>,
     /// Disks that were replaced, with what they had.
     lost: Vec<(faultline_protocol::Voter, Vec<BenchRecord>)>,
@@ -189,7 +189,7 @@ impl Bench {
         self.settle(now, id);
     }
 
-    /// Its process ends. What it had sent stays on its way.
+    /// Crashes the process. Its messages stay in flight.
     pub fn stop(&mut self, id: BrokerId) {
         let voter = self.voters.get_mut(&id).expect("a voter");
         if voter.quorum.take().is_none() {
@@ -273,13 +273,13 @@ impl Bench {
             let voters = voters_of(&voter.log, &voter.initial).voters;
             assert!(self.holders(&voters) > voters.len() / 2, "voter {id} committed without a majority");
         }
-        // Two of four voters commit while a third is being removed, and that removal may be truncated. Every majority of the
-        // four still has one of the two.
+        // Two of four voters commit while a third is being removed, and that removal may be truncated. Every majority
+        // of the four still has one of the two.
         let voters = voters_of(&self.committed, &voter.initial).voters;
         assert!(self.holders(&voters) * 2 >= voters.len(), "a majority of the disks lacks what is committed");
     }
 
-    /// How many of these voters have written all that is committed.
+    /// Counts the voters among these that have written all committed records.
     fn holders(&self, voters: &[faultline_protocol::Voter]) -> usize {
         let disks =
             || self.voters.values().map(|v| (&v.node, &v.log)).chain(self.lost.iter().map(|(node, log)| (node, log)));
@@ -296,9 +296,7 @@ impl Bench {
         let answer = match (&mut voter.quorum, payload) {
             (None, Payload::Request(_)) => Some(Payload::Failure),
             (None, _) => None,
-            (Some(quorum), Payload::Request(request)) => {
-                Some(serve(now, quorum, (&voter.log, voter.snapshot), &request))
-            }
+            (Some(quorum), Payload::Request(request)) => Some(serve(now, quorum, &voter.log, voter.snapshot, &request)),
             (Some(quorum), Payload::Failure) => {
                 quorum.complete(now, from, id, None, end_of(&voter.log));
                 None
@@ -325,8 +323,8 @@ impl Bench {
     }
 }
 
-/// `snapshot`: so many records of the log are only in the snapshot.
-fn serve(now: Time, quorum: &mut Quorum, (log, snapshot): (&[BenchRecord], usize), request: &Request) -> Payload {
+/// `snapshot` is the number of records that exist only in the snapshot.
+fn serve(now: Time, quorum: &mut Quorum, log: &[BenchRecord], snapshot: usize, request: &Request) -> Payload {
     let mut response = quorum.receive(now, request, end_of(log));
     let in_snapshot = end_of(&log[..snapshot]);
     if let (RequestBody::FetchSnapshot { snapshot: wanted, .. }, None) = (&request.body, response.error) {

@@ -1,6 +1,6 @@
 //! Three voters in every order of events: any message may arrive next, be late or be lost, any time may run out, and
-//! a voter may crash and restart. There are two epochs, one record of a client, one crash and two messages in flight at most.
-//! The debug profile explores less.
+//! a voter may crash and restart. There are two epochs, one record of a client, one crash and two messages in flight at
+//! most. The debug profile explores less.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -28,9 +28,10 @@ struct Bounds {
     snapshots: u32,
     /// A leader may remove one of three voters (`kraft.version` 1).
     removes: bool,
-    /// Voter 1 already leads epoch 1, and all have its first record. This leaves out the many orders of the first election.
+    /// Voter 1 already leads epoch 1, and all have its first record. This leaves out the many orders of the first
+    /// election.
     is_led: bool,
-    /// Messages on their way at the same time. Beyond that the oldest is lost.
+    /// The maximum number of messages in flight. Beyond that the oldest is lost.
     messages: usize,
 }
 
@@ -75,7 +76,8 @@ impl Node {
         self.bench.network.drain(..excess);
     }
 
-    /// Its requests may still arrive. The next process uses their ids again, but has new connections and gets no responses.
+    /// Its requests may still arrive. The next process uses their ids again, but has new connections and gets no
+    /// responses.
     fn crash(&mut self, id: BrokerId) {
         self.crashes += 1;
         self.bench.stop(id);
@@ -170,7 +172,7 @@ fn first_node(bounds: Bounds, neglect: Neglect) -> Node {
     Node { bench, now, records: 0, crashes: 0, snapshots: 0 }
 }
 
-/// Returns how many states there are, or what is wrong with one.
+/// Returns the number of states, or a description of a violation.
 fn explore(bounds: Bounds, neglect: Neglect) -> Result<usize, String> {
     visit_all(bounds, neglect, |_| {})
 }

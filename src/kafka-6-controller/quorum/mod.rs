@@ -1,16 +1,16 @@
-//! KRaft: which controller leads, and how far the metadata log is committed (KIP-595, with pre-vote from KIP-996 and
-//! check-quorum from KAFKA-15489). States, requests and rules are those of `org.apache.kafka.raft`.
+//! KRaft decides which controller leads and how far the metadata log is committed (KIP-595, with pre-vote from KIP-996
+//! and check-quorum from KAFKA-15489). States, requests and rules are those of `org.apache.kafka.raft`.
 //!
-//! Plain steps without I/O, as in etcd's raft: a request, a response or the time goes in; responses, requests and a state
-//! to store come out. The caller owns the log, the disk and the connections, and has these duties:
+//! Like etcd's raft, this module does no I/O. It takes a request, a response or the time, and returns responses,
+//! requests and state to store. The caller owns the log, the disk and the connections, and has these duties:
 //!
 //! 1. Write [`Quorum::election`] to disk when it has changed, before any message leaves.
 //! 2. Append a record of the new epoch as soon as this replica leads. Nothing is committed before it.
 //! 3. Flush what was appended before telling [`Quorum::appended`] or sending the next Fetch.
 //! 4. Append what [`Quorum::take_new_voters`] returns. Call [`Quorum::set_voters`] when the log names other voters.
 //!
-//! With `kraft.version` 0 the voters are configured. With 1 they are in the log, and other controllers are observers: they
-//! fetch, and never begin an election (KIP-853).
+//! With `kraft.version` 0 the voters are configured. With 1 they are in the log, and other controllers are observers:
+//! they fetch, and never begin an election (KIP-853).
 
 mod requests;
 mod states;
@@ -40,44 +40,43 @@ use self::states::{Leader, State, Votes};
 use self::voters::Stage;
 pub use self::voters::{Rejection, VoterChange, VoterSet};
 
-/// Where a log ends: the epoch of its last record, and the offset after it. Of two logs, the greater one is more up to
-/// date (`OffsetAndEpoch`).
+/// The epoch of a log's last record and the offset after it. The greater value is more up to date (`OffsetAndEpoch`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct LogEnd {
     pub epoch: LeaderEpoch,
     pub offset: Offset,
 }
 
-/// What a voter must never forget (`ElectionState`, in the file `quorum-state`).
+/// The state that a voter must persist (`ElectionState`, in the file `quorum-state`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct ElectionState {
     pub epoch: LeaderEpoch,
     pub leader: Option<BrokerId>,
-    /// Who got our vote in this epoch.
+    /// The replica that got this voter's vote in this epoch.
     pub voted: Option<ReplicaKey>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Request {
     pub from: ReplicaKey,
-    /// The disk that the sender expects the receiver to have. Nil: any.
+    /// The directory id that the sender expects the receiver to have. Nil matches any.
     pub to_directory: Uuid,
-    /// The sender's.
+    /// The sender's epoch.
     pub epoch: LeaderEpoch,
     pub body: RequestBody,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum RequestBody {
-    /// Asks for a vote, or only whether there would be one (KIP-996).
+    /// Asks for a vote, or in a pre-vote only whether it would be granted (KIP-996).
     Vote { log: LogEnd, is_pre_vote: bool },
     /// The sender leads.
     BeginQuorumEpoch,
     /// The sender leads no longer. The first successor may begin an election at once, the others a little later.
     EndQuorumEpoch { successors: Vec<BrokerId> },
-    /// Asks for records behind the sender's log end.
+    /// Asks for the records after the sender's log end.
     Fetch { log: LogEnd, high_watermark: Offset },
-    /// Asks for a piece of the snapshot that stands for the log before `snapshot` (KIP-630).
+    /// Asks for a piece of the snapshot that ends at `snapshot` (KIP-630).
     FetchSnapshot { snapshot: LogEnd, position: u64 },
     /// The sender is a voter, and has a new address.
     UpdateVoter { endpoint: HostPort },
@@ -93,7 +92,7 @@ pub struct Outgoing {
     pub request: Request,
 }
 
-/// What all responses say. That to a Fetch has records too, or where the logs diverge.
+/// The fields that all responses share. A Fetch response also has records or a diverging epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Response {
     pub error: Option<ErrorCode>,
@@ -102,14 +101,24 @@ pub struct Response {
     pub vote_granted: bool,
 }
 
-/// How long an orderly stop waits for a successor (`KafkaRaftManager`).
+impl Response {
+    pub(crate) fn error_code(&self) -> i16 {
+        self.error.map_or(0, |error| error.code())
+    }
+
+    pub(crate) fn leader_id(&self) -> i32 {
+        self.leader.unwrap_or(BrokerId::NONE).0
+    }
+}
+
+/// An orderly shutdown waits this long for a successor (`KafkaRaftManager`).
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a controller knows before it reads its log.
+/// The facts that a controller knows before it reads its log.
 #[derive(Clone, Debug)]
 pub struct Identity {
     pub key: ReplicaKey,
-    /// The address that the log should have for it. `None`: the one in the log stays.
+    /// The address that the log should have for this controller. With `None`, the one in the log stays.
     pub endpoint: Option<HostPort>,
     /// The controllers that it can ask for the leader (`controller.quorum.bootstrap.servers`).
     pub bootstrap: Vec<BrokerId>,
@@ -121,10 +130,10 @@ pub struct Quorum {
     id: BrokerId,
     directory: Uuid,
     endpoint: Option<HostPort>,
-    /// Without this controller.
+    /// The bootstrap controllers other than this one.
     bootstrap: Vec<BrokerId>,
     voters: VoterSet,
-    /// The change of voters that this leader is making, and when it times out.
+    /// The voter change that this leader is making, and its deadline.
     change: Option<(Stage, Time)>,
     change_result: Option<Result<(), Rejection>>,
     /// The earliest time for the next UpdateRaftVoter.
@@ -133,15 +142,15 @@ pub struct Quorum {
     rng: Rng,
     election: ElectionState,
     state: State,
-    /// `None`: not known yet. A new leader does not know it until a record of its own epoch is committed.
+    /// The high watermark, if known. A new leader does not know it until a record of its own epoch is committed.
     high_watermark: Option<Offset>,
     requests: RequestManager,
     shut_down_by: Option<Time>,
 }
 
 impl Quorum {
-    /// Takes up what is on disk: `stored`, if this replica has ever stored anything, and the end of its log
-    /// (`QuorumState.initialize`). The only voter leads at once.
+    /// Resumes from the stored election state, if any, and the log end (`QuorumState.initialize`). A sole voter becomes
+    /// the leader at once.
     pub fn open(
         now: Time,
         identity: Identity,
@@ -176,7 +185,7 @@ impl Quorum {
         };
         let election_at = now + quorum.random_election_timeout();
         quorum.state = if election.leader == Some(id) {
-            // We may have lost records that were not flushed. Leading on would give their offsets to others.
+            // The leader may have lost unflushed records. If it kept leading, it would reuse their offsets.
             State::Resigned { until: election_at, unacknowledged: quorum.others().collect(), successors: Vec::new() }
         } else if election.leader.is_some() {
             State::Follower { fetch_by: now + quorum.config.fetch_timeout, has_fetched: false, snapshot: None }
@@ -195,7 +204,7 @@ impl Quorum {
         self.election.epoch
     }
 
-    /// What has to be on disk before anything else happens.
+    /// Returns the state that must be on disk before any message is sent.
     pub fn election(&self) -> ElectionState {
         self.election
     }
@@ -222,7 +231,7 @@ impl Quorum {
         replicas.into_iter().flatten().map(|(replica, progress)| (*replica, *progress))
     }
 
-    /// The disk with which a controller has fetched last, and how far it is.
+    /// Returns the directory with which a controller fetched last, and its progress.
     pub fn progress_of(&self, voter: &Voter) -> Option<(ReplicaKey, Progress)> {
         let own = self.replicas().filter(|(replica, _)| !replica.directory.is_nil() && voter.key().names(*replica));
         own.max_by_key(|(_, progress)| progress.last_fetch)
@@ -245,11 +254,11 @@ impl Quorum {
         timeout + timeout * self.rng.random_range(0..1_000) / 1_000
     }
 
-    // The transitions between states, as `QuorumState` has them.
+    // The state transitions follow `QuorumState`.
 
     fn become_unattached(&mut self, now: Time, epoch: LeaderEpoch, leader: Option<BrokerId>) {
         assert!(epoch >= self.epoch());
-        // An election that was about to begin is not put off by somebody else's epoch.
+        // Another replica's new epoch does not postpone a scheduled election.
         let election_at = match &self.state {
             State::Prospective { votes, .. } if votes.are_rejected() => None,
             State::Unattached { election_at }
@@ -272,7 +281,7 @@ impl Quorum {
         self.enter(State::Follower { fetch_by, has_fetched: false, snapshot: None });
     }
 
-    /// Finds out whether it would be elected, without a new epoch (KIP-996).
+    /// Starts a pre-vote, which needs no new epoch (KIP-996).
     fn become_prospective(&mut self, now: Time, log: LogEnd) {
         let election_at = now + self.random_election_timeout();
         self.enter(State::Prospective { election_at, votes: Votes::new(self.id, self.voters.voters.len()) });
@@ -289,7 +298,7 @@ impl Quorum {
 
     fn become_leader(&mut self, now: Time, log: LogEnd) {
         self.election = ElectionState { epoch: self.epoch(), leader: Some(self.id), voted: None };
-        // What followers knew may be more than we can be sure of.
+        // The high watermark is unknown until a record of the new epoch is committed.
         self.high_watermark = None;
         self.enter(State::Leader(Leader::new(now, self.id, &self.voters, log.offset, &self.config)));
     }
@@ -301,19 +310,19 @@ impl Quorum {
         self.enter(State::Resigned { until, unacknowledged: self.others().collect(), successors });
     }
 
-    /// Responses to earlier requests are of no interest any more.
+    /// Changes the state, and discards the responses to earlier requests.
     fn enter(&mut self, state: State) {
         self.state = state;
         self.requests.reset();
     }
 
-    /// Whoever has the votes goes on; whoever cannot get them any more returns to what it was.
+    /// Advances with a majority of votes. A prospective that can no longer win returns to its previous state.
     fn count_votes(&mut self, now: Time, log: LogEnd) {
         match &self.state {
             State::Prospective { votes, .. } if votes.are_granted() => self.become_candidate(now, log),
             State::Candidate { votes, .. } if votes.are_granted() => self.become_leader(now, log),
             State::Prospective { votes, .. } if votes.are_rejected() => self.end_pre_vote(now),
-            // A candidate waits for the rest of its time: another one may be elected.
+            // A rejected candidate waits for its timeout, because another one may be elected meanwhile.
             State::Prospective { .. }
             | State::Candidate { .. }
             | State::Unattached { .. }
@@ -331,9 +340,7 @@ impl Quorum {
         }
     }
 
-    // Time.
-
-    /// Does what is due, and returns the requests to send. Call it after each step, and at [`Quorum::deadline`].
+    /// Handles timeouts and returns the requests to send. Call it after each step, and at [`Quorum::deadline`].
     pub fn poll(&mut self, now: Time, log: LogEnd) -> Vec<Outgoing> {
         // Before a leader resigns because it was removed, the removal succeeds.
         self.follow_change(now);
@@ -343,7 +350,7 @@ impl Quorum {
         self.requests_due(now, log)
     }
 
-    /// Ends a state whose time is over. False if none is.
+    /// Ends a state that has timed out. Returns false if there is none.
     fn expire(&mut self, now: Time, log: LogEnd) -> bool {
         let is_shutting_down = self.shut_down_by.is_some();
         let is_voter = self.is_voter();
@@ -352,12 +359,12 @@ impl Quorum {
             State::Leader(_) if is_shutting_down || is_removed => self.resign(now),
             State::Leader(leader) if leader.has_lost_majority(now) => {
                 if self.config.defects.has(Defect::NoCheckQuorum) {
-                    leader.had_majority(now);
+                    leader.reset_check_quorum(now);
                 } else {
                     self.resign(now);
                 }
             }
-            // Nobody begins an election on its way out.
+            // A replica that is shutting down starts no election.
             _ if is_shutting_down => return false,
             State::Unattached { .. } if !is_voter => return false,
             // An observer may have become a voter without knowing it, so others may need its pre-vote.
@@ -369,7 +376,7 @@ impl Quorum {
             }
             State::Follower { fetch_by, .. } if *fetch_by <= now => self.become_prospective(now, log),
             State::Prospective { election_at, .. } if *election_at <= now => self.end_pre_vote(now),
-            // A new epoch: in the old one, others still take us for the leader.
+            // A new epoch is needed, because others still treat this replica as the leader of the old one.
             State::Resigned { until, .. } if *until <= now => {
                 self.become_unattached(now, LeaderEpoch(self.epoch().0 + 1), None);
             }
@@ -405,11 +412,11 @@ impl Quorum {
         let (targets, body) = match &mut self.state {
             State::Prospective { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: true }),
             State::Candidate { votes, .. } => (votes.missing(&others), RequestBody::Vote { log, is_pre_vote: false }),
-            State::Leader(leader) => (leader.take_to_remind(now, &others), RequestBody::BeginQuorumEpoch),
+            State::Leader(leader) => (leader.take_begin_epoch_targets(now, &others), RequestBody::BeginQuorumEpoch),
             State::Resigned { unacknowledged, successors, .. } => {
                 (unacknowledged.clone(), RequestBody::EndQuorumEpoch { successors: successors.clone() })
             }
-            // One Fetch at a time: two could append the same records.
+            // Only one Fetch is in flight, because two could append the same records.
             State::Follower { .. } | State::Unattached { .. } if self.requests.has_any_in_flight() => {
                 return Vec::new();
             }
@@ -424,7 +431,7 @@ impl Quorum {
                 (self.election.leader.into_iter().collect(), piece.unwrap_or(fetch))
             }
             State::Follower { .. } | State::Unattached { .. } if self.bootstrap.is_empty() => return Vec::new(),
-            // Any other controller may know who leads.
+            // Any other controller may know the leader.
             State::Follower { .. } | State::Unattached { .. } => {
                 let others = &self.bootstrap;
                 let first = self.rng.random_range(0..others.len());
@@ -445,8 +452,6 @@ impl Quorum {
         outgoing
     }
 
-    // Requests.
-
     fn response(&self, error: Option<ErrorCode>) -> Response {
         Response { error, epoch: self.epoch(), leader: self.leader(), vote_granted: false }
     }
@@ -455,7 +460,7 @@ impl Quorum {
     pub fn receive(&mut self, now: Time, request: &Request, log: LogEnd) -> Response {
         let &Request { from: sender, to_directory, epoch, ref body } = request;
         let from = sender.id;
-        let is_meant = to_directory.is_nil() || to_directory == self.directory;
+        let is_right_directory = to_directory.is_nil() || to_directory == self.directory;
         if let RequestBody::Vote { log: theirs, is_pre_vote } = body {
             // A candidate's epoch is new, so no log can have it.
             let newest = if *is_pre_vote { epoch.0 } else { epoch.0 - 1 };
@@ -475,8 +480,8 @@ impl Quorum {
                 if epoch > self.epoch() {
                     self.become_unattached(now, epoch, None);
                 }
-                // Our predecessor's disk may have had committed records, and a vote in this epoch.
-                if !is_meant {
+                // The previous disk of this node may have held committed records, and a vote in this epoch.
+                if !is_right_directory {
                     return self.response(Some(ErrorCode::InvalidVoterKey));
                 }
                 let vote_granted = self.can_grant_vote(sender, *theirs >= log, *is_pre_vote);
@@ -487,7 +492,7 @@ impl Quorum {
             }
             RequestBody::BeginQuorumEpoch => {
                 self.learn_of_leader(now, epoch, Some(from));
-                self.response((!is_meant).then_some(ErrorCode::InvalidVoterKey))
+                self.response((!is_right_directory).then_some(ErrorCode::InvalidVoterKey))
             }
             RequestBody::UpdateVoter { endpoint } => {
                 let voter = Voter { id: from, directory: sender.directory, endpoint: endpoint.clone() };
@@ -512,11 +517,11 @@ impl Quorum {
         }
     }
 
-    /// `EpochState.canGrantVote` of each state
+    /// Combines `EpochState.canGrantVote` of all states.
     fn can_grant_vote(&self, candidate: ReplicaKey, is_log_up_to_date: bool, is_pre_vote: bool) -> bool {
         let grants_pre_vote = match &self.state {
             State::Leader(_) => false,
-            // Our leader is alive: whoever asks has lost touch with it.
+            // The leader is alive, so the sender has merely lost its own connection to it.
             State::Follower { has_fetched, .. } => !has_fetched,
             State::Unattached { .. } | State::Prospective { .. } | State::Candidate { .. } | State::Resigned { .. } => {
                 true
@@ -534,7 +539,7 @@ impl Quorum {
         }
     }
 
-    /// The candidate has at least our chances, so it gets time to win.
+    /// Votes, and resets the election timer so that the candidate has time to win.
     fn vote_for(&mut self, now: Time, candidate: ReplicaKey) {
         self.election.voted = Some(candidate);
         let again = now + self.random_election_timeout();
@@ -550,7 +555,7 @@ impl Quorum {
         }
     }
 
-    /// `endEpochElectionBackoff`: the first successor does not wait, each further one twice as long as the one before.
+    /// The first successor does not wait, and each later one waits twice as long (`endEpochElectionBackoff`).
     fn wait_as_successor(&self, successors: &[BrokerId]) -> Duration {
         let max = self.config.election_backoff_max;
         match successors.iter().position(|successor| *successor == self.id) {
@@ -564,7 +569,7 @@ impl Quorum {
         }
     }
 
-    /// `maybeTransition`. What contradicts what we know is ignored: Kafka's process would stop.
+    /// `maybeTransition`. A contradicting leader is ignored here, whereas Kafka's process would stop.
     fn learn_of_leader(&mut self, now: Time, epoch: LeaderEpoch, leader: Option<BrokerId>) {
         if leader == Some(self.id) {
             return;
@@ -591,15 +596,15 @@ impl Quorum {
         }
     }
 
-    /// `replica` asks for what follows `offset`, so it has everything before, on disk if it is a voter. True if this
-    /// committed something.
+    /// Notes a Fetch at `offset`, which a voter sends only after flushing all earlier records. Returns whether the high
+    /// watermark advanced.
     pub fn fetched_by(&mut self, now: Time, replica: ReplicaKey, offset: Offset) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         leader.fetched_by(now, replica, offset, self.voters.contains(replica));
         self.commit()
     }
 
-    /// `replica` fetches a snapshot, and says nothing of its log.
+    /// Notes a FetchSnapshot, which shows that `replica` is alive but says nothing of its log.
     pub fn snapshot_fetched_by(&mut self, now: Time, replica: ReplicaKey) {
         if let State::Leader(leader) = &mut self.state
             && self.voters.contains(replica)
@@ -608,7 +613,7 @@ impl Quorum {
         }
     }
 
-    /// Our own log has been flushed up to there. True if this committed something.
+    /// Notes that the local log is flushed up to `log`. Returns whether the high watermark advanced.
     pub fn appended(&mut self, log: LogEnd) -> bool {
         let State::Leader(leader) = &mut self.state else { return false };
         leader.flushed(log.offset);
@@ -626,10 +631,8 @@ impl Quorum {
         }
     }
 
-    // Responses.
-
-    /// Handles the response to the request `id`; `None`: there was none. True if it answers a Fetch or FetchSnapshot whose
-    /// content is to be stored, and then told to [`Quorum::fetched`] or [`Quorum::fetch_snapshot`].
+    /// Handles the response to request `id`, or its failure (`None`). Returns true if the caller must store the fetched
+    /// content and then call [`Quorum::fetched`] or [`Quorum::fetch_snapshot`].
     pub fn complete(&mut self, now: Time, from: BrokerId, id: u64, response: Option<Response>, log: LogEnd) -> bool {
         let Some(asked) = self.requests.complete(from, id) else { return false };
         if asked == RequestBody::ApiVersions {
@@ -652,7 +655,7 @@ impl Quorum {
             if let State::Follower { snapshot, .. } = &mut self.state
                 && matches!(error, Some(ErrorCode::SnapshotNotFound | ErrorCode::PositionOutOfRange))
             {
-                // The leader has deleted it, and names another one.
+                // The leader has deleted the snapshot, and will name another one.
                 *snapshot = None;
             } else if !is_outdated {
                 self.requests.back_off(now, from);
@@ -677,7 +680,7 @@ impl Quorum {
         }
     }
 
-    /// The leader has what we need next only in a snapshot, or that snapshot goes on at `position`.
+    /// Starts or continues to fetch a snapshot at `position`.
     pub fn fetch_snapshot(&mut self, now: Time, snapshot: LogEnd, position: u64) {
         let by = now + self.config.fetch_timeout;
         if let State::Follower { fetch_by, has_fetched, snapshot: fetching } = &mut self.state {
@@ -685,7 +688,8 @@ impl Quorum {
         }
     }
 
-    /// What the leader sent is in the log, which now ends at `log`, and is flushed. True if more is known to be committed.
+    /// Notes that the fetched records are flushed and the log ends at `log`. Returns whether the high watermark
+    /// advanced.
     pub fn fetched(&mut self, now: Time, high_watermark: Offset, log: LogEnd) -> bool {
         let timeout = self.config.fetch_timeout;
         let State::Follower { fetch_by, has_fetched, snapshot } = &mut self.state else { return false };
@@ -698,7 +702,7 @@ impl Quorum {
         true
     }
 
-    /// Begins an orderly stop: a leader resigns, and stays until it knows its successor.
+    /// Begins an orderly shutdown. A leader resigns, and stays until it knows its successor.
     pub fn shut_down(&mut self, now: Time) {
         self.shut_down_by.get_or_insert(now + SHUTDOWN_TIMEOUT);
     }

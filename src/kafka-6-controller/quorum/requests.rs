@@ -1,4 +1,4 @@
-//! One request at a time to each voter, with a timeout, and a pause after a failure (`RequestManager`).
+//! Allows one request at a time to each voter, with a timeout and a backoff after a failure (`RequestManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::RequestBody;
 pub(super) struct RequestManager {
     request_timeout: Duration,
     retry_backoff: Duration,
-    /// Voters that are not ready for a request, and until when at the latest.
+    /// The voters that are not ready for a request, with the latest time at which they will be.
     busy: BTreeMap<BrokerId, (Busy, Time)>,
     last_id: u64,
 }
@@ -42,7 +42,7 @@ impl RequestManager {
         self.busy.clear();
     }
 
-    /// Whoever did not respond in time can be asked again.
+    /// Makes voters ready again whose timeout or backoff has passed.
     pub fn expire(&mut self, now: Time) {
         self.busy.retain(|_, (_, until)| *until > now);
     }
@@ -51,7 +51,7 @@ impl RequestManager {
         !self.busy.contains_key(&voter)
     }
 
-    /// It did not respond in time, or a request has just failed.
+    /// Returns whether the voter's request has timed out or has just failed.
     pub fn has_failed(&self, now: Time, voter: BrokerId) -> bool {
         match self.busy.get(&voter) {
             Some((Busy::AwaitingResponse { .. }, until)) => *until <= now,
@@ -72,7 +72,7 @@ impl RequestManager {
         id
     }
 
-    /// The request that this response is for, if it is still of interest.
+    /// Returns the request that a response belongs to, unless that is obsolete.
     pub fn complete(&mut self, from: BrokerId, id: u64) -> Option<RequestBody> {
         match self.busy.get(&from) {
             Some((Busy::AwaitingResponse { id: awaited, .. }, _)) if *awaited == id => match self.busy.remove(&from) {
@@ -88,7 +88,7 @@ impl RequestManager {
     }
 }
 
-/// For the exploration: the requests whose responses still count.
+/// The exploration tests need the requests whose responses still count.
 #[cfg(test)]
 impl RequestManager {
     pub fn awaited(&self) -> impl Iterator<Item = (BrokerId, u64)> {

@@ -1,8 +1,8 @@
 //! Golden scripts for three or five voters. A message arrives when the script says so.
 //!
-//! Each voter has a clock of its own, which stands still until `timeout 1` lets the time of voter 1's state run out. `deliver 1 2` hands over what voter 1 has sent to voter 2, and `lose`
-//! drops it. After each command come the voters that changed and the new messages. `exchange 1 2` delivers between these
-//! controllers until nothing changes any more, and shows no messages.
+//! Each voter has its own clock, which stands still until `timeout 1` expires voter 1's state. `deliver 1 2` delivers
+//! voter 1's messages to voter 2, and `lose` drops them. Each command prints the voters that changed and the new
+//! messages. `exchange 1 2` delivers between these controllers until nothing changes, and prints no messages.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -129,7 +129,7 @@ impl Stage {
     }
 }
 
-/// Later than this, the voter is something else.
+/// Returns the time at which the voter's current state expires.
 fn end_of_state(quorum: &Quorum) -> Time {
     match &quorum.state {
         State::Unattached { election_at: at }
@@ -137,7 +137,7 @@ fn end_of_state(quorum: &Quorum) -> Time {
         | State::Candidate { election_at: at, .. }
         | State::Resigned { until: at, .. }
         | State::Follower { fetch_by: at, .. } => *at,
-        State::Leader(leader) => leader.majority_by().expect("there are other voters"),
+        State::Leader(leader) => leader.check_quorum_at().expect("there are other voters"),
     }
 }
 

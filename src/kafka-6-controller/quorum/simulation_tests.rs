@@ -19,7 +19,7 @@ struct Simulation {
     bench: Bench,
     now: Time,
     rng: Rng,
-    /// Messages on their way, by when they arrive and in which order they were sent.
+    /// The messages in flight, keyed by arrival time and send order.
     agenda: BTreeMap<(Time, u64), Message>,
     sent: u64,
     cut: BTreeSet<(BrokerId, BrokerId)>,

@@ -1,4 +1,4 @@
-//! What a voter can be, and what it keeps while it is that.
+//! The states of a replica in the quorum, and the data of each.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,28 +12,28 @@ use super::{LogEnd, VoterSet};
 /// The states of `QuorumState`, whose comment has the transitions between them.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum State {
-    /// Knows no leader that it could fetch from.
+    /// The replica knows no leader to fetch from.
     Unattached {
         election_at: Time,
     },
-    /// Asks whether it would be elected.
+    /// The replica holds a pre-vote.
     Prospective {
         election_at: Time,
         votes: Votes,
     },
-    /// Asks for votes, in an epoch of its own.
+    /// The replica asks for votes in a new epoch.
     Candidate {
         election_at: Time,
         votes: Votes,
     },
     Leader(Leader),
-    /// `has_fetched`: the leader has answered in this epoch. `snapshot`: the one that is being fetched, and from where on.
+    /// `has_fetched` says that the leader has responded in this epoch. `snapshot` is a download and its position.
     Follower {
         fetch_by: Time,
         has_fetched: bool,
         snapshot: Option<(LogEnd, u64)>,
     },
-    /// Has led in this epoch, and stopped.
+    /// The replica was the leader of this epoch, and has stepped down.
     Resigned {
         until: Time,
         unacknowledged: Vec<BrokerId>,
@@ -49,7 +49,7 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    /// With the nominee's own.
+    /// Starts with the nominee's own vote.
     pub fn new(nominee: BrokerId, voters: usize) -> Votes {
         Votes { voters, granted: BTreeMap::from([(nominee, true)]) }
     }
@@ -66,24 +66,24 @@ impl Votes {
         self.count(true) > self.voters / 2
     }
 
-    /// There is no majority to be had any more.
+    /// Returns whether a majority has become impossible.
     pub fn are_rejected(&self) -> bool {
         self.voters - self.count(false) <= self.voters / 2
     }
 
-    /// Who has not voted yet; nobody once it is decided.
+    /// Returns the voters that have not voted yet, or none once the election is lost.
     pub fn missing(&self, others: &[BrokerId]) -> Vec<BrokerId> {
         others.iter().filter(|voter| !self.are_rejected() && !self.granted.contains_key(voter)).copied().collect()
     }
 }
 
-/// What a leader remembers of a replica that fetches its log (`LeaderState.ReplicaState`).
+/// The leader's view of a replica that fetches its log (`LeaderState.ReplicaState`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Progress {
     pub log_end: Offset,
     pub last_fetch: Time,
     pub last_caught_up: Option<Time>,
-    /// Where the leader's log ended at the last fetch.
+    /// The leader's log end at the time of the last fetch.
     leader_end: Offset,
 }
 
@@ -91,20 +91,20 @@ pub struct Progress {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Leader {
     id: BrokerId,
-    /// Its own log is flushed up to here.
+    /// The leader's own log is flushed up to this offset.
     log_end: Offset,
     /// Voters and observers that have fetched.
     pub replicas: BTreeMap<ReplicaKey, Progress>,
-    /// Records from here on are of its own epoch.
+    /// The first offset of the leader's epoch.
     epoch_start: Offset,
-    /// Where the log of each voter ends, as far as the leader knows.
+    /// The log end of each voter, as far as the leader knows.
     log_ends: BTreeMap<BrokerId, Option<Offset>>,
     last_fetches: BTreeMap<BrokerId, Time>,
-    /// Voters that have fetched since the majority was last complete.
+    /// The voters that have fetched since check-quorum last saw a majority.
     fetched: Vec<BrokerId>,
-    /// `None` for the only voter.
-    majority_by: Option<Time>,
-    remind_at: Option<Time>,
+    /// The check-quorum deadline, or `None` for a sole voter.
+    check_quorum_at: Option<Time>,
+    begin_epoch_at: Option<Time>,
     fetch_timeout: Duration,
 }
 
@@ -118,8 +118,8 @@ impl Leader {
             log_ends: BTreeMap::new(),
             last_fetches: BTreeMap::new(),
             fetched: Vec::new(),
-            majority_by: None,
-            remind_at: None,
+            check_quorum_at: None,
+            begin_epoch_at: None,
             fetch_timeout: config.fetch_timeout,
         };
         leader.set_voters(now, voters);
@@ -134,10 +134,10 @@ impl Leader {
             self.log_ends.entry(voter.id).or_insert(self.replicas.get(&voter.key()).map(|progress| progress.log_end));
         }
         let has_others = self.log_ends.keys().any(|voter| *voter != self.id);
-        self.remind_at = has_others.then(|| self.remind_at.unwrap_or(now));
-        // With a single voter the leader never resigns, even if that voter is another one (`timeUntilCheckQuorumExpires`).
-        self.majority_by =
-            (self.log_ends.len() > 1).then(|| self.majority_by.unwrap_or(now + self.check_quorum_timeout()));
+        self.begin_epoch_at = has_others.then(|| self.begin_epoch_at.unwrap_or(now));
+        // The leader never resigns with a single voter, even another one (`timeUntilCheckQuorumExpires`).
+        self.check_quorum_at =
+            (self.log_ends.len() > 1).then(|| self.check_quorum_at.unwrap_or(now + self.check_quorum_timeout()));
     }
 
     /// `CHECK_QUORUM_TIMEOUT_FACTOR`: leaves some time for the network.
@@ -146,17 +146,17 @@ impl Leader {
     }
 
     pub fn deadline(&self) -> Option<Time> {
-        Time::earliest([self.majority_by, self.remind_at])
+        Time::earliest([self.check_quorum_at, self.begin_epoch_at])
     }
 
     #[cfg(test)]
-    pub fn majority_by(&self) -> Option<Time> {
-        self.majority_by
+    pub fn check_quorum_at(&self) -> Option<Time> {
+        self.check_quorum_at
     }
 
-    /// No majority has fetched for a while: others may have another leader by now (KAFKA-15489).
+    /// Returns whether no majority has fetched in time, so that another leader may exist (KAFKA-15489).
     pub fn has_lost_majority(&self, now: Time) -> bool {
-        self.majority_by.is_some_and(|by| by <= now)
+        self.check_quorum_at.is_some_and(|by| by <= now)
     }
 
     /// A leader that has removed itself from the voters does not count its own log.
@@ -165,7 +165,7 @@ impl Leader {
         self.log_ends.entry(self.id).and_modify(|log_end| *log_end = Some(offset));
     }
 
-    /// Notes a Fetch. Only that of a voter can commit something.
+    /// Notes a Fetch. Only a voter's Fetch can advance the high watermark.
     pub fn fetched_by(&mut self, now: Time, replica: ReplicaKey, offset: Offset, is_voter: bool) {
         let last_caught_up = match self.replicas.get(&replica) {
             _ if offset >= self.log_end => Some(now),
@@ -180,7 +180,7 @@ impl Leader {
         }
     }
 
-    /// A voter that fetches is one of the majority (`updateCheckQuorumForFollowingVoter`).
+    /// Counts a voter's fetch towards check-quorum (`updateCheckQuorumForFollowingVoter`).
     pub fn heard_from(&mut self, now: Time, replica: BrokerId) {
         self.last_fetches.insert(replica, now);
         if !self.fetched.contains(&replica) {
@@ -188,34 +188,34 @@ impl Leader {
         }
         let itself = usize::from(self.log_ends.contains_key(&self.id));
         if self.fetched.len() + itself > self.log_ends.len() / 2 {
-            self.had_majority(now);
+            self.reset_check_quorum(now);
         }
     }
 
-    pub fn had_majority(&mut self, now: Time) {
+    pub fn reset_check_quorum(&mut self, now: Time) {
         self.fetched.clear();
-        self.majority_by = self.majority_by.map(|_| now + self.check_quorum_timeout());
+        self.check_quorum_at = self.check_quorum_at.map(|_| now + self.check_quorum_timeout());
     }
 
-    /// What a majority has, once that includes a record of this epoch (`maybeUpdateHighWatermark`).
+    /// Returns the offset that a majority has, once that includes a record of this epoch (`maybeUpdateHighWatermark`).
     pub fn committed(&self) -> Option<Offset> {
         let mut log_ends: Vec<Option<Offset>> = self.log_ends.values().copied().collect();
         log_ends.sort_unstable_by(|a, b| b.cmp(a));
         log_ends[log_ends.len() / 2].filter(|offset| *offset > self.epoch_start)
     }
 
-    /// Those of the `others` to tell that we lead: they do not fetch.
-    pub fn take_to_remind(&mut self, now: Time, others: &[BrokerId]) -> Vec<BrokerId> {
-        if self.remind_at.is_none_or(|at| at > now) {
+    /// Returns the voters that need a BeginQuorumEpoch, because they have not fetched recently.
+    pub fn take_begin_epoch_targets(&mut self, now: Time, others: &[BrokerId]) -> Vec<BrokerId> {
+        if self.begin_epoch_at.is_none_or(|at| at > now) {
             return Vec::new();
         }
         let interval = self.fetch_timeout / 2;
-        self.remind_at = Some(now + interval);
+        self.begin_epoch_at = Some(now + interval);
         let is_silent = |voter: &&BrokerId| self.last_fetches.get(voter).is_none_or(|last| *last + interval <= now);
         others.iter().filter(is_silent).copied().collect()
     }
 
-    /// The best successors first.
+    /// Returns the other voters, with the best successors first.
     pub fn followers_by_log_end(&self) -> Vec<BrokerId> {
         let mut followers: Vec<_> = self.log_ends.iter().filter(|(voter, _)| **voter != self.id).collect();
         followers.sort_by(|a, b| b.1.cmp(a.1));
@@ -223,7 +223,7 @@ impl Leader {
     }
 }
 
-/// For the exploration, which lets any time pass between two steps.
+/// The exploration tests ignore times, because they let any time pass between two steps.
 #[cfg(test)]
 impl State {
     pub fn without_times(&self) -> State {
@@ -235,10 +235,10 @@ impl State {
             | State::Resigned { until: at, .. }
             | State::Follower { fetch_by: at, .. } => *at = Time::ZERO,
             State::Leader(leader) => {
-                (leader.majority_by, leader.remind_at) = (None, None);
+                (leader.check_quorum_at, leader.begin_epoch_at) = (None, None);
                 leader.last_fetches.clear();
                 leader.fetched.clear();
-                // Of a voter, `log_ends` has all that counts.
+                // For a voter, `log_ends` has all that matters.
                 leader.replicas.retain(|replica, _| !leader.log_ends.contains_key(&replica.id));
                 for progress in leader.replicas.values_mut() {
                     progress.last_fetch = Time::ZERO;

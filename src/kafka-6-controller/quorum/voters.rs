@@ -1,8 +1,8 @@
 //! Voters that are added and removed while the quorum runs (KIP-853: `AddVoterHandler`, `RemoveVoterHandler`,
 //! `UpdateVoterHandler`).
 //!
-//! A VotersRecord counts as soon as it is in a replica's log, committed or not. The leader changes one voter at a time, so
-//! every old majority overlaps every new one.
+//! A VotersRecord counts as soon as it is in a replica's log, committed or not. The leader changes one voter at a time,
+//! so every old majority overlaps every new one.
 
 use faultline_protocol::{BrokerId, ErrorCode, Offset, ReplicaKey, Voter};
 use faultline_world::Time;
@@ -14,7 +14,7 @@ use super::states::State;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct VoterSet {
     pub voters: Vec<Voter>,
-    /// Of their record, unless it is known to be committed or there is none.
+    /// The offset of their VotersRecord, unless it is known to be committed or there is none.
     pub offset: Option<Offset>,
 }
 
@@ -22,14 +22,14 @@ pub struct VoterSet {
 pub enum VoterChange {
     Add(Voter),
     Remove(ReplicaKey),
-    /// From `kraft.version` 0 to 1: the same voters, each with the disk that it has now.
+    /// Upgrades `kraft.version` from 0 to 1. The voters stay the same, each with its current directory id.
     Upgrade,
 }
 
-/// Why the voters did not change, or may not have changed.
+/// The reason why a voter change failed. After a timeout it may still take effect.
 pub type Rejection = (ErrorCode, &'static str);
 
-/// How far the leader is with a change.
+/// The progress of a voter change on the leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Stage {
     /// The new voter has to respond to ApiVersions.
@@ -43,7 +43,7 @@ const NOT_FOUND: Rejection = (ErrorCode::VoterNotFound, "No voter has this id an
 const STATIC: Rejection = (ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
 
 impl VoterSet {
-    /// `kraft.version` is 1: the log names the voters, and not the configuration.
+    /// Returns whether the voters come from the log (`kraft.version` 1) instead of the configuration.
     pub fn is_dynamic(&self) -> bool {
         self.voters.iter().all(|voter| !voter.directory.is_nil())
     }
@@ -63,7 +63,7 @@ impl Quorum {
         &self.voters
     }
 
-    /// The last VotersRecord of the log is another one, after an append, a truncation or a snapshot.
+    /// Adopts the log's last VotersRecord after an append, a truncation or a snapshot.
     pub fn set_voters(&mut self, now: Time, voters: VoterSet) {
         if let State::Leader(leader) = &mut self.state {
             leader.set_voters(now, &voters);
@@ -71,7 +71,7 @@ impl Quorum {
         self.voters = voters;
     }
 
-    /// Begins a change. [`Quorum::take_change_result`] says later how it ended.
+    /// Begins a change. [`Quorum::take_change_result`] returns its outcome later.
     pub fn change_voters(&mut self, now: Time, change: VoterChange) -> Result<(), Rejection> {
         self.check_change()?;
         let voters = &self.voters.voters;
@@ -117,7 +117,7 @@ impl Quorum {
         self.change_result.take()
     }
 
-    /// A new leader first commits a record of its epoch. Until then, an earlier leader's change could still take effect.
+    /// A new leader first commits a record of its epoch. Until then, an earlier change could still take effect.
     fn check_change(&self) -> Result<(), Rejection> {
         if !self.is_leader() {
             Err(NOT_LEADER)
@@ -145,7 +145,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// This voter, if the log has another address for it.
+    /// Returns this voter with its current address, if the log has a different one.
     pub(super) fn moved(&self) -> Option<Voter> {
         let known = self.voters.get(self.id).filter(|known| known.key() == self.key())?;
         let endpoint = self.endpoint.as_ref().filter(|endpoint| **endpoint != known.endpoint)?;
@@ -175,7 +175,7 @@ impl Quorum {
             Some(_) => {}
             None => {
                 if let Some(moved) = self.moved() {
-                    // Only a leader succeeds here, and it tries until it does. Followers send a request.
+                    // Only a leader succeeds here, and it retries until it does. Followers send a request instead.
                     let _ = self.update_voter(now, moved);
                 }
             }
