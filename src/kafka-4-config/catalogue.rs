@@ -202,104 +202,33 @@ trait Field: Clone {
     fn to_setting(&self) -> Option<Setting>;
 }
 
-macro_rules! integer_field {
-    ($($int:ty),*) => {$(
-        impl Field for $int {
+/// Implements [`Field`] for types that one variant of [`Setting`] holds. The first closure converts to the field, and
+/// the second from it.
+macro_rules! fields {
+    ($($($type:ty),+: $variant:ident, $from:expr, $to:expr;)+) => {$($(
+        impl Field for $type {
             fn from_setting(setting: Setting) -> Option<Self> {
-                match setting {
-                    Setting::Int(n) => <$int>::try_from(n).ok(),
-                    Setting::Bool(_) | Setting::Span(_) | Setting::Ratio(_) | Setting::Word(_) | Setting::Text(_) => None,
-                }
+                if let Setting::$variant(value) = setting { ($from)(value) } else { None }
             }
             fn to_setting(&self) -> Option<Setting> {
-                i64::try_from(*self).ok().map(Setting::Int)
+                ($to)(self.to_owned()).map(Setting::$variant)
             }
         }
-    )*};
-}
-integer_field!(i16, i32, i64, u32, usize);
-
-/// Kafka's `Long.MAX_VALUE` (never) is `u64::MAX` here.
-impl Field for u64 {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Int(i64::MAX) => Some(u64::MAX),
-            Setting::Int(n) => u64::try_from(n).ok(),
-            Setting::Bool(_) | Setting::Span(_) | Setting::Ratio(_) | Setting::Word(_) | Setting::Text(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Int(i64::try_from(*self).unwrap_or(i64::MAX)))
-    }
+    )+)+};
 }
 
-impl Field for bool {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Bool(value) => Some(value),
-            Setting::Int(_) | Setting::Span(_) | Setting::Ratio(_) | Setting::Word(_) | Setting::Text(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Bool(*self))
-    }
-}
-
-impl Field for Duration {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Span(span) => Some(span),
-            Setting::Int(_) | Setting::Bool(_) | Setting::Ratio(_) | Setting::Word(_) | Setting::Text(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Span(*self))
-    }
-}
-
-impl Field for Ratio {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Ratio(value) => Some(value),
-            Setting::Int(_) | Setting::Bool(_) | Setting::Span(_) | Setting::Word(_) | Setting::Text(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Ratio(*self))
-    }
-}
-
-impl Field for String {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Text(text) => Some(text),
-            Setting::Int(_) | Setting::Bool(_) | Setting::Span(_) | Setting::Ratio(_) | Setting::Word(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Text(self.clone()))
-    }
-}
-
-impl Field for ThrottledReplicas {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        match setting {
-            Setting::Text(text) => ThrottledReplicas::parse(&text),
-            Setting::Int(_) | Setting::Bool(_) | Setting::Span(_) | Setting::Ratio(_) | Setting::Word(_) => None,
-        }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        Some(Setting::Text(self.to_string()))
-    }
-}
-
-impl Field for MetadataVersion {
-    fn from_setting(setting: Setting) -> Option<Self> {
-        if let Setting::Word(name) = setting { MetadataVersion::parse(name) } else { None }
-    }
-    fn to_setting(&self) -> Option<Setting> {
-        self.name().map(Setting::Word)
-    }
+fields! {
+    i16, i32, u32, usize: Int, |n| Self::try_from(n).ok(), |n| i64::try_from(n).ok();
+    i64: Int, Some, Some;
+    // Kafka's `Long.MAX_VALUE` (never) is `u64::MAX` here.
+    u64: Int, |n| if n == i64::MAX { Some(u64::MAX) } else { u64::try_from(n).ok() },
+        |n| Some(i64::try_from(n).unwrap_or(i64::MAX));
+    bool: Bool, Some, Some;
+    Duration: Span, Some, Some;
+    Ratio: Ratio, Some, Some;
+    String: Text, Some, Some;
+    ThrottledReplicas: Text, |text: String| Self::parse(&text), |replicas: Self| Some(replicas.to_string());
+    MetadataVersion: Word, Self::parse, Self::name;
 }
 
 /// An override: unset until a key sets it.
@@ -322,105 +251,75 @@ const RANGE_COOPERATIVE: &str =
 const ROUND_ROBIN: &str = "org.apache.kafka.clients.producer.RoundRobinPartitioner";
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-macro_rules! word_field {
-    ($type:ty { $($word:pat => $variant:path $(as $inner:path)?, $canonical:expr;)* }) => {
-        impl Field for $type {
-            fn from_setting(setting: Setting) -> Option<Self> {
-                match setting {
-                    $(Setting::Word($word) => Some($variant$(($inner))?),)*
-                    Setting::Word(_)
-                    | Setting::Text(_)
-                    | Setting::Int(_)
-                    | Setting::Bool(_)
-                    | Setting::Span(_)
-                    | Setting::Ratio(_) => None,
-                }
-            }
-            fn to_setting(&self) -> Option<Setting> {
-                Some(Setting::Word(match self { $($variant$(($inner))? => $canonical,)* }))
-            }
-        }
-    };
-}
-word_field!(Acks {
-    "0" => Acks::Zero, "0";
-    "1" => Acks::One, "1";
-    "all" | "-1" => Acks::All, "all";
-});
-word_field!(MetadataRecovery {
-    "none" => MetadataRecovery::None, "none";
-    "rebootstrap" => MetadataRecovery::Rebootstrap, "rebootstrap";
-});
-word_field!(OffsetReset {
-    "earliest" => OffsetReset::Earliest, "earliest";
-    "latest" => OffsetReset::Latest, "latest";
-    "none" => OffsetReset::None, "none";
-});
-word_field!(Isolation {
-    "read_uncommitted" => Isolation::ReadUncommitted, "read_uncommitted";
-    "read_committed" => Isolation::ReadCommitted, "read_committed";
-});
-word_field!(AssignmentStrategy {
-    RANGE_COOPERATIVE => AssignmentStrategy::RangeThenCooperativeSticky, RANGE_COOPERATIVE;
-    RANGE => AssignmentStrategy::One as Assignor::Range, RANGE;
-    ROUND_ROBIN_ASSIGNOR => AssignmentStrategy::One as Assignor::RoundRobin, ROUND_ROBIN_ASSIGNOR;
-    STICKY => AssignmentStrategy::One as Assignor::Sticky, STICKY;
-    COOPERATIVE_STICKY => AssignmentStrategy::One as Assignor::CooperativeSticky, COOPERATIVE_STICKY;
-});
-word_field!(ServerAssignors {
-    "uniform,range" => ServerAssignors::UniformThenRange, "uniform,range";
-    "range,uniform" => ServerAssignors::RangeThenUniform, "range,uniform";
-    "uniform" => ServerAssignors::One as ServerAssignor::Uniform, "uniform";
-    "range" => ServerAssignors::One as ServerAssignor::Range, "range";
-});
-word_field!(GroupProtocol {
-    "classic" => GroupProtocol::Classic, "classic";
-    "consumer" => GroupProtocol::Consumer, "consumer";
-});
-word_field!(RemoteAssignor {
-    "null" => RemoteAssignor::CoordinatorsChoice, "null";
-    "uniform" => RemoteAssignor::One as ServerAssignor::Uniform, "uniform";
-    "range" => RemoteAssignor::One as ServerAssignor::Range, "range";
-});
-word_field!(MigrationPolicy {
-    "bidirectional" => MigrationPolicy::Bidirectional, "bidirectional";
-    "upgrade" => MigrationPolicy::Upgrade, "upgrade";
-    "downgrade" => MigrationPolicy::Downgrade, "downgrade";
-    "disabled" => MigrationPolicy::Disabled, "disabled";
-});
-word_field!(ReplicaSelector {
-    "null" => ReplicaSelector::Leader, "null";
-    RACK_AWARE => ReplicaSelector::RackAware, RACK_AWARE;
-});
-word_field!(TimestampType {
-    "CreateTime" => TimestampType::CreateTime, "CreateTime";
-    "LogAppendTime" => TimestampType::LogAppendTime, "LogAppendTime";
-});
-word_field!(Partitioner {
-    "null" => Partitioner::Default, "null";
-    ROUND_ROBIN => Partitioner::RoundRobin, ROUND_ROBIN;
-});
+/// Declares the [`Kind::Choice`] of an enum and implements [`Field`] for it. A value prints as the first of its words.
+macro_rules! choices {
+    ($($kind:ident: $type:ty { $($word:expr => $value:expr),+ $(,)? })+) => {$(
+        const $kind: Kind = Kind::Choice(&[$($word),+]);
 
-word_field!(Compression {
-    "none" => Compression::None, "none";
-    "gzip" => Compression::Gzip, "gzip";
-    "snappy" => Compression::Snappy, "snappy";
-    "lz4" => Compression::Lz4, "lz4";
-    "zstd" => Compression::Zstd, "zstd";
-});
-word_field!(StoredCompression {
-    "producer" => StoredCompression::Producer, "producer";
-    "uncompressed" => StoredCompression::Fixed as Compression::None, "uncompressed";
-    "gzip" => StoredCompression::Fixed as Compression::Gzip, "gzip";
-    "snappy" => StoredCompression::Fixed as Compression::Snappy, "snappy";
-    "lz4" => StoredCompression::Fixed as Compression::Lz4, "lz4";
-    "zstd" => StoredCompression::Fixed as Compression::Zstd, "zstd";
-});
-word_field!(CleanupPolicy {
-    "delete" => CleanupPolicy::Delete, "delete";
-    "compact" => CleanupPolicy::Compact, "compact";
-    "compact,delete" | "delete,compact" => CleanupPolicy::CompactAndDelete, "compact,delete";
-});
+        fields! {
+            $type: Word,
+                |word| [$(($word, $value)),+].into_iter().find(|row| row.0 == word).map(|row| row.1),
+                |value| [$(($word, $value)),+].into_iter().find(|row| row.1 == value).map(|row| row.0);
+        }
+    )+};
+}
+
+choices! {
+    ACKS: Acks { "0" => Self::Zero, "1" => Self::One, "all" => Self::All, "-1" => Self::All }
+    RECOVERIES: MetadataRecovery { "none" => Self::None, "rebootstrap" => Self::Rebootstrap }
+    OFFSET_RESETS: OffsetReset { "earliest" => Self::Earliest, "latest" => Self::Latest, "none" => Self::None }
+    ISOLATION_LEVELS: Isolation { "read_uncommitted" => Self::ReadUncommitted, "read_committed" => Self::ReadCommitted }
+    ASSIGNMENT_STRATEGIES: AssignmentStrategy {
+        RANGE_COOPERATIVE => Self::RangeThenCooperativeSticky,
+        RANGE => Self::One(Assignor::Range),
+        ROUND_ROBIN_ASSIGNOR => Self::One(Assignor::RoundRobin),
+        STICKY => Self::One(Assignor::Sticky),
+        COOPERATIVE_STICKY => Self::One(Assignor::CooperativeSticky),
+    }
+    SERVER_ASSIGNORS: ServerAssignors {
+        "uniform,range" => Self::UniformThenRange,
+        "range,uniform" => Self::RangeThenUniform,
+        "uniform" => Self::One(ServerAssignor::Uniform),
+        "range" => Self::One(ServerAssignor::Range),
+    }
+    GROUP_PROTOCOLS: GroupProtocol { "classic" => Self::Classic, "consumer" => Self::Consumer }
+    REMOTE_ASSIGNORS: RemoteAssignor {
+        "null" => Self::CoordinatorsChoice,
+        "uniform" => Self::One(ServerAssignor::Uniform),
+        "range" => Self::One(ServerAssignor::Range),
+    }
+    MIGRATION_POLICIES: MigrationPolicy {
+        "bidirectional" => Self::Bidirectional,
+        "upgrade" => Self::Upgrade,
+        "downgrade" => Self::Downgrade,
+        "disabled" => Self::Disabled,
+    }
+    REPLICA_SELECTORS: ReplicaSelector { "null" => Self::Leader, RACK_AWARE => Self::RackAware }
+    TIMESTAMP_TYPES: TimestampType { "CreateTime" => Self::CreateTime, "LogAppendTime" => Self::LogAppendTime }
+    PARTITIONERS: Partitioner { "null" => Self::Default, ROUND_ROBIN => Self::RoundRobin }
+    COMPRESSIONS: Compression {
+        "none" => Self::None,
+        "gzip" => Self::Gzip,
+        "snappy" => Self::Snappy,
+        "lz4" => Self::Lz4,
+        "zstd" => Self::Zstd,
+    }
+    // The order is that of `BrokerCompressionType`.
+    STORED_COMPRESSIONS: StoredCompression {
+        "uncompressed" => Self::Fixed(Compression::None),
+        "zstd" => Self::Fixed(Compression::Zstd),
+        "lz4" => Self::Fixed(Compression::Lz4),
+        "snappy" => Self::Fixed(Compression::Snappy),
+        "gzip" => Self::Fixed(Compression::Gzip),
+        "producer" => Self::Producer,
+    }
+    CLEANUP_POLICIES: CleanupPolicy {
+        "delete" => Self::Delete,
+        "compact" => Self::Compact,
+        "compact,delete" => Self::CompactAndDelete,
+        "delete,compact" => Self::CompactAndDelete,
+    }
+}
 
 /// One modelled key of configuration `C`.
 pub(super) struct Key<C> {
@@ -465,18 +364,13 @@ const fn millis(min: i64) -> Kind {
     Kind::Millis { min }
 }
 
-/// `BrokerCompressionType`.
-const STORED_COMPRESSIONS: Kind = Kind::Choice(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
-const CLEANUP_POLICIES: Kind = Kind::Choice(&["delete", "compact", "compact,delete", "delete,compact"]);
+const REPLICATION_FACTOR: Kind = Kind::Int { min: 1, max: i16::MAX as i64 };
 
 /// Kafka's smallest segment before 4.0: the overhead of one record of format 0 (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const SEGMENT_BYTES_MIN: i64 = 14;
 
-const RECOVERIES: Kind = Kind::Choice(&["none", "rebootstrap"]);
 /// A segment of the metadata log has room for the largest batch (`MetadataLogConfig.METADATA_LOG_SEGMENT_BYTES_CONFIG`).
 const METADATA_BATCH_BYTES_MAX: i64 = 8 << 20;
-
-const TIMESTAMP_TYPES: Kind = Kind::Choice(&["CreateTime", "LogAppendTime"]);
 
 const BROKER: &[Key<BrokerConfig>] = &[
     key!("min.insync.replicas", "1", int(1), min_insync_replicas),
@@ -499,7 +393,7 @@ const BROKER: &[Key<BrokerConfig>] = &[
         long(0),
         replica_alter_log_dirs_io_max_bytes_per_second
     ),
-    key!("replica.selector.class", "null", Kind::Choice(&["null", RACK_AWARE]), replica_selector),
+    key!("replica.selector.class", "null", REPLICA_SELECTORS, replica_selector),
     key!(
         "replica.high.watermark.checkpoint.interval.ms",
         "5000",
@@ -541,7 +435,7 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("unclean.leader.election.interval.ms", "300000", millis(1), unclean_leader_election_interval),
     key!("auto.create.topics.enable", "true", Kind::Bool, auto_create_topics_enable),
     key!("num.partitions", "1", int(1), num_partitions),
-    key!("default.replication.factor", "1", Kind::Int { min: 1, max: i16::MAX as i64 }, default_replication_factor),
+    key!("default.replication.factor", "1", REPLICATION_FACTOR, default_replication_factor),
     key!("fetch.max.bytes", "57671680", int(1024), fetch_max_bytes),
     // No response may be longer either, so a consumer could not fetch a longer batch.
     key!("socket.request.max.bytes", "104857600", Kind::Int { min: 1, max: 100 << 20 }, socket_request_max_bytes),
@@ -560,30 +454,15 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("group.consumer.max.heartbeat.interval.ms", "15000", millis(1), groups.consumer_max_heartbeat_interval),
     key!("group.consumer.assignment.interval.ms", "1000", millis(0), groups.consumer_assignment_interval),
     key!("group.consumer.max.size", "2147483647", int(1), groups.consumer_max_size),
-    key!(
-        "group.consumer.assignors",
-        "uniform,range",
-        Kind::Choice(&["uniform,range", "range,uniform", "uniform", "range"]),
-        groups.consumer_assignors
-    ),
-    key!(
-        "group.consumer.migration.policy",
-        "bidirectional",
-        Kind::Choice(&["bidirectional", "upgrade", "downgrade", "disabled"]),
-        groups.consumer_migration_policy
-    ),
+    key!("group.consumer.assignors", "uniform,range", SERVER_ASSIGNORS, groups.consumer_assignors),
+    key!("group.consumer.migration.policy", "bidirectional", MIGRATION_POLICIES, groups.consumer_migration_policy),
     key!("offset.metadata.max.bytes", "4096", int(0), groups.offset_metadata_max_bytes),
     key!("offsets.load.buffer.size", "5242880", int(1), groups.offsets_load_buffer_size),
     key!("offsets.commit.timeout.ms", "5000", millis(1), groups.offsets_commit_timeout),
     key!("offsets.retention.minutes", "10080", int(1), groups.offsets_retention_minutes),
     key!("offsets.retention.check.interval.ms", "600000", millis(1), groups.offsets_retention_check_interval),
     key!("offsets.topic.num.partitions", "50", int(1), groups.offsets_topic_num_partitions),
-    key!(
-        "offsets.topic.replication.factor",
-        "3",
-        Kind::Int { min: 1, max: i16::MAX as i64 },
-        groups.offsets_topic_replication_factor
-    ),
+    key!("offsets.topic.replication.factor", "3", REPLICATION_FACTOR, groups.offsets_topic_replication_factor),
     key!("offsets.topic.segment.bytes", "104857600", int(SEGMENT_BYTES_MIN), groups.offsets_topic_segment_bytes),
     key!("transaction.version", "2", Kind::Int { min: 0, max: 2 }, transactions.transaction_version),
     key!("transaction.max.timeout.ms", "900000", millis(1), transactions.timeout_max),
@@ -602,12 +481,7 @@ const BROKER: &[Key<BrokerConfig>] = &[
     ),
     key!("transaction.state.log.load.buffer.size", "5242880", int(1), transactions.load_buffer_size),
     key!("transaction.state.log.num.partitions", "50", int(1), transactions.topic_num_partitions),
-    key!(
-        "transaction.state.log.replication.factor",
-        "3",
-        Kind::Int { min: 1, max: i16::MAX as i64 },
-        transactions.topic_replication_factor
-    ),
+    key!("transaction.state.log.replication.factor", "3", REPLICATION_FACTOR, transactions.topic_replication_factor),
     key!("transaction.state.log.min.isr", "2", int(1), transactions.topic_min_isr),
     key!("transaction.state.log.segment.bytes", "104857600", int(SEGMENT_BYTES_MIN), transactions.topic_segment_bytes),
     key!("transaction.partition.verification.enable", "true", Kind::Bool, log.transaction_verification),
@@ -698,9 +572,9 @@ const TOPIC: &[Key<TopicConfig>] = &[
 ];
 
 const PRODUCER: &[Key<ProducerConfig>] = &[
-    key!("acks", "all", Kind::Choice(&["0", "1", "all", "-1"]), acks),
+    key!("acks", "all", ACKS, acks),
     key!("enable.idempotence", "true", Kind::Bool, enable_idempotence),
-    key!("compression.type", "none", Kind::Choice(&["none", "gzip", "snappy", "lz4", "zstd"]), compression),
+    key!("compression.type", "none", COMPRESSIONS, compression),
     key!("linger.ms", "5", millis(0), linger),
     key!("batch.size", "16384", int(0), batch_size),
     key!("max.in.flight.requests.per.connection", "5", int(1), max_in_flight_requests_per_connection),
@@ -721,12 +595,12 @@ const PRODUCER: &[Key<ProducerConfig>] = &[
     key!("socket.connection.setup.timeout.max.ms", "30000", millis(0), socket_connection_setup_timeout_max),
     key!("transactional.id", "", Kind::Text, transactional_id),
     key!("transaction.timeout.ms", "60000", millis(0), transaction_timeout),
-    key!("partitioner.class", "null", Kind::Choice(&["null", ROUND_ROBIN]), partitioner),
+    key!("partitioner.class", "null", PARTITIONERS, partitioner),
 ];
 
 const CONSUMER: &[Key<ConsumerConfig>] = &[
-    key!("group.protocol", "classic", Kind::Choice(&["classic", "consumer"]), group_protocol),
-    key!("group.remote.assignor", "null", Kind::Choice(&["null", "uniform", "range"]), group_remote_assignor),
+    key!("group.protocol", "classic", GROUP_PROTOCOLS, group_protocol),
+    key!("group.remote.assignor", "null", REMOTE_ASSIGNORS, group_remote_assignor),
     key!("session.timeout.ms", "45000", millis(0), session_timeout),
     key!("heartbeat.interval.ms", "3000", millis(1), heartbeat_interval),
     key!("max.poll.interval.ms", "300000", millis(1), max_poll_interval),
@@ -735,12 +609,12 @@ const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!(
         "partition.assignment.strategy",
         "org.apache.kafka.clients.consumer.RangeAssignor,org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
-        Kind::Choice(&[RANGE_COOPERATIVE, RANGE, ROUND_ROBIN_ASSIGNOR, STICKY, COOPERATIVE_STICKY]),
+        ASSIGNMENT_STRATEGIES,
         partition_assignment_strategy
     ),
     key!("client.rack", "", Kind::Text, client_rack),
-    key!("auto.offset.reset", "latest", Kind::Choice(&["earliest", "latest", "none"]), auto_offset_reset),
-    key!("isolation.level", "read_uncommitted", Kind::Choice(&["read_uncommitted", "read_committed"]), isolation_level),
+    key!("auto.offset.reset", "latest", OFFSET_RESETS, auto_offset_reset),
+    key!("isolation.level", "read_uncommitted", ISOLATION_LEVELS, isolation_level),
     key!("fetch.min.bytes", "1", int(0), fetch_min_bytes),
     key!("fetch.max.bytes", "52428800", int(0), fetch_max_bytes),
     key!("fetch.max.wait.ms", "500", millis(0), fetch_max_wait),
@@ -766,6 +640,19 @@ pub struct ModelledKey {
     pub alias: Option<&'static str>,
     pub default: &'static str,
     pub kind: Kind,
+}
+
+impl ModelledKey {
+    /// Returns the name, and then the alias if there is one.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        [self.name].into_iter().chain(self.alias)
+    }
+}
+
+/// Returns the description of a modelled key from `descriptions.tsv`, as Markdown. It is empty for other keys.
+pub fn description(scope: Scope, name: &str) -> &'static str {
+    let start = format!("{scope}\t{name}\t");
+    include_str!("descriptions.tsv").lines().find_map(|line| line.strip_prefix(&start)).unwrap_or_default()
 }
 
 /// The keys of a scope that Faultline models.
@@ -812,7 +699,7 @@ pub fn unknown_key(scope: Scope, key: &str) -> ConfigError {
     let belongs_to: Vec<Scope> =
         Scope::ALL.into_iter().filter(|other| scopes_of(key).contains(other) || other.leaves_out(key)).collect();
     let suggestion = if belongs_to.is_empty() {
-        nearest(key, modelled(scope).iter().flat_map(|k| [Some(k.name), k.alias]).flatten())
+        nearest(key, modelled(scope).into_iter().flat_map(ModelledKey::names))
     } else {
         None
     };
@@ -914,6 +801,18 @@ mod tests {
             let default = if THROTTLED_REPLICAS.contains(&name) { "" } else { &broker[name] };
             assert_eq!(default, key.default, "{}", key.name);
         }
+    }
+
+    #[test]
+    fn every_key_has_one_description() {
+        let keys: Vec<_> = Scope::ALL
+            .into_iter()
+            .flat_map(|scope| modelled(scope).into_iter().map(move |key| (scope, key.name)))
+            .collect();
+        for (scope, name) in &keys {
+            assert_ne!(description(*scope, name), "", "descriptions.tsv lacks the {scope}'s `{name}`");
+        }
+        assert_eq!(include_str!("descriptions.tsv").lines().count(), keys.len());
     }
 
     #[test]

@@ -15,7 +15,8 @@ mod release;
 mod topic;
 
 pub use catalogue::{
-    ConfigError, Kind, ModelledKey, Scope, canonical_name, check, modelled, nearest, scopes_of, unknown_key,
+    ConfigError, Kind, ModelledKey, Scope, canonical_name, check, description, modelled, nearest, scopes_of,
+    unknown_key,
 };
 pub use features::MetadataVersion;
 pub use topic::{EffectiveTopicConfig, THROTTLED_REPLICAS, ThrottledReplicas, TopicConfig};

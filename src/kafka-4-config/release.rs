@@ -2,7 +2,7 @@
 
 use faultline_protocol::defect::Release;
 
-use super::{BrokerConfig, ConfigError, ConsumerConfig, ProducerConfig, Scope};
+use super::{BrokerConfig, ConsumerConfig, ProducerConfig, Scope};
 
 /// (the first release with the present default, whose, key, the default before)
 const BEFORE: &[(Release, Scope, &str, &str)] = &[
@@ -22,41 +22,22 @@ const BEFORE: &[(Release, Scope, &str, &str)] = &[
     (Release(2, 0), Scope::Broker, "offsets.retention.minutes", "1440"),
 ];
 
-/// Sets what was another default in a release.
-fn apply(release: Release, scope: Scope, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
-    for (changed, of, key, value) in BEFORE {
-        if *of == scope && release < *changed {
-            set(key, value).expect("Kafka's own default is legal");
+macro_rules! of_release {
+    ($($config:ident: $scope:expr),+) => {$(
+        impl $config {
+            /// Returns Kafka's defaults in a release.
+            pub fn of_release(release: Release) -> $config {
+                let mut config = $config::default();
+                let older = BEFORE.iter().filter(|(changed, scope, ..)| *scope == $scope && release < *changed);
+                for (.., key, value) in older {
+                    config.set(key, value).expect("Kafka's own default is legal");
+                }
+                config
+            }
         }
-    }
+    )+};
 }
-
-impl BrokerConfig {
-    /// Kafka's defaults in a release.
-    pub fn of_release(release: Release) -> BrokerConfig {
-        let mut config = BrokerConfig::default();
-        apply(release, Scope::Broker, |key, value| config.set(key, value));
-        config
-    }
-}
-
-impl ProducerConfig {
-    /// Kafka's defaults in a release.
-    pub fn of_release(release: Release) -> ProducerConfig {
-        let mut config = ProducerConfig::default();
-        apply(release, Scope::Producer, |key, value| config.set(key, value));
-        config
-    }
-}
-
-impl ConsumerConfig {
-    /// Kafka's defaults in a release.
-    pub fn of_release(release: Release) -> ConsumerConfig {
-        let mut config = ConsumerConfig::default();
-        apply(release, Scope::Consumer, |key, value| config.set(key, value));
-        config
-    }
-}
+of_release!(BrokerConfig: Scope::Broker, ProducerConfig: Scope::Producer, ConsumerConfig: Scope::Consumer);
 
 #[cfg(test)]
 mod tests {

@@ -134,9 +134,7 @@ impl TopicConfig {
             throttled_followers: self.throttled_followers.clone().unwrap_or(ThrottledReplicas::Named(Vec::new())),
         }
     }
-}
 
-impl TopicConfig {
     fn log(&self, broker: &LogConfig, flush_scheduler_interval_ms: u64) -> LogConfig {
         // Kafka's `log.flush.interval.ms` is that of the scheduler where it is not set.
         let flush_ms = if broker.flush_ms == u64::MAX { flush_scheduler_interval_ms } else { broker.flush_ms };

@@ -9,16 +9,16 @@ use faultline_config::{ConfigError, Scope};
 use faultline_protocol::defect::{Defects, Release};
 use faultline_world::sim::LinkModel;
 
+use super::catalogue::{self, CLUSTER, Clients, TOP, TOPIC, workload_keys};
 use super::diagnostics::Mistakes;
-use super::faults::disk::word;
 use super::model::{
     ClockSetting, CommitStyle, Ending, Leeway, LinkSetting, Membership, Pause, Poison, ProduceLoad, Rate, Seek,
     is_program,
 };
 use super::table::{Section, Spanned, Text, scalar, text_at, type_of};
 use super::vocabulary::{
-    APPLICATION_KEYS, ARRIVALS, CLUSTER_KEYS, COMMIT_STYLES, CONSUME_KEYS, DEFECTS_AXIS, ENDINGS, MEMBER_KEYS,
-    POISON_REACTIONS, PRODUCE_KEYS, RELEASE_AXIS, SEEKS, TOP_KEYS, TOPIC_KEYS, VALUE_FORMATS, WORKLOAD_KINDS,
+    ARRIVALS, COMMIT_STYLES, DEFECTS_AXIS, ENDINGS, POISON_REACTIONS, RELEASE_AXIS, SEEKS, VALUE_FORMATS,
+    WORKLOAD_KINDS,
 };
 use super::{expression, machines, properties};
 
@@ -145,9 +145,9 @@ pub(super) struct Draft {
 
 /// Reads all but `[[fault]]` and `[expect]`.
 pub(super) fn read(root: &Section<'_>, mistakes: &mut Mistakes) -> Draft {
-    root.allow(TOP_KEYS, mistakes);
+    root.allow(&TOP.names(), mistakes);
     let title = title(root.file(), mistakes);
-    let seed = root.integer("seed", 0..=i64::MAX, mistakes).map_or(1, |seed| seed.value as u64);
+    let seed = root.whole("seed", mistakes).map_or(1, |seed| seed.value as u64);
     let duration = root.positive_duration("duration", mistakes);
     let cluster = cluster(root, mistakes);
     let before = mistakes.len();
@@ -221,7 +221,7 @@ fn cluster(root: &Section<'_>, mistakes: &mut Mistakes) -> ClusterDraft {
         span: 0..0,
     };
     let Some(section) = root.table("cluster", "[cluster]", mistakes) else { return draft };
-    section.allow(CLUSTER_KEYS, mistakes);
+    section.allow(&CLUSTER.names(), mistakes);
     draft.span = section.span.clone();
     if let Some(brokers) = section.whole("brokers", mistakes) {
         draft.brokers = brokers.value as u32;
@@ -277,7 +277,7 @@ fn defects(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Defects> {
 fn topics(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
     let sections = root.tables("topic", mistakes);
     for section in &sections {
-        section.allow(TOPIC_KEYS, mistakes);
+        section.allow(&TOPIC.names(), mistakes);
         let replication_factor = replication_factor(section, draft.cluster.brokers, mistakes);
         let partitions = section.whole("partitions", mistakes).map_or(1, |n| n.value as i32);
         let config = settings(section, "the topic's config", Scope::Topic, mistakes);
@@ -345,15 +345,15 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
             draft.workloads_are_complete = false;
             continue;
         };
-        let (role, known, before) = match kind.value.as_str() {
-            "produce" => ("producer", PRODUCE_KEYS, &mut producers),
-            "consume" => ("consumer", CONSUME_KEYS, &mut consumers),
+        let (scope, before) = match kind.value.as_str() {
+            "produce" => (Scope::Producer, &mut producers),
+            "consume" => (Scope::Consumer, &mut consumers),
             // It runs until the end, as a consumer does.
             "application" => {
                 if !section.has("program") {
                     section.missing("program", "program = \"invoices\"", mistakes);
                 }
-                ("consumer", APPLICATION_KEYS, &mut consumers)
+                (Scope::Consumer, &mut consumers)
             }
             other => {
                 mistakes
@@ -363,10 +363,10 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
                 continue;
             }
         };
-        section.allow(known, mistakes);
-        let name = program(section, draft, mistakes).unwrap_or_else(|| format!("{role}-{}", *before + 1));
+        section.allow(&workload_keys(&kind.value).map(|key| key.name).collect::<Vec<_>>(), mistakes);
+        let name = program(section, draft, mistakes).unwrap_or_else(|| format!("{scope}-{}", *before + 1));
         let clients = section.whole("clients", mistakes).map_or(1, |n| n.value as u64);
-        match workload(section, (name, role == "producer"), draft, mistakes) {
+        match workload(section, name, scope, draft, mistakes) {
             Some(workload) => draft.workloads.extend(clients_of(&workload, clients, *before)),
             None => draft.workloads_are_complete = false,
         }
@@ -402,11 +402,12 @@ fn program(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Opt
 
 fn workload(
     section: &Section<'_>,
-    (name, is_producer): (String, bool),
+    name: String,
+    scope: Scope,
     draft: &Draft,
     mistakes: &mut Mistakes,
 ) -> Option<WorkloadDraft> {
-    let scope = if is_producer { Scope::Producer } else { Scope::Consumer };
+    let is_producer = scope == Scope::Producer;
     let start = section.duration("start", mistakes).unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
     if let Some(end) = draft.duration.as_ref().filter(|end| start.value >= end.value && !start.span.is_empty()) {
         mistakes.add(&start.span, format!("this workload starts after the scenario's end ({:?})", end.value));
@@ -481,8 +482,8 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
         }
     }
     let timestamp_offset_ms = section.shift_ms("timestamp-offset", mistakes).map_or(0, |offset| offset.value);
-    let format = word(section, "format", VALUE_FORMATS, mistakes)?.unwrap_or_default();
-    let random_arrivals = word(section, "arrivals", ARRIVALS, mistakes)?.unwrap_or_default();
+    let format = section.word("format", VALUE_FORMATS, mistakes)?.unwrap_or_default();
+    let random_arrivals = section.word("arrivals", ARRIVALS, mistakes)?.unwrap_or_default();
     let is_transactional = config.iter().any(|setting| setting.key.value == "transactional.id");
     if let Some(key) = ["transaction", "aborts", "polls"].into_iter().find(|key| section.has(key) && !is_transactional)
     {
@@ -523,7 +524,7 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
 
 fn consume(section: &Section<'_>, start: Duration, draft: &Draft, mistakes: &mut Mistakes) -> Option<Kind> {
     let Some(group) = section.text("group", mistakes) else {
-        let of_member = |key: &Text| MEMBER_KEYS.contains(&key.value.as_str());
+        let of_member = |key: &Text| catalogue::find(&key.value).is_some_and(|row| row.clients == Clients::Members);
         if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(of_member) {
             mistakes
                 .add(&key.span, format!("`{}` needs `group`: the consumer is in none", key.value))
@@ -531,7 +532,7 @@ fn consume(section: &Section<'_>, start: Duration, draft: &Draft, mistakes: &mut
         }
         return (!section.has("group")).then_some(Kind::Consume { membership: None, is_static: false });
     };
-    let commit = word(section, "commit", COMMIT_STYLES, mistakes)?.unwrap_or(CommitStyle::Automatic);
+    let commit = section.word("commit", COMMIT_STYLES, mistakes)?.unwrap_or(CommitStyle::Automatic);
     let processing =
         section.durations("processing", mistakes).map_or((Duration::ZERO, Duration::ZERO), |time| time.value);
     let ending = ending(section, start, mistakes)?;
@@ -587,7 +588,7 @@ fn note_unknown_topic(topic: &Text, draft: &Draft, mistakes: &mut Mistakes) -> b
 
 /// `end`, `end-at`, `back-after`; none of them is no ending.
 fn ending(section: &Section<'_>, start: Duration, mistakes: &mut Mistakes) -> Option<Option<Ending>> {
-    let kind = word(section, "end", ENDINGS, mistakes)?;
+    let kind = section.word("end", ENDINGS, mistakes)?;
     let at = section.durations("end-at", mistakes);
     let back_after = section.durations("back-after", mistakes).map(|after| after.value);
     let Some(kind) = kind else {
@@ -642,7 +643,7 @@ fn seek(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Option<Seek>> 
     if !together(section, keys.0, keys.1, mistakes)? {
         return Some(None);
     }
-    let (at, to) = (section.durations("seek-at", mistakes), word(section, "seek-to", SEEKS, mistakes));
+    let (at, to) = (section.durations("seek-at", mistakes), section.word("seek-to", SEEKS, mistakes));
     let (least, most) = at?.value;
     Some(Some(Seek { at: least, to: to??, leeway: most - least }))
 }
@@ -653,7 +654,7 @@ fn poison(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Option<Poiso
         return Some(None);
     }
     let value = section.whole("poison", mistakes);
-    let reaction = word(section, "on-poison", POISON_REACTIONS, mistakes);
+    let reaction = section.word("on-poison", POISON_REACTIONS, mistakes);
     Some(Some(Poison { value: value?.value as u64, reaction: reaction?? }))
 }
 
@@ -822,10 +823,9 @@ fn note_unknown_axis(key: &Text, mistakes: &mut Mistakes) {
     match owner {
         Some(error) => note_config(&error, &key.span, &key.span, mistakes),
         None => {
-            let modelled: Vec<_> = Scope::ALL.into_iter().flat_map(faultline_config::modelled).collect();
+            let modelled = Scope::ALL.into_iter().flat_map(faultline_config::modelled);
             let found = mistakes.add(&key.span, format!("unknown axis `{}`", key.value));
-            match faultline_config::nearest(&key.value, modelled.iter().flat_map(|k| [Some(k.name), k.alias]).flatten())
-            {
+            match faultline_config::nearest(&key.value, modelled.flat_map(|key| key.names())) {
                 Some(near) => found.help(format!("did you mean `{near}`?")),
                 None => found.help("an axis is `acks` or another configuration key of Kafka"),
             };

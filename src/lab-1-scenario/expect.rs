@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
+use super::catalogue::{METRICS, Metric, MetricKind, metric};
 use super::diagnostics::Mistakes;
 use super::draft::normal;
 use super::expression::{self, Selector};
 use super::model::{Axis, Comparison, Expectation};
 use super::table::{Entry, Section, text_at, type_of};
-use super::vocabulary::{METRICS, Metric, MetricKind, metric};
 
 /// An expectation and the variants that it is for.
 #[derive(Debug)]

@@ -25,6 +25,7 @@ pub mod vocabulary;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub use catalogue::{METRICS, Metric, MetricKind, metric};
 use diagnostics::Mistakes;
 pub use diagnostics::{Mistake, ScenarioError};
 pub use faults::disk::DiskAction;
@@ -33,12 +34,12 @@ pub use faults::{
     disk,
 };
 pub use model::*;
-pub use render::{render, written_duration};
+pub use render::{format_duration, render};
 pub use schema::schema;
 pub use shipped::{Shipped, ShippedScenario, Source, UnknownName};
 use table::Section;
 use toml_edit::Document;
-pub use vocabulary::{DEFECTS_AXIS, METRICS, Metric, MetricKind, metric};
+pub use vocabulary::DEFECTS_AXIS;
 
 /// Reads a scenario file; its name is the file's stem.
 pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {

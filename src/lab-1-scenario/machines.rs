@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use faultline_world::sim::{Latency, LinkModel, Ppm};
 
+use super::catalogue::{CLOCK, LINK};
 use super::diagnostics::Mistakes;
 use super::draft::{Draft, element_text};
 use super::faults::{self, Names};
 use super::model::{ClockSetting, LinkSetting, Links, Target};
 use super::table::{Section, Spanned, Text};
-use super::vocabulary::{CLOCK_KEYS, LINK_KEYS};
 use super::{expression, quantity};
 
 /// The keys that `[cluster]` and `[[link]]` share.
@@ -90,7 +90,7 @@ pub(super) fn read(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistake
 }
 
 fn link(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option<LinkSetting> {
-    section.allow(LINK_KEYS, mistakes);
+    section.allow(&LINK.names(), mistakes);
     let from = machine(section, "from", "from = \"broker(1)\"", draft, mistakes);
     let to = machine(section, "to", "to = \"broker(2)\"", draft, mistakes);
     let both_ways = section.boolean("both-ways", mistakes).is_some_and(|both| both.value);
@@ -115,7 +115,7 @@ fn link(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option
 }
 
 fn clock(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option<ClockSetting> {
-    section.allow(CLOCK_KEYS, mistakes);
+    section.allow(&CLOCK.names(), mistakes);
     let target = machine(section, "target", "target = \"broker(1)\"", draft, mistakes);
     if !section.has("offset") && !section.has("drift") {
         mistakes.add(&section.span, "this clock is right").help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");

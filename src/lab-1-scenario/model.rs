@@ -316,6 +316,17 @@ impl Workload {
         name
     }
 
+    /// Returns the topic that the client writes or reads.
+    pub(super) fn topic(&self) -> &str {
+        let (Workload::Produce { topic, .. } | Workload::Consume { topic, .. }) = self;
+        topic
+    }
+
+    pub(super) fn start(&self) -> Duration {
+        let (Workload::Produce { start, .. } | Workload::Consume { start, .. }) = self;
+        *start
+    }
+
     /// The `transactional.id` of its producer, if it writes in transactions.
     pub fn transactional_id(&self) -> Option<String> {
         match self {

@@ -1,60 +1,33 @@
-//! The JSON Schema of scenario files, for editors: built from the same lists as the parser, with the explanations of
-//! docs/scenario-reference.md. It knows keys, types, words and forms; what depends on another part of the file (does
-//! this topic exist, can this fault ever start) only the parser knows.
+//! The JSON Schema of scenario files, for editors. It is made from the catalogue, so it knows keys, types and words.
+//! Only the reader checks what depends on another part of the file, such as whether a topic exists.
 
 use faultline_config::{Kind, Scope};
 use faultline_protocol::defect::{self, Defect, Release};
 use faultline_world::sim::Numbers;
 use serde_json::{Map, Value, json};
 
-use super::catalogue::{self, Form};
+use super::catalogue::{Absent, CLUSTER, FAULT, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys};
 use super::faults::disk::SURVIVALS;
 use super::faults::{self, Entry, STOPS, entries, requests};
 use super::vocabulary::*;
 
-const REFERENCE: &str = include_str!("../../docs/scenario-reference.md");
+pub(super) const TOPIC_NAME: &str = "^[a-zA-Z0-9._-]+$";
 
-/// JSON Schema 2020-12.
+/// Returns the JSON Schema (draft 2020-12) of scenario files.
 pub fn schema() -> Value {
-    let sections = "Top level";
-    let list = |of: Value, items_min: u64| json!({"type": "array", "items": of, "minItems": items_min});
-    let properties: Map<String, Value> = TOP_KEYS
-        .iter()
-        .map(|key| {
-            let of = match *key {
-                "seed" => json!({"type": "integer", "minimum": 0}),
-                "duration" => named("duration"),
-                "cluster" => table("`[cluster]`", CLUSTER_KEYS, &[], Some(Scope::Broker)),
-                "link" => list(fixed(table("`[[link]]`", LINK_KEYS, &["from", "to"], None)), 0),
-                "clock" => list(fixed(table("`[[clock]]`", CLOCK_KEYS, &["target"], None)), 0),
-                "topic" => {
-                    list(table("`[[topic]]`", TOPIC_KEYS, &["name", "replication-factor"], Some(Scope::Topic)), 1)
-                }
-                "matrix" => matrix(),
-                "workload" => list(workload(), 1),
-                "fault" => list(fault(), 0),
-                "expect" => expect(),
-                // `lesson` reads them.
-                "lesson" => json!({"type": "object"}),
-                "stop" => list(json!({"type": "object", "required": ["say"]}), 0),
-                _ => json!(true),
-            };
-            ((*key).to_owned(), described(of, sections, key))
-        })
-        .collect();
-    json!({
-        "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": "A Faultline scenario",
-        "description": "A claim about a cluster, the load, the faults, and what is expected.",
-        "type": "object",
-        "properties": properties,
-        "additionalProperties": false,
-        "required": ["topic", "workload"],
-        "$defs": definitions(),
-    })
+    let mut schema = table(TOP.keys);
+    schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
+    schema["title"] = json!("A Faultline scenario");
+    schema["description"] = json!("A claim about a cluster, the load, the faults, and what is expected.");
+    schema["$defs"] = definitions();
+    schema
 }
 
-fn named(definition: &str) -> Value {
+pub(super) fn array(items: Value, items_min: u64) -> Value {
+    json!({"type": "array", "items": items, "minItems": items_min})
+}
+
+pub(super) fn named(definition: &str) -> Value {
     json!({"$ref": format!("#/$defs/{definition}")})
 }
 
@@ -72,12 +45,11 @@ fn definitions() -> Value {
         let roles: Vec<&str> = roles.into_iter().filter(|(name, _)| is_meant(name)).map(|(_, roles)| roles).collect();
         format!(r"^ *(({})(\(.*\))?|({})-[0-9]+) *$", names.join("|"), roles.join("|"))
     };
-    let bandwidths: Vec<&str> = BANDWIDTH_UNITS.iter().map(|(unit, _)| *unit).collect();
     json!({
         "duration": pattern(format!("^{duration}$"), "2s"),
         "durations": pattern(format!("^{range}$"), "2s..6s"),
         "latency": pattern(format!(r"^ *({range}|({})\(.+\)) *$", DISTRIBUTIONS.join("|")), "0.2ms..0.5ms"),
-        "bandwidth": pattern(format!(r"^ *{number} *({}) *$", bandwidths.join("|")), "100Mbit/s"),
+        "bandwidth": pattern(format!(r"^ *{number} *({}) *$", names(BANDWIDTH_UNITS).join("|")), "100Mbit/s"),
         "share": pattern(format!("^ *{share} *$"), "5%"),
         "shift": pattern(format!(r"^ *[+-]?{duration}$"), "-10s"),
         "drift": pattern(r"^ *[+-]?[0-9]+ *ppm$".to_owned(), "200ppm"),
@@ -95,122 +67,93 @@ fn definitions() -> Value {
     })
 }
 
-/// Adds what the reference says about `word` in its section whose heading begins with `section`.
-fn described(mut schema: Value, section: &str, word: &str) -> Value {
-    if let (Some(schema), Some(meaning)) = (schema.as_object_mut(), meaning(section, word)) {
-        schema.insert("description".to_owned(), json!(meaning));
-    }
+fn described(mut schema: Value, description: &str) -> Value {
+    schema["description"] = json!(description);
     schema
 }
 
-/// The last cell of the row for `word`.
-fn meaning(section: &str, word: &str) -> Option<String> {
-    let heading = |line: &&str| line.starts_with('#') && line.trim_start_matches(['#', ' ']).starts_with(section);
-    let mut lines = REFERENCE.lines().skip_while(|line| !heading(line));
-    let depth = lines.next()?.bytes().take_while(|b| *b == b'#').count();
-    let is_next = |line: &str| line.starts_with('#') && line.bytes().take_while(|b| *b == b'#').count() <= depth;
-    let row = lines.take_while(|line| !is_next(line)).find(|line| {
-        let first = line.strip_prefix("| ").and_then(|row| row.split(" |").next());
-        first.is_some_and(|cell| cell.split(", ").any(|name| name == format!("`{word}`")))
-    })?;
-    let cell = row.trim_end_matches([' ', '|']).rsplit(" | ").next()?;
-    (!cell.is_empty()).then(|| cell.to_owned())
-}
-
-/// A table with these keys, described in its section of the reference.
-fn table(section: &str, keys: &[&str], required: &[&str], scope: Option<Scope>) -> Value {
-    let properties: Map<String, Value> = keys
-        .iter()
-        .map(|key| ((*key).to_owned(), described(value_of(key, scope).unwrap_or(json!(true)), section, key)))
-        .collect();
-    json!({"type": "object", "properties": properties, "additionalProperties": false, "required": required})
-}
-
-/// A table whose targets are the same machines from beginning to end.
-fn fixed(mut table: Value) -> Value {
-    for key in ["target", "from", "to"] {
-        if let Some(target) = table["properties"].get_mut(key) {
-            target["$ref"] = named("machine")["$ref"].take();
-        }
-    }
-    table
-}
-
-/// What a key's value is like, whatever table it is in; `None` for a key that the catalogue does not have.
-fn value_of(key: &str, scope: Option<Scope>) -> Option<Value> {
-    let key = catalogue::find(key)?;
-    let mut value = match key.form {
-        Form::Named(name) => named(name),
-        Form::Either(one, other) => json!({"anyOf": [named(one), named(other)]}),
-        Form::Bool => json!({"type": "boolean"}),
-        Form::Text => json!({"type": "string"}),
-        Form::Whole(min, Some(max)) => json!({"type": "integer", "minimum": min, "maximum": max}),
-        Form::Whole(min, None) => json!({"type": "integer", "minimum": min}),
-        Form::Words(words) => json!({"enum": words()}),
-        Form::Special => special(key.name, scope)?,
-    };
-    // What TOML and JSON write alike.
-    if let (Ok(example), Some(value)) = (serde_json::from_str::<Value>(key.example), value.as_object_mut()) {
-        value.insert("examples".to_owned(), json!([example]));
-    }
-    Some(value)
-}
-
-/// The forms that one key has alone.
-fn special(key: &str, scope: Option<Scope>) -> Option<Value> {
-    Some(match key {
-        "config" => configuration(scope?),
-        "pages" | "entries" => {
-            let number = json!({"type": "integer", "minimum": 0, "maximum": Numbers::MAX});
-            json!({"anyOf": [words(SURVIVALS), {"type": "array", "items": number, "minItems": 1}]})
-        }
-        "byte" => json!({"type": "integer"}),
-        "rate" => json!({"type": "number", "minimum": 0.001, "maximum": 1_000_000}),
-        "defects" => json!({"type": "array", "items": {"enum": defect_names().collect::<Vec<_>>()}}),
-        "kafka" => json!({"enum": release_names()}),
-        "racks" => json!({"type": "array", "items": {"type": "string"}, "minItems": 1}),
-        "replicas" => {
-            json!({"type": "array", "items": {"type": "integer", "minimum": 1}, "minItems": 1})
-        }
-        "groups" => {
-            let group = json!({"type": "array", "items": named("target"), "minItems": 1});
-            json!({"type": "array", "items": group, "minItems": 2})
-        }
-        "name" => json!({"type": "string", "pattern": "^[a-zA-Z0-9._-]+$"}),
-        "acks" => setting(Kind::Choice(&["0", "1", "all", "-1"])),
-        "do" => json!({"enum": entries().map(|entry| entry.name).collect::<Vec<_>>()}),
-        "request" => json!({"enum": requests().into_iter().map(|(name, _)| name).collect::<Vec<_>>()}),
-        _ => return None,
-    })
-}
-
-/// One of the names of a table.
-fn words<T>(names: &[(&'static str, T)]) -> Value {
-    json!({"enum": names.iter().map(|(name, _)| *name).collect::<Vec<_>>()})
-}
-
-/// Kafka's keys of a scope, quoted or not: unquoted ones are tables to TOML.
-fn configuration(scope: Scope) -> Value {
-    let mut properties = Map::new();
-    for key in faultline_config::modelled(scope) {
-        for name in [Some(key.name), key.alias].into_iter().flatten() {
-            let mut of = described(setting(key.kind), &format!("{}:", section_of(scope)), key.name);
-            of.as_object_mut().expect("a setting is an object").insert("default".to_owned(), json!(key.default));
-            properties.insert(name.to_owned(), of);
-            if let Some((first, _)) = name.split_once('.') {
-                properties.entry(first.to_owned()).or_insert(json!({"type": "object"}));
-            }
-        }
-    }
+/// Returns the schema of a table with these properties and no others.
+fn closed(properties: Map<String, Value>) -> Value {
     json!({"type": "object", "properties": properties, "additionalProperties": false})
 }
 
-fn section_of(scope: Scope) -> &'static str {
-    match scope {
-        Scope::Broker => "Broker",
-        Scope::Topic => "Topic",
-        Scope::Producer => "Producer",
-        Scope::Consumer => "Consumer",
+/// Returns the schema of a table without a `config`.
+pub(super) fn table(keys: &[Key]) -> Value {
+    configured_table(keys, Scope::Broker)
+}
+
+/// Returns the schema of a table whose `config` has the properties of `scope`.
+fn configured_table<'a>(keys: impl IntoIterator<Item = &'a Key>, scope: Scope) -> Value {
+    let (mut properties, mut required) = (Map::new(), Vec::new());
+    for key in keys {
+        // A key with several meanings has several rows.
+        let description = match properties.get(key.name).and_then(|earlier: &Value| earlier["description"].as_str()) {
+            Some(earlier) => format!("{earlier}; {}", key.description),
+            None => key.description.to_owned(),
+        };
+        properties.insert(key.name.to_owned(), described(value_of(key, scope), &description));
+        required.extend((key.default == Absent::Required).then_some(key.name));
+    }
+    let mut table = closed(properties);
+    table["required"] = json!(required);
+    table
+}
+
+fn value_of(key: &Key, scope: Scope) -> Value {
+    let mut value = match key.form {
+        Form::Named(name) => named(name),
+        Form::Bool => json!({"type": "boolean"}),
+        Form::Text => json!({"type": "string"}),
+        Form::Integer(min, i64::MAX) => json!({"type": "integer", "minimum": min}),
+        Form::Integer(min, max) => json!({"type": "integer", "minimum": min, "maximum": max}),
+        Form::Words(words) => json!({"enum": words()}),
+        Form::Config => configuration(scope),
+        Form::Custom(schema) => schema(),
+    };
+    // TOML and JSON write everything but tables alike.
+    if let Ok(example) = serde_json::from_str::<Value>(key.example) {
+        value["examples"] = json!([example]);
+    }
+    value
+}
+
+pub(super) fn cluster() -> Value {
+    configured_table(CLUSTER.keys, Scope::Broker)
+}
+
+pub(super) fn topic() -> Value {
+    configured_table(TOPIC.keys, Scope::Topic)
+}
+
+pub(super) fn survival() -> Value {
+    let number = json!({"type": "integer", "minimum": 0, "maximum": Numbers::MAX});
+    json!({"anyOf": [{"enum": names(SURVIVALS)}, array(number, 1)]})
+}
+
+pub(super) fn acks() -> Value {
+    setting(Kind::Choice(&["0", "1", "all", "-1"]))
+}
+
+pub(super) fn request() -> Value {
+    json!({"enum": requests().into_iter().map(|(name, _)| name).collect::<Vec<_>>()})
+}
+
+/// Returns the schema of a table with Kafka's properties of one scope.
+fn configuration(scope: Scope) -> Value {
+    let mut properties = Map::new();
+    for key in faultline_config::modelled(scope) {
+        let mut of = described(setting(key.kind), faultline_config::description(scope, key.name));
+        of["default"] = json!(key.default);
+        key.names().for_each(|name| insert_dotted(&mut properties, name, &of));
+    }
+    closed(properties)
+}
+
+/// Allows a dotted key with and without quotes. Without them, TOML reads its first part as a table.
+fn insert_dotted(properties: &mut Map<String, Value>, name: &str, schema: &Value) {
+    properties.insert(name.to_owned(), schema.clone());
+    if let Some((first, _)) = name.split_once('.') {
+        properties.entry(first).or_insert(json!({"type": "object"}));
     }
 }
 
@@ -239,72 +182,60 @@ fn setting(kind: Kind) -> Value {
     }
 }
 
-fn defect_names() -> impl Iterator<Item = &'static str> {
-    Defect::ALL.iter().map(|defect| defect.name())
+pub(super) fn defect_names() -> Vec<&'static str> {
+    Defect::ALL.iter().map(|defect| defect.name()).collect()
 }
 
-fn release_names() -> Vec<String> {
-    Release::ALL.iter().map(Release::to_string).collect()
+pub(super) fn release() -> Value {
+    json!({"enum": Release::ALL.iter().map(Release::to_string).collect::<Vec<_>>()})
 }
 
-fn matrix() -> Value {
-    let values = json!({"type": "array", "items": {"type": ["string", "integer", "number", "boolean"]}, "minItems": 1});
-    let names = Scope::ALL
-        .into_iter()
-        .flat_map(faultline_config::modelled)
-        .flat_map(|key| [Some(key.name), key.alias])
-        .flatten();
-    let defects = defect_names().chain([defect::NONE]).collect::<Vec<_>>().join("|");
+pub(super) fn matrix() -> Value {
+    let defects = [defect_names(), vec![defect::NONE]].concat().join("|");
     let set = json!({"type": "string", "pattern": format!(r"^({defects})(\{}({defects}))*$", defect::SEPARATOR)});
     let mut properties = Map::new();
-    properties.insert(DEFECTS_AXIS.to_owned(), json!({"type": "array", "items": set, "minItems": 1}));
-    let releases = json!({"type": "array", "items": {"enum": release_names()}, "minItems": 1});
-    properties.insert(RELEASE_AXIS.to_owned(), releases);
-    // An axis may say whose key it is: `producer.compression.type`.
-    let scoped = [Scope::Broker, Scope::Producer, Scope::Consumer].into_iter().flat_map(|scope| {
-        faultline_config::modelled(scope).into_iter().map(move |key| format!("{scope}.{}", key.name))
-    });
-    for name in names.map(str::to_owned).chain(scoped) {
-        properties.insert(name.clone(), values.clone());
-        if let Some((first, _)) = name.split_once('.') {
-            properties.entry(first).or_insert(json!({"type": "object"}));
+    properties.insert(DEFECTS_AXIS.to_owned(), array(set, 1));
+    properties.insert(RELEASE_AXIS.to_owned(), array(release(), 1));
+    let values = array(json!({"type": ["string", "integer", "number", "boolean"]}), 1);
+    for scope in Scope::ALL {
+        for key in faultline_config::modelled(scope) {
+            key.names().for_each(|name| insert_dotted(&mut properties, name, &values));
+            // An axis may name the scope of its key: `producer.compression.type`.
+            if scope != Scope::Topic {
+                insert_dotted(&mut properties, &format!("{scope}.{}", key.name), &values);
+            }
         }
     }
-    json!({"type": "object", "properties": properties, "additionalProperties": false})
+    closed(properties)
 }
 
-fn workload() -> Value {
-    let kind = |kind: &str, keys: &[&str], required: &[&str], scope: Scope| {
-        let mut of = table("`[[workload]]`", keys, required, Some(scope));
+pub(super) fn workload() -> Value {
+    let kinds = WORKLOAD_KINDS.iter().map(|&kind| {
+        let mut of =
+            configured_table(workload_keys(kind), if kind == "produce" { Scope::Producer } else { Scope::Consumer });
         of["properties"]["kind"] = json!({"const": kind});
+        if kind == "application" {
+            of["required"] = workload_keys(kind).map(|key| key.name).collect();
+        }
         json!({"if": {"properties": {"kind": {"const": kind}}, "required": ["kind"]}, "then": of})
-    };
-    let kinds = [
-        kind("produce", PRODUCE_KEYS, &["kind", "topic", "records"], Scope::Producer),
-        kind("consume", CONSUME_KEYS, &["kind", "topic"], Scope::Consumer),
-        kind("application", APPLICATION_KEYS, APPLICATION_KEYS, Scope::Consumer),
-    ];
-    json!({
-        "type": "object",
-        "required": ["kind"],
-        "properties": {"kind": described(json!({"enum": WORKLOAD_KINDS}), "`[[workload]]`", "kind")},
-        "allOf": kinds,
-    })
+    });
+    let kind = table(WORKLOAD.keys)["properties"]["kind"].take();
+    json!({"type": "object", "required": ["kind"], "properties": {"kind": kind}, "allOf": kinds.collect::<Value>()})
 }
 
 /// Each action needs some keys, may have others, and forbids the rest.
-fn fault() -> Value {
+pub(super) fn fault() -> Value {
     let keys = faults::keys();
-    let mut of = table("`[[fault]]`", &keys, &["do"], Some(Scope::Broker));
+    let mut of = configured_table(FAULT.keys, Scope::Broker);
     let actions = entries().map(|entry| {
-        let Entry { name: action, needed, optional } = entry;
+        let Entry { name: action, needed, optional, .. } = entry;
         let is_its_own = |key: &&&str| START_KEYS.contains(key) || needed.contains(key) || optional.contains(key);
         let foreign = keys.iter().filter(|key| !is_its_own(key));
         let mut properties: Map<String, Value> = foreign.map(|key| ((*key).to_owned(), json!(false))).collect();
         if entry.is_of_admin() {
             let pattern = match action.rsplit('-').next() {
                 Some(role @ ("broker" | "controller")) => format!(r"^{role}\([0-9]+\)$"),
-                _ => "^[a-zA-Z0-9._-]+$".to_owned(),
+                _ => TOPIC_NAME.to_owned(),
             };
             properties.entry("target").or_insert(json!({"pattern": pattern}));
         }
@@ -314,8 +245,6 @@ fn fault() -> Value {
     of["allOf"] = actions.collect();
     of["oneOf"] = json!([{"required": ["at"]}, {"required": ["when"]}]);
     of["dependentRequired"] = json!({"after": ["when"]});
-    // A topic or a partition for what is asked of the cluster, a target for everything else.
-    of["properties"]["target"] = described(json!({"type": "string"}), "`[[fault]]`", "target");
     let of_disks: Vec<&str> = entries().filter(|entry| entry.is_of_disks()).map(|entry| entry.name).collect();
     let is_other = |entry: &&Entry| !entry.is_of_admin() && !entry.is_of_disks() && !STOPS.contains(&entry.name);
     let others: Vec<&str> = entries().filter(is_other).map(|entry| entry.name).collect();
@@ -327,13 +256,12 @@ fn fault() -> Value {
     of
 }
 
-fn expect() -> Value {
+pub(super) fn expect() -> Value {
     let metrics: Map<String, Value> = METRICS
         .iter()
-        .map(|metric| (metric.name.to_owned(), described(named("comparison"), "`[expect]`", metric.name)))
+        .map(|metric| (metric.name.to_owned(), described(named("comparison"), metric.description)))
         .collect();
-    let of_selector = json!({"type": "object", "properties": metrics, "additionalProperties": false});
-    json!({"type": "object", "additionalProperties": of_selector})
+    json!({"type": "object", "additionalProperties": closed(metrics)})
 }
 
 #[cfg(test)]
@@ -341,24 +269,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_of_every_table_has_a_form() {
-        let tables = [CLUSTER_KEYS, LINK_KEYS, CLOCK_KEYS, TOPIC_KEYS, PRODUCE_KEYS, CONSUME_KEYS, &faults::keys()];
-        let without: Vec<&str> =
-            tables.concat().into_iter().filter(|key| value_of(key, Some(Scope::Broker)).is_none()).collect();
-        assert_eq!(without, Vec::<&str>::new(), "describe them in `catalogue`");
-        let top = schema();
-        assert!(TOP_KEYS.iter().all(|key| top["properties"][key].is_object()), "describe it in `schema`");
+    fn every_key_of_a_fault_has_a_row_and_every_row_an_action() {
+        let sorted = |names: Vec<&'static str>| names.into_iter().collect::<std::collections::BTreeSet<_>>();
+        assert_eq!(sorted(faults::keys()), sorted(FAULT.names()));
     }
 
     #[test]
     fn every_action_has_its_keys_and_no_others() {
-        for Entry { name: action, needed, optional } in entries() {
+        for Entry { name: action, needed, optional, .. } in entries() {
             assert!(needed.iter().all(|key| !optional.contains(key)), "{action}");
         }
     }
 
     #[test]
-    fn explanations_come_from_the_reference() {
+    fn descriptions_come_from_the_catalogue() {
         let schema = schema();
         let at = |pointer: &str| schema.pointer(pointer).and_then(Value::as_str).unwrap_or("").to_owned();
         assert!(at("/properties/cluster/properties/brokers/description").contains("node ids"));

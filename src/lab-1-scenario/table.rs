@@ -9,6 +9,7 @@ use super::catalogue::{self, Form};
 use super::diagnostics::{Found, Mistakes};
 use super::expression::{self, Slip};
 use super::quantity;
+use super::vocabulary::names;
 
 /// A value and where it stands in the file.
 #[derive(Clone, Debug)]
@@ -157,7 +158,7 @@ impl<'a> Section<'a> {
     /// A whole number within the bounds that the catalogue gives its key.
     pub(super) fn whole(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<i64>> {
         match catalogue::find(name).map(|key| key.form) {
-            Some(Form::Whole(min, max)) => self.integer(name, min..=max.unwrap_or(i64::MAX), mistakes),
+            Some(Form::Integer(min, max)) => self.integer(name, min..=max, mistakes),
             _ => unreachable!("the catalogue has no bounds for `{name}`"),
         }
     }
@@ -186,6 +187,25 @@ impl<'a> Section<'a> {
             return None;
         }
         Some(Spanned { value: number, span })
+    }
+
+    /// Reads one of the words of a table. Returns `Some(None)` if the key is absent.
+    pub(super) fn word<T: Copy>(
+        &self,
+        name: &str,
+        words: &[(&'static str, T)],
+        mistakes: &mut Mistakes,
+    ) -> Option<Option<T>> {
+        if !self.has(name) {
+            return Some(None);
+        }
+        let text = self.text(name, mistakes)?;
+        let Some((_, value)) = words.iter().find(|(word, _)| *word == text.value) else {
+            let help = format!("one of {}", names(words).join(", "));
+            mistakes.add(&text.span, format!("`{name}` cannot be `{}`", text.value)).help(help);
+            return None;
+        };
+        Some(Some(*value))
     }
 
     pub(super) fn boolean(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<bool>> {

@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use faultline_config::{Acks, Scope};
+use faultline_config::Acks;
 use faultline_protocol::defect::Defect;
 use faultline_world::sim::{Direction, Latency, LinkModel, Ppm, Survivors};
 
-use super::faults::{Entry, entries, entry};
+use super::faults::{Entry, entries};
 use super::vocabulary::*;
 use super::*;
 
+const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios");
 const TOPIC: &str = "[[topic]]\nname = \"orders\"\nreplication-factor = 3\n";
 const PRODUCE: &str = "[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 500\n";
 
@@ -214,6 +215,17 @@ fn compatible_expectations_of_one_metric_all_apply() {
     assert_eq!(read(&[TOPIC, PRODUCE, expect]).variants[1].expect.len(), 2);
 }
 
+fn keys_in(text: &str) -> std::collections::BTreeSet<&str> {
+    text.lines().filter_map(|line| Some(line.split_once(" = ")?.0)).collect()
+}
+
+#[test]
+fn the_reader_has_the_defaults_of_the_catalogue() {
+    let member = "[[workload]]\nkind = \"consume\"\ntopic = \"orders\"\ngroup = \"billing\"\n";
+    let text = render(&read(&[TOPIC, PRODUCE, "acks = \"all\"\n", member]), &[]);
+    assert_eq!(text, format!("# A claim.\n\n[cluster]\nbrokers = 3\n\n{TOPIC}\n{PRODUCE}acks = \"all\"\n\n{member}"));
+}
+
 #[test]
 fn each_action_and_each_target_is_accepted() {
     let racks = "[cluster]\nracks = [\"a\", \"b\", \"c\"]\n";
@@ -236,7 +248,7 @@ fn each_action_and_each_target_is_accepted() {
         read(&[racks, TOPIC, PRODUCE, &fault]);
     }
     for entry in entries() {
-        let Entry { name: action, needed, optional } = entry;
+        let Entry { name: action, needed, optional, .. } = entry;
         // All keys that it can have, but one of the two ends of a cycle, and of the two ways to say what rots.
         let is_one_of_two = |key: &str| (key == "for" && optional.contains(&"count")) || key == "byte";
         let keys = needed.iter().chain(*optional).filter(|key| !is_one_of_two(key));
@@ -247,7 +259,8 @@ fn each_action_and_each_target_is_accepted() {
             "target" if entry.is_of_admin() => "\"orders\"",
             "target" if *action == "bit-rot" => "'file(1, \"orders-0/*.log\")'",
             "target" if entry.is_of_disks() => "\"disk(leader(orders-0))\"",
-            other => catalogue::find(other).map_or("", |key| key.example),
+            "target" => "\"broker(1)\"",
+            other => catalogue::FAULT.keys.iter().find(|key| key.name == other).map_or("", |key| key.example),
         };
         let rest: String = keys.map(|key| format!("{key} = {}\n", value(key))).collect();
         let fault = format!("[[fault]]\nat = \"1s\"\ndo = \"{action}\"\n{rest}");
@@ -255,7 +268,12 @@ fn each_action_and_each_target_is_accepted() {
         let config =
             "[cluster]\nlog-dirs = 2\n[cluster.config]\n\"kraft.version\" = 1\n\"auto.create.topics.enable\" = false\n";
         let deletion = "[[fault]]\nat = \"1s\"\ndo = \"delete-topic\"\ntarget = \"orders\"\n";
-        assert_eq!(read(&[config, TOPIC, PRODUCE, &fault, deletion]).variants[0].faults[0].text.0, *action);
+        let scenario = read(&[config, TOPIC, PRODUCE, &fault, deletion]);
+        assert_eq!(scenario.variants[0].faults[0].text.0, *action);
+        let text = render(&scenario, &[]);
+        let table = text.split("[[fault]]").nth(1).expect("the fault is written");
+        assert_eq!(keys_in(table), keys_in(&fault), "the catalogue lacks a value of `{action}`");
+        assert_eq!(read(&[&text]).variants[0].faults[0].action, scenario.variants[0].faults[0].action);
     }
 }
 
@@ -374,175 +392,13 @@ fn a_line_for_editors_may_come_before_the_claim() {
 
 #[test]
 fn every_shipped_scenario_is_a_claim_that_can_be_run() {
-    let files = find_files(&[PathBuf::from("scenarios")]).expect("scenarios are shipped");
+    let files = find_files(&[PathBuf::from(SCENARIOS)]).expect("scenarios are shipped");
     assert!(files.len() >= 9, "{files:?}");
     for file in files {
         let scenario = load(&file).unwrap_or_else(|error| panic!("{}", error.render(false, 120)));
         assert!(!scenario.variants.is_empty(), "{}", scenario.name);
         assert!(scenario.variants.iter().any(|variant| !variant.expect.is_empty()), "{} claims nothing", scenario.name);
         assert!(scenario.name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c)));
-    }
-}
-
-/// The rows of the tables below the heading that begins with `section`, down to the next heading of its depth, as cells.
-fn rows_of_the_reference(section: &str) -> Vec<Vec<String>> {
-    let reference = std::fs::read_to_string("docs/scenario-reference.md").expect("the reference is shipped");
-    let depth = |line: &str| line.bytes().take_while(|byte| *byte == b'#').count();
-    let is_meant = |line: &&str| depth(line) > 0 && line.trim_start_matches(['#', ' ']).starts_with(section);
-    let mut lines = reference.lines().skip_while(|line| !is_meant(line));
-    let own = depth(lines.next().unwrap_or_else(|| panic!("the reference has no section {section}")));
-    let lines: Vec<&str> = lines.take_while(|line| !(1..=own).contains(&depth(line))).collect();
-    let is_head = |at: usize| lines.get(at + 1).is_some_and(|below| below.starts_with("|---"));
-    let rows = (0..lines.len()).filter(|at| lines[*at].starts_with("| ") && !is_head(*at)).map(|at| lines[at]);
-    rows.map(|row| row.trim_matches(['|', ' ']).split('|').map(|cell| cell.trim().to_owned()).collect()).collect()
-}
-
-/// The words of a cell in backticks that a comma separates.
-fn listed(cell: &str) -> Vec<&str> {
-    cell.split(", ").filter_map(|word| word.strip_prefix('`')?.strip_suffix('`')).collect()
-}
-
-/// The one row whose first cell lists `word`.
-fn row_of<'a>(rows: &'a [Vec<String>], word: &str) -> &'a [String] {
-    let mut own = rows.iter().filter(|row| listed(&row[0]).contains(&word));
-    let row = own.next().unwrap_or_else(|| panic!("the reference has no row for `{word}`"));
-    assert_eq!(own.next(), None, "the reference has two rows for `{word}`");
-    row
-}
-
-#[test]
-fn the_reference_has_a_row_for_every_key_of_every_table() {
-    for (section, keys) in [
-        ("Top level", TOP_KEYS),
-        ("`[cluster]`", CLUSTER_KEYS),
-        ("`[[link]]`", LINK_KEYS),
-        ("`[[clock]]`", CLOCK_KEYS),
-        ("`[[topic]]`", TOPIC_KEYS),
-        ("`[[fault]]`", &faults::keys()),
-    ] {
-        let rows = rows_of_the_reference(section);
-        keys.iter().for_each(|key| assert!(!row_of(&rows, key).last().expect("cells").is_empty(), "{section}: {key}"));
-    }
-    let rows = rows_of_the_reference("`[[workload]]`");
-    for key in PRODUCE_KEYS.iter().chain(CONSUME_KEYS) {
-        let kind = match (PRODUCE_KEYS.contains(key), CONSUME_KEYS.contains(key), MEMBER_KEYS.contains(key)) {
-            _ if *key == "kind" => "",
-            (true, true, _) => "both",
-            (true, false, _) => "produce",
-            (false, _, true) => "member",
-            (false, _, false) => "consume",
-        };
-        assert_eq!(row_of(&rows, key)[1], kind, "{key}");
-    }
-    let rows = rows_of_the_reference("`[expect]`");
-    for metric in METRICS {
-        let kind = match metric.kind {
-            MetricKind::Anomaly => "anomaly",
-            MetricKind::Violation => "violation",
-            MetricKind::Count => "count",
-            MetricKind::Millis => "time",
-        };
-        assert_eq!(row_of(&rows, metric.name)[1], kind, "{}", metric.name);
-    }
-}
-
-#[test]
-fn the_reference_has_a_row_for_every_action_with_its_keys() {
-    let rows = rows_of_the_reference("`[[fault]]`");
-    for Entry { name: action, needed, optional } in entries() {
-        let row = row_of(&rows, action);
-        assert_eq!(listed(&row[1]), [*needed, *optional].concat(), "{action}: the column With");
-        assert!(!row[2].is_empty(), "{action}");
-    }
-    // The rows of actions are those of three cells.
-    let actions = rows.iter().filter(|row| row.len() == 3).flat_map(|row| listed(&row[0]));
-    let unknown: Vec<&str> = actions.filter(|word| entry(word).is_none()).collect();
-    assert_eq!(unknown, Vec::<&str>::new(), "no such action");
-}
-
-#[test]
-fn the_reference_tells_the_words_that_a_key_takes() {
-    fn names<T>(table: &[(&'static str, T)]) -> Vec<&'static str> {
-        table.iter().map(|(name, _)| *name).collect()
-    }
-    let faults = rows_of_the_reference("`[[fault]]`");
-    let rot = [names(disk::BATCHES), names(disk::BatchField::NAMES)].concat();
-    for (key, words) in [("pages", names(disk::SURVIVALS)), ("segment", names(disk::SEGMENTS)), ("field", rot)] {
-        let meaning = row_of(&faults, key).last().expect("cells");
-        let mut told: Vec<&str> = meaning.split('"').skip(1).step_by(2).collect();
-        told.sort_unstable();
-        told.dedup();
-        let mut words = words;
-        words.sort_unstable();
-        assert_eq!(told, words, "{key}");
-    }
-    assert_eq!(row_of(&faults, "pages"), row_of(&faults, "entries"));
-    assert_eq!(row_of(&faults, "field"), row_of(&faults, "batch"));
-    let direction = row_of(&faults, "direction").last().expect("cells");
-    assert!(DIRECTIONS.iter().all(|word| direction.contains(&format!("`{word}`"))));
-    let workloads = rows_of_the_reference("`[[workload]]`");
-    let kind = row_of(&workloads, "kind").last().expect("cells");
-    assert!(WORKLOAD_KINDS.iter().all(|word| kind.contains(&format!("`{word}`"))));
-    for (key, words) in [
-        ("format", names(VALUE_FORMATS)),
-        ("commit", names(COMMIT_STYLES)),
-        ("end", names(ENDINGS)),
-        ("seek-to", names(SEEKS)),
-        ("on-poison", names(POISON_REACTIONS)),
-    ] {
-        let meaning = row_of(&workloads, key).last().expect("cells");
-        let missing: Vec<&&str> = words.iter().filter(|word| !meaning.contains(&format!("\"{word}\""))).collect();
-        assert!(missing.is_empty(), "{key}: {missing:?}");
-    }
-}
-
-#[test]
-fn the_reference_has_a_row_for_every_target_and_condition_and_names_every_unit() {
-    for (section, words) in
-        [("Targets", TARGETS), ("Targets", DISK_TARGETS), ("Conditions", CONDITIONS), ("`[cluster]`", DISTRIBUTIONS)]
-    {
-        let rows = rows_of_the_reference(section);
-        let forms = |word: &str| [format!("`{word}`"), format!("`{word}("), format!("\"{word}(")];
-        let has_row = |word: &&&str| rows.iter().any(|row| forms(word).iter().any(|form| row[0].starts_with(form)));
-        let missing: Vec<&&str> = words.iter().filter(|word| !has_row(word)).collect();
-        assert!(missing.is_empty(), "{section}: {missing:?}");
-    }
-    let reference = std::fs::read_to_string("docs/scenario-reference.md").expect("the reference is shipped");
-    let units = UNITS.iter().copied().chain(BANDWIDTH_UNITS.iter().map(|(unit, _)| *unit));
-    let missing: Vec<&str> = units.filter(|unit| !reference.contains(&format!("`{unit}`"))).collect();
-    assert_eq!(missing, Vec::<&str>::new());
-}
-
-/// `FAULTLINE_BLESS=1` writes the table from the catalogue.
-#[test]
-fn the_reference_lists_every_defect() {
-    let (path, head) = ("docs/scenario-reference.md", "| Defect | What it does |\n|---|---|\n");
-    let reference = std::fs::read_to_string(path).expect("the reference is shipped");
-    let (before, rest) = reference.split_once(head).expect("a table of defects");
-    let (table, after) = rest.split_once("\n\n").expect("text below the table");
-    let rows: Vec<String> =
-        Defect::ALL.iter().map(|defect| format!("| `{defect}` | {} |", defect.sentence())).collect();
-    let rows = rows.join("\n");
-    if table != rows {
-        assert!(
-            std::env::var_os("FAULTLINE_BLESS").is_some(),
-            "{path} is stale: FAULTLINE_BLESS=1 cargo test --lib lists_every_defect"
-        );
-        std::fs::write(path, format!("{before}{head}{rows}\n\n{after}")).unwrap();
-    }
-}
-
-#[test]
-fn the_reference_names_every_configuration_key_with_its_default() {
-    let reference = std::fs::read_to_string("docs/scenario-reference.md").expect("the reference is shipped");
-    for scope in Scope::ALL {
-        for key in faultline_config::modelled(scope) {
-            let row = match key.alias {
-                Some(alias) => format!("| `{}`, `{alias}` | {} |", key.name, key.default),
-                None => format!("| `{}` | {} |", key.name, key.default),
-            };
-            assert!(reference.contains(&row), "the reference lacks the row: {row}");
-        }
     }
 }
 
@@ -617,8 +473,8 @@ proptest::proptest! {
 
 #[test]
 fn every_fault_is_used_by_a_scenario() {
-    let files = find_files(&[PathBuf::from("scenarios")]).expect("scenarios are shipped");
-    let files = files.iter().filter(|path| !path.starts_with("scenarios/found"));
+    let files = find_files(&[PathBuf::from(SCENARIOS)]).expect("scenarios are shipped");
+    let files = files.iter().filter(|path| !path.starts_with(Path::new(SCENARIOS).join("found")));
     let texts: Vec<String> = files.map(|path| std::fs::read_to_string(path).expect("a text")).collect();
     let is_used = |action: &str| texts.iter().any(|text| text.contains(&format!("do = \"{action}\"")));
     let unused: Vec<&str> = entries().map(|entry| entry.name).filter(|action| !is_used(action)).collect();

@@ -373,7 +373,7 @@ fn judge_expectation(expectation: &Expectation, report: &RunReport) -> Expectati
 
 /// The value of a metric as scenario files write it.
 fn written(name: &str, value: u64) -> String {
-    metric(name).map_or_else(|| value.to_string(), |metric| metric.written(value))
+    metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
 /// A count, a time in milliseconds, an anomaly or a violation; what was not found is 0.

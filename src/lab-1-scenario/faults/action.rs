@@ -8,7 +8,6 @@ use faultline_world::sim::{DiskScope, LinkConditions, Load, MessageEffect, Ppm, 
 use super::super::diagnostics::Mistakes;
 use super::super::model::{Links, Target};
 use super::super::quantity;
-use super::super::render::{pair, quantity as written, quoted, time};
 use super::super::table::Section;
 use super::disk::DiskAction;
 use super::{AdminAction, ClockAction, Messages, Misfit, NetworkAction, ProcessAction, entry};
@@ -103,17 +102,6 @@ impl Action {
             Action::Network(action) => action.name(),
             Action::Disk { what, on: _ } => what.name(),
             Action::Admin(action) => action.name(),
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(in super::super) fn write(&self, out: &mut String) {
-        match self {
-            Action::Process(action) => action.write(out),
-            Action::Clock(action) => action.write(out),
-            Action::Network(action) => action.write(out),
-            Action::Disk { what, on: _ } => what.write(out),
-            Action::Admin(action) => action.write(out),
         }
     }
 
@@ -259,14 +247,5 @@ impl Cycle {
             text += &format!(" x{count}");
         }
         Some((cycle, text))
-    }
-
-    pub(super) fn write(&self, out: &mut String) {
-        let Cycle { period, duty, count } = self;
-        time(out, "period", *period);
-        pair(out, "duty", &quoted(&written::share(*duty)));
-        if let Some(count) = count {
-            pair(out, "count", &count.to_string());
-        }
     }
 }

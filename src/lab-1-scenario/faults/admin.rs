@@ -13,7 +13,6 @@ use super::super::diagnostics::Mistakes;
 use super::super::draft::{replication_factor, settings};
 use super::super::expression;
 use super::super::model::{Fault, Target, Topic, Variant};
-use super::super::render::{inline_config, pair, quoted};
 use super::super::table::{Section, Text};
 use super::{Action, Entry, Names, Read, note};
 
@@ -55,21 +54,47 @@ const BROKERS: &str = "brokers";
 /// The features that can change while a cluster runs.
 const FEATURES: [&str; 4] = [METADATA_VERSION, KRAFT_VERSION, ELR_VERSION, TRANSACTION_VERSION];
 
-pub(super) const ENTRIES: &[Entry] = &[
-    Entry::new("elect-preferred", &["target"], &[]),
-    Entry::new("delete-records", &["target"], &["before-offset"]),
-    Entry::new("create-partitions", &["target", "count"], &[]),
-    Entry::new("delete-topic", &["target"], &[]),
-    Entry::new("create-topic", &["target"], &["partitions", "replication-factor"]),
-    Entry::new("reassign", &["target", "replicas"], &[]),
-    Entry::new("cancel-reassignment", &["target"], &[]),
-    Entry::new("alter-config", &["target", "config"], &[]),
-    Entry::new("move-replica", &["target", "broker", "log-dir"], &[]),
-    Entry::new("unregister-broker", &["target"], &[]),
-    Entry::new("add-controller", &["target"], &[]),
-    Entry::new("remove-controller", &["target"], &[]),
-    Entry::new("upgrade", &["config"], &[]),
-];
+actions! {
+    AdminAction:
+    /// leadership moves to the preferred replica; the target is a topic or a partition, "orders" or "orders-0"
+    Self::ElectPreferred { .. } => "elect-preferred", ["target"], [];
+    /// an administrator deletes the records of a topic or partition below the offset, or below the high watermark
+    /// (`kafka-delete-records`). Not possible if the topic is only compacted
+    Self::DeleteRecords { .. } => "delete-records", ["target"], ["before-offset"];
+    /// an administrator raises the number of partitions of a topic to `count` (`kafka-topics --alter`); clients learn
+    /// of it with their next metadata (`metadata.max.age.ms`)
+    Self::CreatePartitions { .. } => "create-partitions", ["target", "count"], [];
+    /// an administrator deletes a topic with all of its records (`kafka-topics --delete`). Clients that still use it
+    /// create it again at once, with the brokers' defaults, unless `auto.create.topics.enable` is false. Not for topics
+    /// that transactions use
+    Self::DeleteTopic { .. } => "delete-topic", ["target"], [];
+    /// an administrator creates a deleted topic again (`kafka-topics --create`), with the settings of its `[[topic]]`
+    /// except those given here. `auto.create.topics.enable` must be false. Reports call its partitions `orders#2-0`
+    Self::CreateTopic { .. } => "create-topic", ["target"], ["partitions", "replication-factor"];
+    /// a topic or partition moves to these brokers (`kafka-reassign-partitions --execute`). The new replicas join the
+    /// old ones, and the old ones go once all new ones are in sync. With a `group`, the target can also be
+    /// `__consumer_offsets`
+    Self::Reassign { .. } => "reassign", ["target", "replicas"], [];
+    /// what moves goes back to where it was (`kafka-reassign-partitions --cancel`)
+    Self::CancelReassignment { .. } => "cancel-reassignment", ["target"], [];
+    /// an administrator changes settings at run time (`kafka-configs --alter`); the target is a topic, or "brokers" for
+    /// the default of all brokers
+    Self::AlterConfig { .. } => "alter-config", ["target", "config"], [];
+    /// a broker moves its replicas of a topic or partition to another of its `log-dirs` (KIP-113)
+    Self::MoveReplica { .. } => "move-replica", ["target", "broker", "log-dir"], [];
+    /// an administrator removes a broker such as `broker(3)` from the cluster (`kafka-cluster unregister`). It
+    /// registers again at its next start
+    Self::UnregisterBroker(_) => "unregister-broker", ["target"], [];
+    /// an observer such as `controller(4)` becomes a voter (`kafka-metadata-quorum add-controller`); needs
+    /// `kraft.version` 1. The administrator retries for a minute
+    Self::AddController(_) => "add-controller", ["target"], [];
+    /// a voter becomes an observer (`kafka-metadata-quorum remove-controller`). After `disk-replace`, remove a
+    /// controller and add it again
+    Self::RemoveController(_) => "remove-controller", ["target"], [];
+    /// an administrator raises `metadata.version`, `kraft.version`, `transaction.version` or
+    /// `eligible.leader.replicas.version` (`kafka-features upgrade`)
+    Self::Upgrade(_) => "upgrade", ["config"], [];
+}
 
 pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Read> {
     let (action, text) = match what.value.as_str() {
@@ -263,72 +288,19 @@ pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: 
 }
 
 impl AdminAction {
-    /// As the file names it.
-    pub(in super::super) fn name(&self) -> &'static str {
-        match self {
-            AdminAction::ElectPreferred { .. } => "elect-preferred",
-            AdminAction::CreatePartitions { .. } => "create-partitions",
-            AdminAction::DeleteRecords { .. } => "delete-records",
-            AdminAction::DeleteTopic { .. } => "delete-topic",
-            AdminAction::CreateTopic { .. } => "create-topic",
-            AdminAction::Reassign { .. } => "reassign",
-            AdminAction::CancelReassignment { .. } => "cancel-reassignment",
-            AdminAction::AlterConfig { .. } => "alter-config",
-            AdminAction::MoveReplica { .. } => "move-replica",
-            AdminAction::UnregisterBroker(_) => "unregister-broker",
-            AdminAction::AddController(_) => "add-controller",
-            AdminAction::RemoveController(_) => "remove-controller",
-            AdminAction::Upgrade(_) => "upgrade",
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(in super::super) fn write(&self, out: &mut String) {
-        match self {
-            AdminAction::ElectPreferred { of } | AdminAction::CancelReassignment { of } => {
-                pair(out, "target", &quoted(of));
-            }
-            AdminAction::Reassign { of, replicas } => {
-                pair(out, "target", &quoted(of));
-                pair(out, "replicas", &format!("[{}]", list(replicas)));
-            }
-            AdminAction::CreatePartitions { topic, count } => {
-                pair(out, "target", &quoted(topic));
-                pair(out, "count", &count.to_string());
-            }
-            AdminAction::MoveReplica { of, broker, log_dir } => {
-                pair(out, "target", &quoted(of));
-                pair(out, "broker", &broker.to_string());
-                pair(out, "log-dir", &log_dir.to_string());
-            }
-            AdminAction::UnregisterBroker(number) => pair(out, "target", &quoted(&format!("broker({number})"))),
+    /// Returns the value of `target`.
+    pub(crate) fn target(&self) -> Option<String> {
+        Some(match self {
+            AdminAction::CreatePartitions { topic, .. }
+            | AdminAction::DeleteTopic { topic }
+            | AdminAction::CreateTopic { topic, .. } => topic.clone(),
+            AdminAction::AlterConfig { topic, .. } => topic.as_deref().unwrap_or(BROKERS).to_owned(),
+            AdminAction::UnregisterBroker(number) => Target::Broker(*number).to_string(),
             AdminAction::AddController(number) | AdminAction::RemoveController(number) => {
-                pair(out, "target", &quoted(&format!("controller({number})")));
+                Target::ControllerNode(*number).to_string()
             }
-            AdminAction::Upgrade(levels) => {
-                inline_config(out, levels.iter().map(|(key, value)| (key.as_str(), value.as_str())));
-            }
-            AdminAction::DeleteTopic { topic } => pair(out, "target", &quoted(topic)),
-            AdminAction::CreateTopic { topic, partitions, replication_factor } => {
-                pair(out, "target", &quoted(topic));
-                if let Some(partitions) = partitions {
-                    pair(out, "partitions", &partitions.to_string());
-                }
-                if let Some(replication_factor) = replication_factor {
-                    pair(out, "replication-factor", &replication_factor.to_string());
-                }
-            }
-            AdminAction::DeleteRecords { of, before } => {
-                pair(out, "target", &quoted(of));
-                if let Some(before) = before {
-                    pair(out, "before-offset", &before.to_string());
-                }
-            }
-            AdminAction::AlterConfig { topic, config } => {
-                pair(out, "target", &quoted(topic.as_deref().unwrap_or(BROKERS)));
-                inline_config(out, config.iter().map(|(key, value)| (key.as_str(), value.as_str())));
-            }
-        }
+            _ => self.partitions_of()?.to_owned(),
+        })
     }
 
     /// The topic or partition whose partitions the request names.

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::super::diagnostics::Mistakes;
 use super::super::quantity;
-use super::super::render::{pair, quantity as written, quoted};
 use super::super::table::{Section, Text};
 use super::{Cycle, Entry, Machines, Strike};
 
@@ -21,12 +20,17 @@ pub enum ClockAction {
     Freeze,
 }
 
-pub(super) const ENTRIES: &[Entry] = &[
-    Entry::new("clock-step", &["target", "by"], &["for"]),
-    Entry::new("clock-drift", &["target", "drift"], &["for"]),
-    Entry::new("clock-strobe", &["target", "by", "period", "duty"], &["count", "for"]),
-    Entry::new("clock-freeze", &["target"], &["for"]),
-];
+actions! {
+    ClockAction:
+    /// the clock jumps forward or back, and jumps back after `for`
+    Self::Step { .. } => "clock-step", ["target", "by"], ["for"];
+    /// the clock gains or loses time; the difference remains until everything is healed
+    Self::Drift { .. } => "clock-drift", ["target", "drift"], ["for"];
+    /// the clock jumps back and forth, over and over
+    Self::Strobe { .. } => "clock-strobe", ["target", "by", "period", "duty"], ["count", "for"];
+    /// the clock stands still, and after `for` is right again. Meanwhile drift does not move it, but a step does
+    Self::Freeze => "clock-freeze", ["target"], ["for"];
+}
 
 /// The action, and what a report says about it after the target.
 pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) -> Option<(ClockAction, String)> {
@@ -57,29 +61,6 @@ pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) 
 }
 
 impl ClockAction {
-    /// As the file names it.
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            ClockAction::Step { .. } => "clock-step",
-            ClockAction::Drift { .. } => "clock-drift",
-            ClockAction::Strobe { .. } => "clock-strobe",
-            ClockAction::Freeze => "clock-freeze",
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(super) fn write(&self, out: &mut String) {
-        match self {
-            ClockAction::Step { by_ns } => pair(out, "by", &quoted(&written::shift(*by_ns))),
-            ClockAction::Drift { drift_ppm } => pair(out, "drift", &quoted(&written::drift(*drift_ppm))),
-            ClockAction::Strobe { by_ns, cycle } => {
-                pair(out, "by", &quoted(&written::shift(*by_ns)));
-                cycle.write(out);
-            }
-            ClockAction::Freeze => {}
-        }
-    }
-
     /// Does it, or begins it.
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {

@@ -8,9 +8,8 @@ use glob::Pattern;
 
 use super::super::expression::{self, Slip};
 use super::super::model::Target;
-use super::super::render::{pair, quantity as written, quoted, time};
 use super::super::table::{Section, Text};
-use super::super::vocabulary::DISK_TARGETS;
+use super::super::vocabulary::{DISK_TARGETS, name_of};
 use super::network::needed_bandwidth;
 use super::{Action, Entry, Names, Read, note, target};
 use crate::diagnostics::Mistakes;
@@ -27,70 +26,6 @@ pub enum DiskAction {
     /// The machine loses power and finds an empty disk, or an empty log directory. With a duration: power returns
     /// after it.
     Replace,
-}
-
-impl DiskAction {
-    /// As the file names it.
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            DiskAction::Fault(DiskFault::SyncSlow(_)) => "fsync-slow",
-            DiskAction::Fault(DiskFault::SyncFail) => "fsync-fail",
-            DiskAction::Fault(DiskFault::SyncLie) => "fsync-lie",
-            DiskAction::Fault(DiskFault::ReadSlow(_)) => "read-slow",
-            DiskAction::Fault(DiskFault::ReadFail) => "read-fail",
-            DiskAction::Fault(DiskFault::ReadShort) => "read-short",
-            DiskAction::Fault(DiskFault::WriteSlow(_)) => "write-slow",
-            DiskAction::Fault(DiskFault::WriteFail) => "write-fail",
-            DiskAction::Fault(DiskFault::WriteLost) => "write-lost",
-            DiskAction::Fault(DiskFault::WriteMisdirected) => "write-misdirected",
-            DiskAction::Fault(DiskFault::Stall) => "disk-stall",
-            DiskAction::Fault(DiskFault::Throttle { .. }) => "disk-throttle",
-            DiskAction::Fault(DiskFault::Full { .. }) => "disk-full",
-            DiskAction::BitRot(_) => "bit-rot",
-            DiskAction::DropCache => "drop-cache",
-            DiskAction::Replace => "disk-replace",
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(super) fn write(&self, out: &mut String) {
-        match self {
-            DiskAction::Fault(DiskFault::SyncSlow(by) | DiskFault::ReadSlow(by) | DiskFault::WriteSlow(by)) => {
-                time(out, "by", *by);
-            }
-            DiskAction::Fault(DiskFault::Throttle { bytes_per_second }) => {
-                pair(out, "bandwidth", &quoted(&written::bandwidth(*bytes_per_second)));
-            }
-            DiskAction::Fault(DiskFault::Full { free_bytes }) => pair(out, "free-bytes", &free_bytes.to_string()),
-            DiskAction::BitRot(BitRot { segment, place, bit }) => {
-                if let Some(segment) = segment {
-                    pair(out, "segment", &quoted(name_of(SEGMENTS, segment)));
-                }
-                match place {
-                    RotPlace::Byte(byte) => pair(out, "byte", &byte.to_string()),
-                    RotPlace::Field(batch, field) => {
-                        pair(out, "batch", &quoted(name_of(BATCHES, batch)));
-                        pair(out, "field", &quoted(name_of(BatchField::NAMES, field)));
-                    }
-                }
-                if *bit != 0 {
-                    pair(out, "bit", &bit.to_string());
-                }
-            }
-            DiskAction::Fault(
-                DiskFault::SyncFail
-                | DiskFault::SyncLie
-                | DiskFault::ReadFail
-                | DiskFault::ReadShort
-                | DiskFault::WriteFail
-                | DiskFault::WriteLost
-                | DiskFault::WriteMisdirected
-                | DiskFault::Stall,
-            )
-            | DiskAction::DropCache
-            | DiskAction::Replace => {}
-        }
-    }
 }
 
 /// Which byte of a file rots.
@@ -179,18 +114,13 @@ pub const SEGMENTS: &[(&str, SegmentChoice)] = &[("active", SegmentChoice::Activ
 pub const BATCHES: &[(&str, BatchChoice)] =
     &[("first", BatchChoice::First), ("middle", BatchChoice::Middle), ("last", BatchChoice::Last)];
 
-/// The name of a value in one of these tables.
-pub fn name_of<T: PartialEq>(names: &[(&'static str, T)], value: &T) -> &'static str {
-    names.iter().find(|(_, named)| named == value).map(|(name, _)| *name).expect("every value has a name")
-}
-
 /// Where a disk fault strikes, as scenario files write it: `disk(1)`, `file(leader(orders-0), "orders-0/*.log")`.
-pub struct Aim<'a> {
+pub struct DiskTarget<'a> {
     pub machines: &'a Target,
     pub scope: &'a DiskScope,
 }
 
-impl fmt::Display for Aim<'_> {
+impl fmt::Display for DiskTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let machines = match self.machines {
             Target::Broker(id) => id.to_string(),
@@ -207,16 +137,11 @@ impl fmt::Display for Aim<'_> {
 /// The word for it, or the list of numbers.
 pub fn survival_text(survival: Survival) -> String {
     match survival {
-        Survival::Chosen(numbers) => numbers_text(numbers),
+        Survival::Chosen(numbers) => format!("{:?}", numbers.iter().collect::<Vec<_>>()),
         Survival::Nothing | Survival::Everything | Survival::Prefix | Survival::Subset => {
             name_of(SURVIVALS, &survival).to_owned()
         }
     }
-}
-
-/// `[0, 2]`
-pub fn numbers_text(numbers: Numbers) -> String {
-    format!("{:?}", numbers.iter().collect::<Vec<_>>())
 }
 
 /// What a power loss leaves, for reports: empty if it leaves nothing.
@@ -228,24 +153,46 @@ pub fn survivors_text(survivors: Survivors) -> String {
     format!(" leaving pages: {pages}, entries: {entries}")
 }
 
-pub(super) const ENTRIES: &[Entry] = &[
-    Entry::new("fsync-slow", &["target", "by"], &["for"]),
-    Entry::new("fsync-fail", &["target"], &["for"]),
-    Entry::new("fsync-lie", &["target"], &["for"]),
-    Entry::new("read-slow", &["target", "by"], &["for"]),
-    Entry::new("read-fail", &["target"], &["for"]),
-    Entry::new("read-short", &["target"], &["for"]),
-    Entry::new("write-slow", &["target", "by"], &["for"]),
-    Entry::new("write-fail", &["target"], &["for"]),
-    Entry::new("write-lost", &["target"], &["for"]),
-    Entry::new("write-misdirected", &["target"], &["for"]),
-    Entry::new("disk-stall", &["target"], &["for"]),
-    Entry::new("disk-throttle", &["target", "bandwidth"], &["for"]),
-    Entry::new("disk-full", &["target", "free-bytes"], &["for"]),
-    Entry::new("disk-replace", &["target"], &["for"]),
-    Entry::new("drop-cache", &["target"], &[]),
-    Entry::new("bit-rot", &["target"], &["segment", "batch", "field", "byte", "bit"]),
-];
+actions! {
+    DiskAction:
+    /// each fsync takes this much longer
+    Self::Fault(DiskFault::SyncSlow(_)) => "fsync-slow", ["target", "by"], ["for"];
+    /// fsync fails with EIO. The file's data then counts as clean, but is not on the disk ("fsyncgate"). Directory
+    /// entries stay in the file system's journal, and the next successful fsync makes them durable
+    Self::Fault(DiskFault::SyncFail) => "fsync-fail", ["target"], ["for"];
+    /// fsync succeeds, but the data stays in a cache of the device that has no battery. It can be read until the power
+    /// fails. An honest fsync later makes it durable
+    Self::Fault(DiskFault::SyncLie) => "fsync-lie", ["target"], ["for"];
+    /// each read takes this much longer
+    Self::Fault(DiskFault::ReadSlow(_)) => "read-slow", ["target", "by"], ["for"];
+    /// reads fail with EIO
+    Self::Fault(DiskFault::ReadFail) => "read-fail", ["target"], ["for"];
+    /// a read returns only half of what was requested, so several reads are needed
+    Self::Fault(DiskFault::ReadShort) => "read-short", ["target"], ["for"];
+    /// each write, creation, rename and removal takes this much longer
+    Self::Fault(DiskFault::WriteSlow(_)) => "write-slow", ["target", "by"], ["for"];
+    /// these operations fail with EIO
+    Self::Fault(DiskFault::WriteFail) => "write-fail", ["target"], ["for"];
+    /// written data is in the page cache and never reaches the disk, with or without fsync
+    Self::Fault(DiskFault::WriteLost) => "write-lost", ["target"], ["for"];
+    /// written data is in the page cache, but reaches the disk one page (4 KiB) too early and overwrites what was there
+    Self::Fault(DiskFault::WriteMisdirected) => "write-misdirected", ["target"], ["for"];
+    /// no operation completes until the fault ends
+    Self::Fault(DiskFault::Stall) => "disk-stall", ["target"], ["for"];
+    /// reads and writes share this bandwidth
+    Self::Fault(DiskFault::Throttle { .. }) => "disk-throttle", ["target", "bandwidth"], ["for"];
+    /// only this much space is left. An operation that needs more fails with ENOSPC, and so does a new file when none
+    /// is left
+    Self::Fault(DiskFault::Full { .. }) => "disk-full", ["target", "free-bytes"], ["for"];
+    /// the machine loses power and finds an empty disk or log directory, without the faults of the old one; power
+    /// returns after `for`
+    Self::Replace => "disk-replace", ["target"], ["for"];
+    /// the page cache forgets clean pages, so reads return what the disk really has, or its own cache after a lying
+    /// fsync
+    Self::DropCache => "drop-cache", ["target"], [];
+    /// one bit of each file changes, on the disk and in the page cache
+    Self::BitRot(_) => "bit-rot", ["target"], ["segment", "batch", "field", "byte", "bit"];
+}
 
 /// Reads an action on disks.
 pub(super) fn read(
@@ -285,7 +232,7 @@ pub(super) fn read(
         other => unreachable!("`{other}` is no entry of this family"),
     };
     check_scope(section, what, &action, &scope, mistakes)?;
-    let text = Aim { machines: &machines, scope: &scope }.to_string();
+    let text = DiskTarget { machines: &machines, scope: &scope }.to_string();
     Some((Action::Disk { what: action, on: scope }, Some(machines), text))
 }
 
@@ -320,9 +267,9 @@ fn by(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<std::time::Durat
 }
 
 fn bit_rot(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<BitRot> {
-    let segment = word(section, "segment", SEGMENTS, mistakes)?;
-    let batch = word(section, "batch", BATCHES, mistakes)?;
-    let field = word(section, "field", BatchField::NAMES, mistakes)?;
+    let segment = section.word("segment", SEGMENTS, mistakes)?;
+    let batch = section.word("batch", BATCHES, mistakes)?;
+    let field = section.word("field", BatchField::NAMES, mistakes)?;
     let bit = match section.has("bit") {
         true => section.whole("bit", mistakes)?.value.unsigned_abs() as u8,
         false => 0,
@@ -347,29 +294,6 @@ fn bit_rot(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<BitRot> {
     Some(BitRot { segment, place, bit })
 }
 
-/// One of the words of a table; `Some(None)` if the key is not there.
-pub(crate) fn word<T: Copy>(
-    section: &Section<'_>,
-    key: &str,
-    words: &'static [(&'static str, T)],
-    mistakes: &mut Mistakes,
-) -> Option<Option<T>> {
-    if !section.has(key) {
-        return Some(None);
-    }
-    let text = section.text(key, mistakes)?;
-    match words.iter().find(|(name, _)| *name == text.value) {
-        Some((_, value)) => Some(Some(*value)),
-        None => {
-            let names: Vec<&str> = words.iter().map(|(name, _)| *name).collect();
-            mistakes
-                .add(&text.span, format!("`{key}` cannot be `{}`", text.value))
-                .help(format!("one of {}", names.join(", ")));
-            None
-        }
-    }
-}
-
 /// Keys of a power loss: what it leaves of the pending changes.
 pub(super) fn survivors(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Survivors, String)> {
     let pages = survival(section, "pages", mistakes);
@@ -381,7 +305,7 @@ pub(super) fn survivors(section: &Section<'_>, mistakes: &mut Mistakes) -> Optio
 /// One of the words, or a list of numbers; nothing if the key is not there.
 fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option<Survival> {
     if !section.is_array(key) {
-        return word(section, key, SURVIVALS, mistakes).map(Option::unwrap_or_default);
+        return section.word(key, SURVIVALS, mistakes).map(Option::unwrap_or_default);
     }
     let numbers = section.array(key, "an array of numbers", mistakes)?;
     if numbers.is_empty() {
@@ -502,7 +426,7 @@ mod tests {
             "file(leader(orders-0), \"**/*.log\")",
         ] {
             let (machines, scope) = disk_or_file(text).unwrap_or_else(|slip| panic!("{text}: {}", slip.message));
-            assert_eq!(Aim { machines: &machines, scope: &scope }.to_string(), text);
+            assert_eq!(DiskTarget { machines: &machines, scope: &scope }.to_string(), text);
         }
     }
 

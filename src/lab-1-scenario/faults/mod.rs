@@ -1,6 +1,28 @@
 //! The fault schedule: reads `[[fault]]` and refuses faults that are aimed at nothing or could never start. What
 //! belongs to one kind of fault is in a file of its kind.
 
+/// Declares the `ENTRIES` of a family and the `name` of its actions.
+/// A row is `pattern => "name", [required keys], [optional keys];` below its description.
+macro_rules! actions {
+    ($family:ident: $($(#[doc = $description:literal])+ $action:pat => $name:literal, $needed:tt, $optional:tt;)+) => {
+        pub(crate) const ENTRIES: &[Entry] = &[$(Entry {
+            name: $name,
+            needed: &$needed,
+            optional: &$optional,
+            description: concat!($($description),+).trim_ascii_start(),
+        }),+];
+
+        impl $family {
+            /// Returns the value of `do`.
+            pub(super) fn name(&self) -> &'static str {
+                match self {
+                    $($action => $name,)+
+                }
+            }
+        }
+    };
+}
+
 mod action;
 pub(super) mod admin;
 mod clock;
@@ -50,13 +72,11 @@ pub(super) struct Entry {
     pub name: &'static str,
     pub needed: &'static [&'static str],
     pub optional: &'static [&'static str],
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the reference"))]
+    pub description: &'static str,
 }
 
 impl Entry {
-    const fn new(name: &'static str, needed: &'static [&'static str], optional: &'static [&'static str]) -> Entry {
-        Entry { name, needed, optional }
-    }
-
     /// It may be aimed at a topic or a partition instead of a machine.
     pub(super) fn is_of_admin(&self) -> bool {
         admin::ENTRIES.iter().any(|entry| entry.name == self.name)
@@ -92,9 +112,18 @@ const CALLED_ELSEWHERE: &[(&[&str], &str)] = &[
     (&["elect-leader", "elect-leaders", "preferred-election"], "elect-preferred"),
 ];
 
+/// The families of faults, each with its actions.
+pub(super) const FAMILIES: [(&str, &[Entry]); 5] = [
+    ("process", process::ENTRIES),
+    ("clock", clock::ENTRIES),
+    ("network", network::ENTRIES),
+    ("disk", disk::ENTRIES),
+    ("admin", admin::ENTRIES),
+];
+
 /// Every value of `do`, family by family.
 pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
-    [process::ENTRIES, clock::ENTRIES, network::ENTRIES, disk::ENTRIES, admin::ENTRIES].into_iter().flatten()
+    FAMILIES.into_iter().flat_map(|(_, entries)| entries)
 }
 
 /// Keys of `[[fault]]`, whatever it does.

@@ -10,9 +10,8 @@ use super::super::diagnostics::Mistakes;
 use super::super::draft::element_text;
 use super::super::model::{Links, Target};
 use super::super::quantity;
-use super::super::render::{self, flag, list, pair, quantity as written, quoted, time};
 use super::super::table::{Section, Spanned, Text, type_of};
-use super::super::vocabulary::DIRECTIONS;
+use super::super::vocabulary::{DIRECTIONS, names};
 use super::{Cycle, Entry, Machines, Misfit, Names, Strike, Subject, checked_target, target};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -54,18 +53,29 @@ pub struct Messages {
     pub count: Option<u32>,
 }
 
-pub(super) const ENTRIES: &[Entry] = &[
-    Entry::new("isolate", &["target"], &["for"]),
-    Entry::new("partition", &["groups"], &["one-way", "for"]),
-    Entry::new("delay", &["from", "to", "by"], &["jitter", "both-ways", "for"]),
-    Entry::new("delay-loop", &["from", "to", "by", "period", "duty"], &["count", "both-ways", "for"]),
-    Entry::new("throttle", &["from", "to", "bandwidth"], &["both-ways", "for"]),
-    Entry::new("packet-loss", &["from", "to", "loss"], &["both-ways", "for"]),
-    Entry::new("flap", &["from", "to", "period", "duty"], &["count", "both-ways", "for"]),
-    Entry::new("delay-message", &["request", "direction", "by"], &["from", "to", "count", "for"]),
-    Entry::new("drop-message", &["request", "direction"], &["from", "to", "count", "for"]),
-    Entry::new("heal", &[], &[]),
-];
+actions! {
+    NetworkAction:
+    /// all links to every other machine are cut
+    Self::Isolate => "isolate", ["target"], ["for"];
+    /// the links between the groups are cut
+    Self::Partition { .. } => "partition", ["groups"], ["one-way", "for"];
+    /// packets on the links take longer
+    Self::Delay { .. } => "delay", ["from", "to", "by"], ["jitter", "both-ways", "for"];
+    /// the links are slow and fast, over and over
+    Self::DelayLoop { .. } => "delay-loop", ["from", "to", "by", "period", "duty"], ["count", "both-ways", "for"];
+    /// the links are slower, and packets that are sent faster wait in a queue
+    Self::Throttle { .. } => "throttle", ["from", "to", "bandwidth"], ["both-ways", "for"];
+    /// the links lose TCP segments, which are sent again
+    Self::PacketLoss { .. } => "packet-loss", ["from", "to", "loss"], ["both-ways", "for"];
+    /// the links are cut and healed, over and over
+    Self::Flap { .. } => "flap", ["from", "to", "period", "duty"], ["count", "both-ways", "for"];
+    /// requests or responses of one kind arrive late
+    Self::DelayMessage { .. } => "delay-message", ["request", "direction", "by"], ["from", "to", "count", "for"];
+    /// requests or responses of one kind never arrive
+    Self::DropMessage { .. } => "drop-message", ["request", "direction"], ["from", "to", "count", "for"];
+    /// all network faults end
+    Self::Heal => "heal", [], [];
+}
 
 /// The action, and what a report says about it: after the target if the fault has one.
 pub(super) fn read(
@@ -131,58 +141,6 @@ pub(super) fn read(
 }
 
 impl NetworkAction {
-    /// As the file names it.
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            NetworkAction::Isolate => "isolate",
-            NetworkAction::Partition { .. } => "partition",
-            NetworkAction::Delay { .. } => "delay",
-            NetworkAction::DelayLoop { .. } => "delay-loop",
-            NetworkAction::Throttle { .. } => "throttle",
-            NetworkAction::PacketLoss { .. } => "packet-loss",
-            NetworkAction::Flap { .. } => "flap",
-            NetworkAction::DelayMessage { .. } => "delay-message",
-            NetworkAction::DropMessage { .. } => "drop-message",
-            NetworkAction::Heal => "heal",
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(super) fn write(&self, out: &mut String) {
-        if let Subject::Links(links) = self.subject() {
-            render::links(out, links);
-        }
-        match self {
-            NetworkAction::Partition { groups, one_way } => {
-                let group = |members: &Vec<Target>| list(&members.iter().map(Target::to_string).collect::<Vec<_>>());
-                let groups: Vec<String> = groups.iter().map(group).collect();
-                pair(out, "groups", &format!("[{}]", groups.join(", ")));
-                flag(out, "one-way", *one_way);
-            }
-            NetworkAction::Delay { by, jitter, .. } => {
-                time(out, "by", *by);
-                if !jitter.is_zero() {
-                    time(out, "jitter", *jitter);
-                }
-            }
-            NetworkAction::Throttle { bandwidth, .. } => {
-                pair(out, "bandwidth", &quoted(&written::bandwidth(*bandwidth)));
-            }
-            NetworkAction::PacketLoss { loss, .. } => pair(out, "loss", &quoted(&written::share(*loss))),
-            NetworkAction::DelayLoop { by, cycle, .. } => {
-                time(out, "by", *by);
-                cycle.write(out);
-            }
-            NetworkAction::Flap { cycle, .. } => cycle.write(out),
-            NetworkAction::DelayMessage { messages, by } => {
-                messages.write(out);
-                time(out, "by", *by);
-            }
-            NetworkAction::DropMessage { messages } => messages.write(out),
-            NetworkAction::Isolate | NetworkAction::Heal => {}
-        }
-    }
-
     pub(super) fn subject(&self) -> Subject<'_> {
         match self {
             NetworkAction::Isolate => Subject::Surroundings,
@@ -349,24 +307,6 @@ impl NetworkAction {
 }
 
 impl Messages {
-    fn write(&self, out: &mut String) {
-        let Messages { request: (request, _), direction, from, to, count } = self;
-        pair(out, "request", &quoted(request));
-        let direction = match direction {
-            Direction::Request => "request",
-            Direction::Response => "response",
-        };
-        pair(out, "direction", &quoted(direction));
-        for (key, end) in [("from", from), ("to", to)] {
-            if let Some(end) = end {
-                pair(out, key, &quoted(&end.to_string()));
-            }
-        }
-        if let Some(count) = count {
-            pair(out, "count", &count.to_string());
-        }
-    }
-
     /// Fewer words for which messages are meant.
     fn wider(&self) -> impl Iterator<Item = Messages> {
         let from = self.from.is_some().then(|| Messages { from: None, ..self.clone() });
@@ -436,7 +376,7 @@ fn messages(
         section.optional(|s, key, m| checked_target(&s.text(key, m)?, own, names, m), key, mistakes)
     };
     let (from, to) = (end("from", mistakes), end("to", mistakes));
-    let (request, (direction, direction_name), count) = (request?, direction?, count?);
+    let (request, (direction_name, direction), count) = (request?, direction?, count?);
     let (from, to) = (from?.map(|from| from.value), to?.map(|to| to.value));
     let name = |target: &Option<_>| target.as_ref().map_or("anyone".to_owned(), ToString::to_string);
     let mut text = format!("{} {direction_name} {} -> {}", request.0, name(&from), name(&to));
@@ -461,18 +401,15 @@ fn request(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(String, i1
     found
 }
 
-fn direction(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Direction, &'static str)> {
+fn direction(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(&'static str, Direction)> {
     let text = section.needed_text("direction", "response", mistakes)?;
-    match text.value.as_str() {
-        "request" => Some((Direction::Request, "request")),
-        "response" => Some((Direction::Response, "response")),
-        other => {
-            mistakes
-                .add(&text.span, format!("`direction` cannot be `{other}`"))
-                .suggest(other, DIRECTIONS.iter().copied());
-            None
-        }
+    let found = DIRECTIONS.iter().copied().find(|(name, _)| *name == text.value);
+    if found.is_none() {
+        mistakes
+            .add(&text.span, format!("`direction` cannot be `{}`", text.value))
+            .suggest(&text.value, names(DIRECTIONS));
     }
+    found
 }
 
 fn partition(

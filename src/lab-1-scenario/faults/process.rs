@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_config::Scope;
-use faultline_world::sim::{Load, Survival, Survivors};
+use faultline_world::sim::{Load, Survivors};
 
 use super::super::diagnostics::Mistakes;
 use super::super::draft::settings;
 use super::super::model::{Target, is_program};
-use super::super::render::{inline_config, pair, quantity as written, quoted, time};
 use super::super::table::{Section, Text};
 use super::network::needed_bandwidth;
 use super::{Cycle, Entry, Machines, Misfit, Strike, disk};
@@ -54,19 +53,33 @@ pub enum ProcessAction {
     },
 }
 
-pub(super) const ENTRIES: &[Entry] = &[
-    Entry::new("crash", &["target"], &["for"]),
-    Entry::new("power-loss", &["target"], &["pages", "entries", "for"]),
-    Entry::new("restart", &["target"], &["config"]),
-    Entry::new("crash-loop", &["target", "period", "duty"], &["count", "for"]),
-    Entry::new("change-address", &["target"], &["for"]),
-    Entry::new("controlled-shutdown", &["target"], &["for"]),
-    Entry::new("pause", &["target"], &["for"]),
-    Entry::new("resume", &["target"], &[]),
-    Entry::new("pause-loop", &["target", "period", "duty"], &["count", "for"]),
-    Entry::new("slow-drain", &["target", "bandwidth"], &["for"]),
-    Entry::new("slow-cpu", &["target", "by"], &["for"]),
-];
+actions! {
+    ProcessAction:
+    /// the process is killed, and the page cache survives; it starts again after `for`
+    Self::Crash => "crash", ["target"], ["for"];
+    /// the machine falls silent and loses what was not flushed, except what survives by chance; power returns after
+    /// `for`
+    Self::PowerLoss(_) => "power-loss", ["target"], ["pages", "entries", "for"];
+    /// a stopped process or machine is started; a running one is killed first
+    Self::Restart { .. } => "restart", ["target"], ["config"];
+    /// the process is killed and started again, over and over
+    Self::CrashLoop { .. } => "crash-loop", ["target", "period", "duty"], ["count", "for"];
+    /// a broker is started, or killed and started again, and has another address from then on. Its name in
+    /// `bootstrap.servers` leads to it, but nobody responds at the old address until `for` is over
+    Self::ChangeAddress => "change-address", ["target"], ["for"];
+    /// a clean stop (SIGTERM): leadership moves first, and logs are flushed; the broker starts again after `for`
+    Self::ControlledShutdown => "controlled-shutdown", ["target"], ["for"];
+    /// the process stands still, as after SIGSTOP or during a long garbage collection
+    Self::Pause => "pause", ["target"], ["for"];
+    /// ends a pause
+    Self::Resume => "resume", ["target"], [];
+    /// the process stands still over and over, as a JVM that is short of memory
+    Self::PauseLoop { .. } => "pause-loop", ["target", "period", "duty"], ["count", "for"];
+    /// the process reads from its connections only at this rate; its timers are not affected
+    Self::SlowDrain { .. } => "slow-drain", ["target", "bandwidth"], ["for"];
+    /// each event takes the process this much longer, one after another; responses leave when they have been computed
+    Self::SlowCpu { .. } => "slow-cpu", ["target", "by"], ["for"];
+}
 
 /// Those that stop a process, which clients do not survive.
 pub(in super::super) const STOPS: &[&str] =
@@ -116,53 +129,6 @@ pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) 
 }
 
 impl ProcessAction {
-    /// As the file names it.
-    pub(super) fn name(&self) -> &'static str {
-        match self {
-            ProcessAction::Crash => "crash",
-            ProcessAction::PowerLoss(_) => "power-loss",
-            ProcessAction::Restart { .. } => "restart",
-            ProcessAction::CrashLoop { .. } => "crash-loop",
-            ProcessAction::ChangeAddress => "change-address",
-            ProcessAction::ControlledShutdown => "controlled-shutdown",
-            ProcessAction::Pause => "pause",
-            ProcessAction::Resume => "resume",
-            ProcessAction::PauseLoop { .. } => "pause-loop",
-            ProcessAction::SlowDrain { .. } => "slow-drain",
-            ProcessAction::SlowCpu { .. } => "slow-cpu",
-        }
-    }
-
-    /// Writes its keys as a file has them.
-    pub(super) fn write(&self, out: &mut String) {
-        match self {
-            ProcessAction::PowerLoss(Survivors { pages, entries }) => {
-                for (key, survival) in [("pages", pages), ("entries", entries)] {
-                    match survival {
-                        Survival::Nothing => {}
-                        Survival::Chosen(numbers) => pair(out, key, &disk::numbers_text(*numbers)),
-                        Survival::Everything | Survival::Prefix | Survival::Subset => {
-                            pair(out, key, &quoted(&disk::survival_text(*survival)));
-                        }
-                    }
-                }
-            }
-            ProcessAction::Restart { config } => {
-                inline_config(out, config.iter().map(|(key, value)| (key.as_str(), value.as_str())));
-            }
-            ProcessAction::CrashLoop { cycle } | ProcessAction::PauseLoop { cycle } => cycle.write(out),
-            ProcessAction::SlowDrain { bandwidth } => {
-                pair(out, "bandwidth", &quoted(&written::bandwidth(*bandwidth)));
-            }
-            ProcessAction::SlowCpu { by } => time(out, "by", *by),
-            ProcessAction::Crash
-            | ProcessAction::ChangeAddress
-            | ProcessAction::ControlledShutdown
-            | ProcessAction::Pause
-            | ProcessAction::Resume => {}
-        }
-    }
-
     /// Why this cannot be done to the target, if it cannot.
     pub(super) fn misfit(&self, target: &Target, controllers: u32) -> Option<Misfit> {
         if !STOPS.contains(&self.name()) {

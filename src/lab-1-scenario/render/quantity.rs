@@ -5,7 +5,7 @@ use std::time::Duration;
 use faultline_world::sim::{Latency, Ppm};
 
 /// `2s`, `1500ms`, `250us`, `0.25us`: exact, in the largest unit that needs no fraction.
-pub fn written_duration(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     match nanos {
         0 => "0s".to_owned(),
@@ -18,17 +18,22 @@ pub fn written_duration(duration: Duration) -> String {
 
 fn range((low, high): (Duration, Duration)) -> String {
     match low == high {
-        true => written_duration(low),
-        false => format!("{}..{}", written_duration(low), written_duration(high)),
+        true => format_duration(low),
+        false => format!("{}..{}", format_duration(low), format_duration(high)),
     }
+}
+
+/// Formats a duration that each run draws from `least` to `least + spread`.
+pub(crate) fn drawn(least: Duration, spread: Duration) -> String {
+    range((least, least + spread))
 }
 
 pub(crate) fn latency(latency: Latency) -> String {
     match latency {
-        Latency::Fixed(fixed) => written_duration(fixed),
+        Latency::Fixed(fixed) => format_duration(fixed),
         Latency::Uniform { min, max } => range((min, max)),
         Latency::Exponential { min, mean } => {
-            format!("exponential({}, {})", written_duration(min), written_duration(mean))
+            format!("exponential({}, {})", format_duration(min), format_duration(mean))
         }
         Latency::Bimodal { fast, slow, slow_share } => {
             format!("bimodal({}, {}, {})", range(fast), range(slow), share(slow_share))
@@ -52,7 +57,7 @@ pub(crate) fn share(Ppm(ppm): Ppm) -> String {
 /// How far a clock is moved.
 pub(crate) fn shift(by_ns: i64) -> String {
     let sign = if by_ns < 0 { "-" } else { "" };
-    format!("{sign}{}", written_duration(Duration::from_nanos(by_ns.unsigned_abs())))
+    format!("{sign}{}", format_duration(Duration::from_nanos(by_ns.unsigned_abs())))
 }
 
 pub(crate) fn drift(ppm: i64) -> String {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use faultline_scenario::written_duration;
+use faultline_scenario::format_duration;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -68,7 +68,7 @@ impl Edit {
             Edit::End { fault, lasts } => {
                 let tables = tables(&mut document, "fault")?;
                 let fault = tables.get_mut(*fault).ok_or("there is no such fault")?;
-                fault.insert("for", value(written_duration(Duration::from_micros(*lasts))));
+                fault.insert("for", value(format_duration(Duration::from_micros(*lasts))));
             }
             Edit::Remove(fault) => {
                 let tables = tables(&mut document, "fault")?;

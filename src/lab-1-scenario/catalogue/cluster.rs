@@ -1,0 +1,132 @@
+//! The keys at the top of a file, and those of `[cluster]`, `[[link]]`, `[[clock]]` and `[[topic]]`.
+
+use faultline_protocol::defect::Defect;
+use serde_json::json;
+
+use super::Absent::{Is, Means, Required};
+use super::Form::{Bool, Config, Custom, Integer, Named, Text};
+use super::{BROKERS, Clients, Key, LOG_DIRS, PARTITIONS, REPLICATION_FACTOR, Table, at_least};
+use crate::render::{ToToml, non_empty, quantity};
+use crate::schema::{self, array};
+use crate::{ClockSetting, Cluster, LinkSetting, Scenario, Topic};
+
+keys! {
+    TOP of Scenario:
+    /// decides everything that is random; the same file, variant and seed always give the same run
+    "seed": at_least(0), Is("1") => |scenario| scenario.seed;
+    /// when producers stop, all faults end and everything is healed. Consumers then finish what is left
+    "duration": Named("duration"), Means(UNTIL_DONE) => |scenario| scenario.duration;
+    /// the brokers, the controllers and their network
+    "cluster": Custom(schema::cluster), Means("3 brokers");
+    /// links that differ from the others
+    "link": Custom(|| array(schema::table(LINK.keys), 0)), Means("none");
+    /// wall clocks that are wrong from the start
+    "clock": Custom(|| array(schema::table(CLOCK.keys), 0)), Means("none");
+    /// the topics that exist from the start
+    "topic": Custom(|| array(schema::topic(), 1)), Required;
+    /// settings to compare: each combination of their values is a variant
+    "matrix": Custom(schema::matrix), Means("`acks`");
+    /// the producers and consumers
+    "workload": Custom(|| array(schema::workload(), 1)), Required;
+    /// the faults, and when they start
+    "fault": Custom(|| array(schema::fault(), 0)), Means("none");
+    /// the metrics that each variant must have
+    "expect": Custom(schema::expect), Means("nothing that is not allowed");
+    /// what `faultline learn` shows with the run; see [teaching](teaching.md)
+    "lesson": Custom(|| json!({"type": "object"})), Means("none");
+    /// a moment at which a lesson stops, and what it says there
+    "stop": Custom(|| array(json!({"type": "object", "required": ["say"]}), 0)), Means("none");
+}
+
+const UNTIL_DONE: &str = "until the producers are done, the last fault is over, and every consumer has started, \
+                          ended, paused or moved as written";
+
+keys! {
+    CLUSTER of Cluster:
+    /// 1 to 100 brokers with node ids from 1
+    "brokers": BROKERS, Means("3"), like 3 => |cluster| cluster.brokers;
+    /// 1 to 5 controllers, of which one is active. Choose an odd number: 4 tolerate no more failures than 3
+    "controllers": Integer(1, 5), Is("1"), like 3 => |cluster| cluster.controllers;
+    /// the last so many of the `controllers` do not vote until `add-controller`; needs `kraft.version` 1
+    "observers": Integer(0, 4), Is("0"), like 0 => |cluster| cluster.observers;
+    /// true: controller n runs in broker n (`process.roles=broker,controller`), so a fault of one hits both. Otherwise
+    /// controllers have machines of their own
+    "combined": Bool, Is("false"), like true => |cluster| cluster.is_combined;
+    /// log directories of each broker (`log.dirs`), named `data`, or `data-1`, `data-2`, …; the first also stands for
+    /// the one with the metadata log
+    "log-dirs": LOG_DIRS, Is("1"), like 2 => |cluster| non_empty(&cluster.log_dirs)?.len();
+    /// one-way latency of every link, drawn for each packet: see below
+    "latency": Named("latency"), Is("200us..500us"), like "1ms" => |cluster| cluster.link.latency;
+    /// adds up to this much to each packet, evenly distributed
+    "jitter": Named("duration"), Is("0s"), like "1s" => |cluster| cluster.link.jitter;
+    /// of every link; packets that are sent faster wait in a queue
+    "bandwidth": Named("bandwidth"), Means("unlimited"), like "1MB/s"
+        => |cluster| cluster.link.bandwidth.map(quantity::bandwidth);
+    /// share of TCP segments that are lost and sent again, at most 90%: see below
+    "loss": Named("share"), Is("0%"), like "10%" => |cluster| cluster.link.loss;
+    /// links between any two machines forget a connection that was idle for this long: see below
+    "forgets-idle": Named("duration"), Means("never"), like "5m" => |cluster| cluster.link.forgets_idle;
+    /// simulated time that brokers and controller need for each event, such as a request, a response or a timer
+    "event-cost": Named("duration"), Is("0s"), like "10us" => |cluster| cluster.event_cost;
+    /// the rack of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and brokers have it as `broker.rack`
+    "racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a", "b", "c"]
+        => |cluster| non_empty(&cluster.racks);
+    /// whether brokers know their rack, so that Kafka spreads replicas over the racks
+    "rack-aware": Bool, Is("true"), like true => |cluster| cluster.rack_aware || cluster.racks.is_empty();
+    /// `[cluster.config]`: the brokers' configuration, listed at the end
+    "config": Config, Means("Kafka's defaults");
+    /// your own `server.properties`, relative to the scenario file. What `config` sets counts before it, and settings
+    /// without influence on a run are listed
+    "properties": Text, Means("none"), like "server.properties";
+    /// known defects to switch on: `defects = ["truncate-to-hw"]`. `faultline defects` lists them
+    "defects": Custom(|| json!({"type": "array", "items": {"enum": schema::defect_names()}})), Means("none"), like []
+        => |cluster| non_empty(&cluster.defects.iter().map(Defect::name).collect::<Vec<_>>());
+    /// `kafka = "3.6"`: Kafka's defaults and known defects in that release, see below
+    "kafka": Custom(schema::release), Means("the newest rules"), like "4.4";
+}
+
+keys! {
+    LINK of LinkSetting:
+    /// the sending end; a target that always means the same machines, so no leader, follower, ISR or fault
+    "from": Named("machine"), Required, like "broker(1)" => |link| link.links.from;
+    /// the receiving end, a target of the same kind
+    "to": Named("machine"), Required, like "broker(2)" => |link| link.links.to;
+    /// also from `to` to `from`
+    "both-ways": Bool, Is("false"), like true => |link| link.links.both_ways;
+    /// one way
+    "latency": Named("latency"), Means("the cluster's"), like "1ms" => |link| link.latency;
+    /// adds up to this much to each packet
+    "jitter": Named("duration"), Means("the cluster's"), like "1s" => |link| link.jitter;
+    /// of each direction of the link
+    "bandwidth": Named("bandwidth"), Means("the cluster's"), like "1MB/s"
+        => |link| link.bandwidth.map(quantity::bandwidth);
+    /// share of TCP segments that are lost and sent again
+    "loss": Named("share"), Means("the cluster's"), like "10%" => |link| link.loss;
+    /// when an idle connection is forgotten
+    "forgets-idle": Named("duration"), Means("the cluster's"), like "5m" => |link| link.forgets_idle;
+}
+
+keys! {
+    CLOCK of ClockSetting:
+    /// whose clock; a target that always means the same machines
+    "target": Named("machine"), Required, like "broker(1)" => |clock| clock.target;
+    /// how far the clock is ahead ("2s") or behind ("-2s")
+    "offset": Named("shift"), Means("none"), like "-1h"
+        => |clock| (clock.offset_ns != 0).then(|| quantity::shift(clock.offset_ns));
+    /// how fast it gains ("200ppm") or loses time ("-50ppm")
+    "drift": Named("drift"), Means("none"), like "-50ppm"
+        => |clock| (clock.drift_ppm != 0).then(|| quantity::drift(clock.drift_ppm));
+}
+
+keys! {
+    TOPIC of Topic:
+    /// a valid topic name in Kafka
+    "name": Custom(|| json!({"type": "string", "pattern": schema::TOPIC_NAME})), Required, like "orders"
+        => |topic| topic.name;
+    /// 1 to 1000; they are called `orders-0`, `orders-1`, …
+    "partitions": PARTITIONS, Is("1"), like 4 => |topic| topic.partitions;
+    /// at most the number of brokers
+    "replication-factor": REPLICATION_FACTOR, Required, like 3 => |topic| topic.replication_factor;
+    /// topic configuration, `config = { "min.insync.replicas" = 2 }`
+    "config": Config, Means("the cluster's") => |topic| topic.config;
+}

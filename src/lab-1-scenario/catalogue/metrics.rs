@@ -1,0 +1,56 @@
+//! The metrics that `[expect]` can name. `metrics.tsv` has the name, the kind and the description of each.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+/// A number of a run that `[expect]` can compare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Metric {
+    pub name: &'static str,
+    pub kind: MetricKind,
+    /// The things that the metric counts, as Markdown.
+    pub description: &'static str,
+}
+
+/// The source of a metric's number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MetricKind {
+    /// Findings of a checker in the history of client operations.
+    Anomaly,
+    /// Violations of an invariant.
+    Violation,
+    /// Records with one outcome, or other events.
+    Count,
+    /// Simulated time in milliseconds. Files write it with a unit.
+    Millis,
+}
+
+/// Every metric that an expectation may name.
+pub static METRICS: LazyLock<Vec<Metric>> =
+    LazyLock::new(|| include_str!("metrics.tsv").lines().map(Metric::from_row).collect());
+
+/// Returns the metric with this name.
+pub fn metric(name: &str) -> Option<Metric> {
+    METRICS.iter().copied().find(|metric| metric.name == name)
+}
+
+impl Metric {
+    /// Formats a value as files write it: `500`, `30s`.
+    pub fn format_value(&self, value: u64) -> String {
+        match self.kind {
+            MetricKind::Millis => crate::format_duration(Duration::from_millis(value)),
+            MetricKind::Anomaly | MetricKind::Violation | MetricKind::Count => value.to_string(),
+        }
+    }
+
+    fn from_row(row: &'static str) -> Metric {
+        let (name, kind, description) = match row.split('\t').collect::<Vec<_>>()[..] {
+            [name, "anomaly", description] => (name, MetricKind::Anomaly, description),
+            [name, "violation", description] => (name, MetricKind::Violation, description),
+            [name, "count", description] => (name, MetricKind::Count, description),
+            [name, "time", description] => (name, MetricKind::Millis, description),
+            _ => panic!("a line of metrics.tsv has a name, a kind and a description: {row}"),
+        };
+        Metric { name, kind, description }
+    }
+}

@@ -1,0 +1,154 @@
+//! The keys of `[[workload]]`.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::Absent::{Is, Means, Required};
+use super::Form::{Bool, Config, Custom, Integer, Named, Text, Words};
+use super::{Clients, Key, Table, at_least};
+use crate::render::ToToml;
+use crate::render::quantity::drawn;
+use crate::vocabulary::{
+    ARRIVALS, COMMIT_STYLES, ENDINGS, POISON_REACTIONS, SEEKS, VALUE_FORMATS, WORKLOAD_KINDS, name_of, names,
+};
+use crate::{Membership, ProduceLoad, Rate, Workload, schema};
+
+/// A workload with the Kafka properties that its table must set.
+pub(crate) struct Client {
+    pub workload: Workload,
+    pub acks: Option<String>,
+    pub config: BTreeMap<&'static str, String>,
+}
+
+impl Client {
+    fn load(&self) -> Option<&ProduceLoad> {
+        if let Workload::Produce { load, .. } = &self.workload { Some(load) } else { None }
+    }
+
+    fn member(&self) -> Option<&Membership> {
+        if let Workload::Consume { membership, .. } = &self.workload { membership.as_ref() } else { None }
+    }
+
+    fn is_static(&self) -> bool {
+        let Workload::Consume { config, membership, .. } = &self.workload else { return false };
+        membership.is_some() && config.group_instance_id.is_some()
+    }
+}
+
+/// Returns the keys that a workload of this `kind` may have.
+pub(crate) fn workload_keys(kind: &str) -> impl Iterator<Item = &'static Key> {
+    WORKLOAD.keys.iter().filter(move |key| match kind {
+        "produce" => matches!(key.clients, Clients::All | Clients::Producers),
+        "consume" => key.clients != Clients::Producers,
+        _ => ["kind", "topic", "program"].contains(&key.name),
+    })
+}
+
+keys! {
+    WORKLOAD of Client:
+    /// `produce`: sends unique values; `consume`: reads all partitions of the topic; `application`: your own `program`,
+    /// with `topic` as its only other key
+    "kind": Words(|| WORKLOAD_KINDS.to_vec()), Required
+        => |client| if client.load().is_some() { "produce" } else { "consume" };
+    /// the topic that the client writes or reads
+    "topic": Text, Required, like "orders" => |client| client.workload.topic();
+    /// number of records
+    "records" for Producers: at_least(1), Required, like 500 => |client| client.load()?.records;
+    /// records per second; 0.5 means one every two seconds
+    "rate" for Producers: Custom(|| json!({"type": "number", "minimum": 0.001, "maximum": 1_000_000})),
+        Means("as fast as acknowledgements come back"), like 100
+        => |client| client.load()?.rate.map(Rate::records_per_second);
+    /// "even", or "random": records come independently of each other, with the same average rate (a Poisson process)
+    "arrivals" for Producers: Words(|| names(ARRIVALS)), Is("even"), like "random"
+        => |client| name_of(ARRIVALS, &client.load()?.random_arrivals);
+    /// size of a record's value, at least 16, because every value contains its unique number
+    "value-bytes" for Producers: Integer(16, i32::MAX as i64), Is("100"), like 100
+        => |client| client.load()?.value_bytes;
+    /// number of different keys, used in turn; a compacted topic needs them
+    "keys" for Producers: at_least(1), Means("records without key"), like 10 => |client| client.load()?.keys;
+    /// keys consist of this text and a number from 0 on
+    "key-prefix" for Producers: Text, Is("key-"), like "user-" => |client| client.load()?.key_prefix;
+    /// every Nth record of a key is a tombstone (no value), which deletes the key from a compacted topic
+    "tombstones" for Producers: at_least(2), Means("none"), like 5 => |client| client.load()?.tombstones;
+    /// how far the records' timestamps are ahead of the producer's clock ("5m") or behind it ("-720h")
+    "timestamp-offset" for Producers: Named("shift"), Is("0ms"), like "-1h"
+        => |client| format!("{}ms", client.load()?.timestamp_offset_ms);
+    /// the form of the value. "number": a number as text, padded; "json": `{"id": 7, "value": 42, "timestamp":
+    /// 1700000000000}`, where the id is the number and the value is between 1 and 100
+    "format" for Producers: Words(|| names(VALUE_FORMATS)), Is("number"), like "json"
+        => |client| name_of(VALUE_FORMATS, &client.load()?.format);
+    /// the program ends this long after its start, without flush() or close(), so the records in its buffer are lost
+    "exit-after" for Producers: Named("duration"), Means("never"), like "10s" => |client| client.load()?.exits_after;
+    /// records in a transaction of a producer with a `transactional.id`
+    "transaction" for Producers: at_least(1), Is("10"), like 10 => |client| client.load()?.transaction;
+    /// within a transaction, the application polls its own topic with `read_committed` after every so many records.
+    /// After an abort it reads those records again
+    "polls" for Producers: at_least(1), Means("never"), like 2 => |client| client.load()?.polls;
+    /// one transaction in this many is aborted
+    "aborts" for Producers: at_least(1), Means("never"), like 5 => |client| client.load()?.aborts;
+    /// the consumer group that the consumer joins; members share the partitions of the topic
+    "group" for Consumers: Text, Means("none"), like "billing" => |client| client.member()?.group;
+    /// a static member (KIP-345): `group.instance.id` is its name
+    "static" for Members: Bool, Is("false"), like true => |client| client.is_static();
+    /// "automatic": as `enable.auto.commit` says. "before" or "after": the application commits the records of a poll
+    /// before or after it processes them, and `enable.auto.commit` is false unless set. "transaction": in the
+    /// transaction that writes the `output`
+    "commit" for Members: Words(|| names(COMMIT_STYLES)), Is("automatic"), like "after"
+        => |client| name_of(COMMIT_STYLES, &client.member()?.commit);
+    /// time that the application needs for one record, during which it does not poll. "50ms..500ms" is drawn for each
+    /// record
+    "processing" for Members: Named("durations"), Is("0s"), like "5ms"
+        => |client| client.member().map(|member| drawn(member.processing, member.processing_spread));
+    /// number of threads that share the records of a poll. With several threads and `commit = "after"`, each commits
+    /// the position after its own record when it has finished, whatever the others are doing
+    "workers" for Members: Integer(1, 10_000), Is("1"), like 4 => |client| client.member()?.workers;
+    /// "stop": finishes the records of the last poll and closes; "fail": stops in the middle of them and closes;
+    /// "crash": disappears without closing
+    "end" for Members: Words(|| names(ENDINGS)), Means("none"), like "stop"
+        => |client| name_of(ENDINGS, &client.member()?.ending?.kind);
+    /// when that happens. This and the four times below accept ranges, as in `[[fault]]`
+    "end-at" for Members: Named("durations"), Means("required with `end`"), like "10s"
+        => |client| client.member()?.ending.map(|ending| drawn(ending.at, ending.leeway.start));
+    /// the application starts again this long after it ended, as a new process
+    "back-after" for Members: Named("durations"), Means("never"), like "5s"
+        => |client| client.member()?.ending.and_then(|ending| Some(drawn(ending.back_after?, ending.leeway.duration)));
+    /// at this time, the member pauses all its partitions (`Consumer.pause`). It continues to poll, and gets nothing
+    /// from them
+    "pause-at" for Members: Named("durations"), Means("never"), like "10s"
+        => |client| client.member()?.pause.map(|pause| drawn(pause.at, pause.leeway.start));
+    /// the member resumes its partitions after this long
+    "pause-for" for Members: Named("durations"), Means("required with `pause-at`"), like "5s"
+        => |client| client.member()?.pause.map(|pause| drawn(pause.lasts, pause.leeway.duration));
+    /// at this time, the member moves its position in all its partitions
+    "seek-at" for Members: Named("durations"), Means("never"), like "10s"
+        => |client| client.member()?.seek.map(|seek| drawn(seek.at, seek.leeway));
+    /// the new position: "beginning" or "end"
+    "seek-to" for Members: Words(|| names(SEEKS)), Means("required with `seek-at`"), like "beginning"
+        => |client| name_of(SEEKS, &client.member()?.seek?.to);
+    /// the record with this value cannot be processed
+    "poison" for Members: at_least(0), Means("none"), like 100 => |client| client.member()?.poison?.value;
+    /// "crash": the application dies of the exception and restarts a second later; "skip": it continues with the next
+    /// record
+    "on-poison" for Members: Words(|| names(POISON_REACTIONS)), Means("required with `poison`"), like "skip"
+        => |client| name_of(POISON_REACTIONS, &client.member()?.poison?.reaction);
+    /// prints the average and maximum of every this many records that it processed; `windows` counts them
+    "window" for Members: Integer(1, 1_000_000), Means("none"), like 10 => |client| client.member()?.window;
+    /// writes a record to this topic for each one that it processes, one transaction for each poll. Needs `commit =
+    /// "transaction"` or `commit = "after"`
+    "output" for Members: Text, Means("none"), like "invoices" => |client| client.member()?.output;
+    /// the name of your own program, which takes this workload's place in a test
+    /// ([test-your-client.md](test-your-client.md))
+    "program": Text, Means("none"), like "invoices" => |client| client.workload.program();
+    /// this many clients, each with a name of its own. Producers share the records and the rate, and the members of a
+    /// `group` share the partitions
+    "clients": Integer(1, 1_000), Is("1"), like 8;
+    /// when it begins
+    "start": Named("duration"), Is("0s"), like "1s" => |client| client.workload.start();
+    /// "0", "1" or "all"
+    "acks" for Producers: Custom(schema::acks), Means("see `[matrix]`"), like "all" => |client| client.acks;
+    /// producer or consumer configuration, listed at the end
+    "config": Config, Means("Kafka's defaults") => |client| client.config;
+    /// a properties file of your program, as in `[cluster]`
+    "properties": Text, Means("none"), like "server.properties";
+}

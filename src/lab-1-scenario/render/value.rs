@@ -1,0 +1,83 @@
+//! Values of the model as TOML.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_world::sim::{Latency, Ppm, Survival};
+
+use super::quantity;
+use crate::Target;
+use crate::disk::survival_text;
+
+/// A value that a key of the catalogue can have.
+pub(crate) trait ToToml {
+    /// Returns the text after the `=`, or `None` if the key is to be omitted.
+    fn to_toml(&self) -> Option<String>;
+}
+
+/// Text that is already TOML.
+pub(crate) struct Verbatim(pub String);
+
+macro_rules! to_toml {
+    ($($($kind:ty),+ => |$value:ident| $text:expr;)+) => {$($(
+        impl ToToml for $kind {
+            fn to_toml(&self) -> Option<String> {
+                let $value = self;
+                Some($text)
+            }
+        }
+    )+)+};
+}
+
+to_toml! {
+    bool, u8, i16, i32, u32, i64, u64, usize, f64 => |value| value.to_string();
+    str, String, Target => |value| quoted(&value.to_string());
+    Verbatim => |toml| toml.0.clone();
+    Duration => |duration| quoted(&quantity::format_duration(*duration));
+    Latency => |latency| quoted(&quantity::latency(*latency));
+    Ppm => |share| quoted(&quantity::share(*share));
+    Survival => |survival| match survival {
+        Survival::Chosen(_) => survival_text(*survival),
+        _ => quoted(&survival_text(*survival)),
+    };
+}
+
+impl<T: ToToml + ?Sized> ToToml for &T {
+    fn to_toml(&self) -> Option<String> {
+        T::to_toml(self)
+    }
+}
+
+impl<T: ToToml> ToToml for Option<T> {
+    fn to_toml(&self) -> Option<String> {
+        self.as_ref()?.to_toml()
+    }
+}
+
+impl<T: ToToml> ToToml for Vec<T> {
+    fn to_toml(&self) -> Option<String> {
+        Some(format!("[{}]", self.iter().filter_map(T::to_toml).collect::<Vec<_>>().join(", ")))
+    }
+}
+
+/// Kafka's properties are an inline table, which is omitted if it is empty.
+impl<K: AsRef<str>> ToToml for BTreeMap<K, String> {
+    fn to_toml(&self) -> Option<String> {
+        let pairs: Vec<String> =
+            self.iter().map(|(key, value)| format!("{} = {}", quoted(key.as_ref()), scalar(value))).collect();
+        Some(format!("{{ {} }}", non_empty(&pairs)?.join(", ")))
+    }
+}
+
+pub(crate) fn non_empty<T: Clone>(items: &[T]) -> Option<Vec<T>> {
+    (!items.is_empty()).then(|| items.to_vec())
+}
+
+pub(super) fn quoted(text: &str) -> String {
+    toml_edit::Value::from(text).to_string()
+}
+
+/// Quotes `value` unless it is an integer or a boolean.
+pub(crate) fn scalar(value: &str) -> String {
+    if value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() { value.to_owned() } else { quoted(value) }
+}
