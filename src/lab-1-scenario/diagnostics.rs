@@ -4,13 +4,13 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
+use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use serde::Serialize;
 
 /// One mistake in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[error("{message}")]
-pub struct Mistake {
+pub struct Diagnostic {
     /// 1-based; 0 when the file could not be read at all.
     pub line: usize,
     /// 1-based, in characters; 0 when the file could not be read at all.
@@ -26,7 +26,37 @@ pub struct Mistake {
     span: Option<Range<usize>>,
 }
 
-impl Diagnostic for Mistake {
+impl Diagnostic {
+    fn new(span: Option<Range<usize>>, message: String) -> Diagnostic {
+        Diagnostic { line: 0, column: 0, message, help: None, label: None, span }
+    }
+
+    pub(super) fn label(&mut self, label: impl Into<String>) -> &mut Diagnostic {
+        self.label = Some(label.into());
+        self
+    }
+
+    pub(super) fn help(&mut self, help: impl Into<String>) -> &mut Diagnostic {
+        self.help = Some(help.into());
+        self
+    }
+
+    pub(super) fn help_if_any(&mut self, help: Option<String>) -> &mut Diagnostic {
+        self.help = help;
+        self
+    }
+
+    /// Suggests the candidate most like `word`, or lists them all.
+    pub(super) fn suggest<'a>(&mut self, word: &str, candidates: impl IntoIterator<Item = &'a str>) -> &mut Diagnostic {
+        let candidates: Vec<&str> = candidates.into_iter().collect();
+        if candidates.is_empty() {
+            return self;
+        }
+        self.help(suggestion(word, &candidates))
+    }
+}
+
+impl miette::Diagnostic for Diagnostic {
     fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
         self.help.as_ref().map(|help| Box::new(help) as Box<dyn fmt::Display>)
     }
@@ -40,45 +70,38 @@ impl Diagnostic for Mistake {
 
 /// Why a scenario file was refused: all of its mistakes, in the order of the file.
 #[derive(Debug, thiserror::Error)]
-#[error("{file}: {}", count(.mistakes.len()))]
+#[error("{file}: {}", count(.diagnostics.len()))]
 pub struct ScenarioError {
     /// The path as given.
     pub file: String,
-    pub mistakes: Vec<Mistake>,
+    pub diagnostics: Vec<Diagnostic>,
     source_code: NamedSource<String>,
 }
 
-fn count(mistakes: usize) -> String {
-    match mistakes {
+fn count(diagnostics: usize) -> String {
+    match diagnostics {
         1 => "1 mistake".to_owned(),
         n => format!("{n} mistakes"),
     }
 }
 
-impl Diagnostic for ScenarioError {
+impl miette::Diagnostic for ScenarioError {
     fn source_code(&self) -> Option<&dyn SourceCode> {
         Some(&self.source_code)
     }
 
-    fn related<'a>(&'a self) -> Option<Box<dyn Iterator<Item = &'a dyn Diagnostic> + 'a>> {
-        Some(Box::new(self.mistakes.iter().map(|mistake| mistake as &dyn Diagnostic)))
+    fn related<'a>(&'a self) -> Option<Box<dyn Iterator<Item = &'a dyn miette::Diagnostic> + 'a>> {
+        Some(Box::new(self.diagnostics.iter().map(|diagnostic| diagnostic as &dyn miette::Diagnostic)))
     }
 }
 
 impl ScenarioError {
     /// The file could not be read.
     pub(super) fn unreadable(file: &str, error: &std::io::Error) -> ScenarioError {
-        let mistake = Mistake {
-            line: 0,
-            column: 0,
-            message: format!("{file} cannot be read: {error}"),
-            help: None,
-            label: None,
-            span: None,
-        };
+        let diagnostic = Diagnostic::new(None, format!("{file} cannot be read: {error}"));
         ScenarioError {
             file: file.to_owned(),
-            mistakes: vec![mistake],
+            diagnostics: vec![diagnostic],
             source_code: NamedSource::new(file, String::new()),
         }
     }
@@ -93,31 +116,31 @@ impl ScenarioError {
             .with_context_lines(1)
             .without_syntax_highlighting()
             .with_break_words(false);
-        let render = |mistake| {
+        let render = |diagnostic| {
             let mut out = String::new();
-            let located = Located { mistake, source_code: &self.source_code };
+            let located = Located { diagnostic, source_code: &self.source_code };
             handler.render_report(&mut out, &located).expect("writing to a string does not fail");
             out
         };
-        self.mistakes.iter().map(render).collect::<Vec<_>>().join("\n")
+        self.diagnostics.iter().map(render).collect::<Vec<_>>().join("\n")
     }
 }
 
 /// A mistake together with the file that it is in.
 #[derive(Debug, thiserror::Error)]
-#[error("{mistake}")]
+#[error("{diagnostic}")]
 struct Located<'a> {
-    mistake: &'a Mistake,
+    diagnostic: &'a Diagnostic,
     source_code: &'a NamedSource<String>,
 }
 
-impl Diagnostic for Located<'_> {
+impl miette::Diagnostic for Located<'_> {
     fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.mistake.help()
+        miette::Diagnostic::help(self.diagnostic)
     }
 
     fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        self.mistake.labels()
+        miette::Diagnostic::labels(self.diagnostic)
     }
 
     fn source_code(&self) -> Option<&dyn SourceCode> {
@@ -125,64 +148,25 @@ impl Diagnostic for Located<'_> {
     }
 }
 
-/// A mistake in the making.
-#[derive(Debug)]
-pub(super) struct Found {
-    span: Range<usize>,
-    message: String,
-    label: Option<String>,
-    help: Option<String>,
-}
-
-impl Found {
-    pub(super) fn label(&mut self, label: impl Into<String>) -> &mut Found {
-        self.label = Some(label.into());
-        self
-    }
-
-    pub(super) fn help(&mut self, help: impl Into<String>) -> &mut Found {
-        self.help = Some(help.into());
-        self
-    }
-
-    /// Suggests the candidate most like `word`, or lists them all.
-    pub(super) fn suggest<'a>(&mut self, word: &str, candidates: impl IntoIterator<Item = &'a str>) -> &mut Found {
-        let candidates: Vec<&str> = candidates.into_iter().collect();
-        if candidates.is_empty() {
-            return self;
-        }
-        let help = match faultline_config::nearest(word, candidates.iter().copied()) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None => format!("known here: {}", candidates.join(", ")),
-        };
-        self.help(help)
-    }
-}
-
 /// Collects mistakes while a file is read.
 #[derive(Debug, Default)]
-pub(super) struct Mistakes {
-    found: Vec<Found>,
+pub(super) struct Diagnostics {
+    found: Vec<Diagnostic>,
     /// Where the file is: other files that it names are found from there.
     pub directory: PathBuf,
     /// What a reader should know although it is no mistake.
     pub notes: Vec<String>,
 }
 
-impl Mistakes {
-    pub(super) fn of_file(file: &Path) -> Mistakes {
+impl Diagnostics {
+    pub(super) fn of_file(file: &Path) -> Diagnostics {
         let directory = file.parent().map_or_else(PathBuf::new, Path::to_owned);
-        Mistakes { directory, ..Mistakes::default() }
+        Diagnostics { directory, ..Diagnostics::default() }
     }
 
-    pub(super) fn add(&mut self, span: &Range<usize>, message: impl Into<String>) -> &mut Found {
-        self.found.push(Found { span: span.clone(), message: message.into(), label: None, help: None });
+    pub(super) fn add(&mut self, span: &Range<usize>, message: impl Into<String>) -> &mut Diagnostic {
+        self.found.push(Diagnostic::new(Some(span.clone()), message.into()));
         self.found.last_mut().expect("just pushed")
-    }
-
-    /// Says something at the place of the last mistake.
-    pub(super) fn label_last(&mut self, label: String) {
-        self.found.last_mut().expect("there is one").label(label);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -195,18 +179,31 @@ impl Mistakes {
 
     /// In the order of the file, each said once (the variants of a matrix can find the same one).
     pub(super) fn into_error(mut self, file: &str, text: &str) -> ScenarioError {
-        self.found.sort_by_key(|found| found.span.start);
-        let mut mistakes: Vec<Mistake> = Vec::new();
-        for Found { span, message, label, help } in self.found {
-            let (line, column) = line_and_column(text, span.start);
-            if mistakes.iter().any(|m| (m.line, m.column) == (line, column) && m.message == message) {
-                continue;
+        let start = |found: &Diagnostic| found.span.as_ref().map_or(0, |span| span.start);
+        self.found.sort_by_key(start);
+        let mut diagnostics: Vec<Diagnostic> = Vec::new();
+        for mut new in self.found {
+            (new.line, new.column) = line_and_column(text, start(&new));
+            if !diagnostics
+                .iter()
+                .any(|old| (old.line, old.column, &old.message) == (new.line, new.column, &new.message))
+            {
+                diagnostics.push(new);
             }
-            mistakes.push(Mistake { line, column, message, help, label, span: Some(span) });
         }
         let source_code = NamedSource::new(file, text.to_owned());
-        ScenarioError { file: file.to_owned(), mistakes, source_code }
+        ScenarioError { file: file.to_owned(), diagnostics, source_code }
     }
+}
+
+/// Suggests the candidate most like `word`, or lists all candidates.
+pub(super) fn suggestion(word: &str, candidates: &[&str]) -> String {
+    did_you_mean(word, candidates.iter().copied()).unwrap_or_else(|| format!("known here: {}", candidates.join(", ")))
+}
+
+/// Suggests the candidate most like `word`, if one is similar enough.
+pub(super) fn did_you_mean<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    faultline_config::nearest(word, candidates).map(|near| format!("did you mean `{near}`?"))
 }
 
 /// 1-based line and column (in characters) of a byte offset.
@@ -230,13 +227,13 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_come_in_the_order_of_the_file_and_once() {
-        let mut mistakes = Mistakes::default();
-        mistakes.add(&(3..4), "second");
-        mistakes.add(&(0..1), "first").help("do this");
-        mistakes.add(&(3..4), "second");
-        let error = mistakes.into_error("x.toml", "a\nb c");
-        let said: Vec<_> = error.mistakes.iter().map(|m| (m.line, m.column, m.message.as_str())).collect();
+    fn diagnostics_come_in_the_order_of_the_file_and_once() {
+        let mut diagnostics = Diagnostics::default();
+        diagnostics.add(&(3..4), "second");
+        diagnostics.add(&(0..1), "first").help("do this");
+        diagnostics.add(&(3..4), "second");
+        let error = diagnostics.into_error("x.toml", "a\nb c");
+        let said: Vec<_> = error.diagnostics.iter().map(|m| (m.line, m.column, m.message.as_str())).collect();
         assert_eq!(said, [(1, 1, "first"), (2, 2, "second")]);
         assert_eq!(error.to_string(), "x.toml: 2 mistakes");
     }

@@ -1,6 +1,7 @@
 //! A scenario as it stands in the file: read, each value checked by itself, places kept. `resolve` makes the
 //! variants of it.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use faultline_protocol::defect::{Defects, Release};
 use faultline_world::sim::LinkModel;
 
 use super::catalogue::{self, CLUSTER, Clients, TOP, TOPIC, workload_keys};
-use super::diagnostics::Mistakes;
+use super::diagnostics::{Diagnostic, Diagnostics, did_you_mean};
 use super::model::{
     ClockSetting, CommitStyle, Ending, Leeway, LinkSetting, Membership, Pause, Poison, ProduceLoad, Rate, Seek,
     is_program,
@@ -50,6 +51,14 @@ pub(super) struct ClusterDraft {
 }
 
 impl ClusterDraft {
+    /// Returns the help for a rack that does not exist.
+    pub(super) fn racks_help(&self) -> String {
+        match self.racks.as_slice() {
+            [] => "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned(),
+            racks => format!("the racks are {}", racks.join(", ")),
+        }
+    }
+
     /// Their names.
     pub(super) fn log_dirs(&self) -> Vec<String> {
         match self.log_dirs {
@@ -144,15 +153,15 @@ pub(super) struct Draft {
 }
 
 /// Reads all but `[[fault]]` and `[expect]`.
-pub(super) fn read(root: &Section<'_>, mistakes: &mut Mistakes) -> Draft {
-    root.allow(&TOP.names(), mistakes);
-    let title = title(root.file(), mistakes);
-    let seed = root.whole("seed", mistakes).map_or(1, |seed| seed.value as u64);
-    let duration = root.positive_duration("duration", mistakes);
-    let cluster = cluster(root, mistakes);
-    let before = mistakes.len();
-    let axes = axes(root, mistakes);
-    let axes_are_complete = mistakes.len() == before;
+pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
+    root.allow(&TOP.names(), diagnostics);
+    let title = title(root.file(), diagnostics);
+    let seed = root.whole("seed", diagnostics).map_or(1, |seed| seed.value as u64);
+    let duration = root.positive_duration("duration", diagnostics);
+    let cluster = cluster(root, diagnostics);
+    let before = diagnostics.len();
+    let axes = axes(root, diagnostics);
+    let axes_are_complete = diagnostics.len() == before;
     let mut draft = Draft {
         title,
         seed,
@@ -167,23 +176,23 @@ pub(super) fn read(root: &Section<'_>, mistakes: &mut Mistakes) -> Draft {
         workloads: Vec::new(),
         workloads_are_complete: true,
     };
-    topics(root, &mut draft, mistakes);
-    workloads(root, &mut draft, mistakes);
-    machines::read(root, &mut draft, mistakes);
+    topics(root, &mut draft, diagnostics);
+    workloads(root, &mut draft, diagnostics);
+    machines::read(root, &mut draft, diagnostics);
     draft
 }
 
 /// A cluster that no file describes: its topics and clients can be any.
 pub(super) fn of_running_cluster(brokers: u32, controllers: u32) -> Draft {
     let nothing = toml_edit::Table::new();
-    let mut draft = read(&Section::new(&nothing, "nothing", 0..0, ""), &mut Mistakes::of_file(Path::new("")));
+    let mut draft = read(&Section::new(&nothing, "nothing", 0..0, ""), &mut Diagnostics::of_file(Path::new("")));
     (draft.cluster.brokers, draft.cluster.controllers) = (brokers, controllers);
     (draft.topics_are_complete, draft.workloads_are_complete) = (false, false);
     draft
 }
 
 /// The claim: the file's first line, as a comment. A line for editors (`#:schema …`) may come before it.
-fn title(file: &str, mistakes: &mut Mistakes) -> String {
+fn title(file: &str, diagnostics: &mut Diagnostics) -> String {
     let mut rest = file.trim_start();
     while rest.starts_with("#:") {
         rest = rest.split_once('\n').map_or("", |(_, after)| after).trim_start();
@@ -193,7 +202,7 @@ fn title(file: &str, mistakes: &mut Mistakes) -> String {
     match line.strip_prefix('#').map(str::trim) {
         Some(title) if !title.is_empty() => title.to_owned(),
         Some(_) | None => {
-            mistakes
+            diagnostics
                 .add(
                     &(start..start + line.len()),
                     "the claim is missing: a scenario begins with a comment that states it",
@@ -204,7 +213,7 @@ fn title(file: &str, mistakes: &mut Mistakes) -> String {
     }
 }
 
-fn cluster(root: &Section<'_>, mistakes: &mut Mistakes) -> ClusterDraft {
+fn cluster(root: &Section<'_>, diagnostics: &mut Diagnostics) -> ClusterDraft {
     let mut draft = ClusterDraft {
         brokers: 3,
         controllers: 1,
@@ -220,77 +229,76 @@ fn cluster(root: &Section<'_>, mistakes: &mut Mistakes) -> ClusterDraft {
         kafka: None,
         span: 0..0,
     };
-    let Some(section) = root.table("cluster", "[cluster]", mistakes) else { return draft };
-    section.allow(&CLUSTER.names(), mistakes);
+    let Some(section) = root.table("cluster", "[cluster]", diagnostics) else { return draft };
+    section.allow(&CLUSTER.names(), diagnostics);
     draft.span = section.span.clone();
-    if let Some(brokers) = section.whole("brokers", mistakes) {
+    if let Some(brokers) = section.whole("brokers", diagnostics) {
         draft.brokers = brokers.value as u32;
     }
-    if let Some(controllers) = section.whole("controllers", mistakes) {
+    if let Some(controllers) = section.whole("controllers", diagnostics) {
         draft.controllers = controllers.value as u32;
     }
-    if let Some(observers) = section.whole("observers", mistakes) {
+    if let Some(observers) = section.whole("observers", diagnostics) {
         draft.observers = observers.value as u32;
         if draft.observers >= draft.controllers {
-            mistakes
+            diagnostics
                 .add(&observers.span, "no controller is left to vote")
                 .help("`controllers` counts voters and observers");
         }
     }
-    if let Some(combined) = section.boolean("combined", mistakes) {
+    if let Some(combined) = section.boolean("combined", diagnostics) {
         draft.is_combined = combined.value;
         if draft.is_combined && draft.controllers > draft.brokers {
-            mistakes
+            diagnostics
                 .add(&combined.span, "each combined controller needs a broker")
                 .help("raise `brokers`, or lower `controllers`");
         }
     }
-    if let Some(log_dirs) = section.whole("log-dirs", mistakes) {
+    if let Some(log_dirs) = section.whole("log-dirs", diagnostics) {
         draft.log_dirs = log_dirs.value as u32;
     } else if section.has("properties") {
-        draft.log_dirs = properties::log_dirs(&section, mistakes).unwrap_or(1);
+        draft.log_dirs = properties::log_dirs(&section, diagnostics).unwrap_or(1);
     }
-    draft.link = machines::link_keys(&section, mistakes).model();
-    draft.event_cost = section.duration("event-cost", mistakes).map_or(Duration::ZERO, |cost| cost.value);
-    draft.racks = machines::racks(&section, draft.brokers, mistakes);
-    if let Some(rack_aware) = section.boolean("rack-aware", mistakes) {
+    draft.link = machines::link_keys(&section, diagnostics).model();
+    draft.event_cost = section.duration("event-cost", diagnostics).map_or(Duration::ZERO, |cost| cost.value);
+    draft.racks = machines::racks(&section, draft.brokers, diagnostics);
+    if let Some(rack_aware) = section.boolean("rack-aware", diagnostics) {
         draft.rack_aware = rack_aware.value;
         if !section.has("racks") {
-            mistakes.add(&section.span_of("rack-aware"), "`rack-aware` goes with `racks`");
+            diagnostics.add(&section.span_of("rack-aware"), "`rack-aware` goes with `racks`");
         }
     }
-    draft.config = settings(&section, "[cluster.config]", Scope::Broker, mistakes);
-    draft.defects = defects(&section, mistakes);
-    draft.kafka =
-        section.text("kafka", mistakes).and_then(|text| text.read(expression::release, mistakes)).map(|r| r.value);
+    draft.config = settings(&section, "[cluster.config]", Scope::Broker, diagnostics);
+    draft.defects = defects(&section, diagnostics);
+    draft.kafka = section
+        .text("kafka", diagnostics)
+        .and_then(|text| text.read(expression::release, diagnostics))
+        .map(|r| r.value);
     draft
 }
 
-fn defects(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Defects> {
-    let named = section.array("defects", "a list of defects", mistakes)?;
+fn defects(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Defects> {
+    let named = section.array("defects", "a list of defects", diagnostics)?;
     let texts: Vec<_> =
-        named.into_iter().filter_map(|value| element_text(value, "a defect", section.file(), mistakes)).collect();
-    let read = texts.iter().filter_map(|text| text.read(expression::defects, mistakes));
+        named.into_iter().filter_map(|value| element_text(value, "a defect", section.file(), diagnostics)).collect();
+    let read = texts.iter().filter_map(|text| text.read(expression::defects, diagnostics));
     Some(read.flat_map(|defects| defects.value.iter().collect::<Vec<_>>()).collect())
 }
 
-fn topics(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
-    let sections = root.tables("topic", mistakes);
+fn topics(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
+    let sections = root.tables("topic", diagnostics);
     for section in &sections {
-        section.allow(&TOPIC.names(), mistakes);
-        let replication_factor = replication_factor(section, draft.cluster.brokers, mistakes);
-        let partitions = section.whole("partitions", mistakes).map_or(1, |n| n.value as i32);
-        let config = settings(section, "the topic's config", Scope::Topic, mistakes);
-        let Some(name) = section.text("name", mistakes) else {
-            if !section.has("name") {
-                section.missing("name", "name = \"orders\"", mistakes);
-            }
+        section.allow(&TOPIC.names(), diagnostics);
+        let replication_factor = replication_factor(section, draft.cluster.brokers, diagnostics);
+        let partitions = section.whole("partitions", diagnostics).map_or(1, |n| n.value as i32);
+        let config = settings(section, "the topic's config", Scope::Topic, diagnostics);
+        let Some(name) = section.needed_text("name", "orders", diagnostics) else {
             draft.topics_are_complete = false;
             continue;
         };
-        check_topic_name(&name, mistakes);
+        check_topic_name(&name, diagnostics);
         if draft.topics.iter().any(|topic| topic.name == name.value) {
-            mistakes.add(&name.span, format!("topic `{}` is declared twice", name.value));
+            diagnostics.add(&name.span, format!("topic `{}` is declared twice", name.value));
             continue;
         }
         draft.topics.push(TopicDraft { name: name.value, partitions, replication_factor, config });
@@ -298,22 +306,25 @@ fn topics(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
     if sections.is_empty() {
         draft.topics_are_complete = false;
         if !root.has("topic") {
-            mistakes
+            diagnostics
                 .add(&root.span, "the scenario has no topic")
                 .help("add a [[topic]] with a name and a replication-factor");
         }
     }
 }
 
-pub(super) fn replication_factor(section: &Section<'_>, brokers: u32, mistakes: &mut Mistakes) -> Option<Spanned<i16>> {
-    if !section.has("replication-factor") {
-        section.missing("replication-factor", "replication-factor = 3", mistakes);
+pub(super) fn replication_factor(
+    section: &Section<'_>,
+    brokers: u32,
+    diagnostics: &mut Diagnostics,
+) -> Option<Spanned<i16>> {
+    if !section.require("replication-factor", "3", diagnostics) {
         return None;
     }
-    let factor = section.whole("replication-factor", mistakes)?;
+    let factor = section.whole("replication-factor", diagnostics)?;
     if factor.value > i64::from(brokers) {
         let have = if brokers == 1 { "1 broker".to_owned() } else { format!("{brokers} brokers") };
-        mistakes
+        diagnostics
             .add(&factor.span, format!("a replication factor of {} needs {} brokers", factor.value, factor.value))
             .label(format!("the cluster has {have}"))
             .help("lower it, or raise `brokers` in [cluster]");
@@ -323,25 +334,22 @@ pub(super) fn replication_factor(section: &Section<'_>, brokers: u32, mistakes: 
 }
 
 /// Kafka's `Topic.validate`.
-fn check_topic_name(name: &Text, mistakes: &mut Mistakes) {
+fn check_topic_name(name: &Text, diagnostics: &mut Diagnostics) {
     const LENGTH_MAX: usize = 249;
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let value = name.value.as_str();
     if value.is_empty() || value == "." || value == ".." || value.len() > LENGTH_MAX || !value.chars().all(legal) {
-        mistakes
+        diagnostics
             .add(&name.span, format!("`{value}` is not a legal topic name"))
             .help(format!("1 to {LENGTH_MAX} ASCII letters, digits, `.`, `_` and `-`, and not `.` or `..`"));
     }
 }
 
-fn workloads(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
+fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
     let (mut producers, mut consumers) = (0_u64, 0_u64);
-    let sections = root.tables("workload", mistakes);
+    let sections = root.tables("workload", diagnostics);
     for section in &sections {
-        let Some(kind) = section.text("kind", mistakes) else {
-            if !section.has("kind") {
-                section.missing("kind", "kind = \"produce\"", mistakes);
-            }
+        let Some(kind) = section.needed_text("kind", "produce", diagnostics) else {
             draft.workloads_are_complete = false;
             continue;
         };
@@ -350,41 +358,36 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
             "consume" => (Scope::Consumer, &mut consumers),
             // It runs until the end, as a consumer does.
             "application" => {
-                if !section.has("program") {
-                    section.missing("program", "program = \"invoices\"", mistakes);
-                }
+                section.require("program", "\"invoices\"", diagnostics);
                 (Scope::Consumer, &mut consumers)
             }
             other => {
-                mistakes
+                diagnostics
                     .add(&kind.span, format!("unknown kind of workload `{other}`"))
                     .suggest(other, WORKLOAD_KINDS.iter().copied());
                 draft.workloads_are_complete = false;
                 continue;
             }
         };
-        section.allow(&workload_keys(&kind.value).map(|key| key.name).collect::<Vec<_>>(), mistakes);
-        let name = program(section, draft, mistakes).unwrap_or_else(|| format!("{scope}-{}", *before + 1));
-        let clients = section.whole("clients", mistakes).map_or(1, |n| n.value as u64);
-        match workload(section, name, scope, draft, mistakes) {
+        section.allow(&workload_keys(&kind.value).map(|key| key.name).collect::<Vec<_>>(), diagnostics);
+        let name = program(section, draft, diagnostics).unwrap_or_else(|| format!("{scope}-{}", *before + 1));
+        let clients = section.whole("clients", diagnostics).map_or(1, |n| n.value as u64);
+        match workload(section, name, scope, draft, diagnostics) {
             Some(workload) => draft.workloads.extend(clients_of(&workload, clients, *before)),
             None => draft.workloads_are_complete = false,
         }
         *before += clients;
     }
     if sections.is_empty() && !root.has("workload") {
-        mistakes
+        diagnostics
             .add(&root.span, "the scenario has no workload: nothing would be sent")
             .help("add a [[workload]] with kind = \"produce\"");
     }
 }
 
 /// The name of a program that stands in the workload's place when a test runs the scenario.
-fn program(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option<String> {
-    if !section.has("program") {
-        return None;
-    }
-    let name = section.text("program", mistakes)?;
+fn program(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<String> {
+    let name = section.text("program", diagnostics)?;
     let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
     let is_ours = |name: &str| !is_program(name);
     let wrong = if name.value.is_empty() || !is_plain(&name.value) {
@@ -396,7 +399,7 @@ fn program(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Opt
     } else {
         return Some(name.value);
     };
-    mistakes.add(&name.span, wrong).help("for example `program = \"invoices\"`");
+    diagnostics.add(&name.span, wrong).help("for example `program = \"invoices\"`");
     None
 }
 
@@ -405,21 +408,21 @@ fn workload(
     name: String,
     scope: Scope,
     draft: &Draft,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<WorkloadDraft> {
     let is_producer = scope == Scope::Producer;
-    let start = section.duration("start", mistakes).unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
+    let start = section.duration("start", diagnostics).unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
     if let Some(end) = draft.duration.as_ref().filter(|end| start.value >= end.value && !start.span.is_empty()) {
-        mistakes.add(&start.span, format!("this workload starts after the scenario's end ({:?})", end.value));
+        diagnostics.add(&start.span, format!("this workload starts after the scenario's end ({:?})", end.value));
     }
-    let config = settings(section, "the workload's config", scope, mistakes);
-    let kind =
-        if is_producer { produce(section, &config, mistakes) } else { consume(section, start.value, draft, mistakes) };
-    if !section.has("topic") {
-        section.missing("topic", "topic = \"orders\"", mistakes);
-    }
-    let topic = section.text("topic", mistakes)?;
-    if note_unknown_topic(&topic, draft, mistakes) {
+    let config = settings(section, "the workload's config", scope, diagnostics);
+    let kind = if is_producer {
+        produce(section, &config, diagnostics)
+    } else {
+        consume(section, start.value, draft, diagnostics)
+    };
+    let topic = section.needed_text("topic", "orders", diagnostics)?;
+    if report_unknown_topic(&topic, draft, diagnostics) {
         return None;
     }
     Some(WorkloadDraft { name, topic, start, config, kind: kind?, span: section.span.clone() })
@@ -452,58 +455,56 @@ fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<Worklo
 }
 
 /// `rate = 50`, or `rate = 0.5`: one record every two seconds.
-fn rate(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Rate> {
+fn rate(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Rate> {
     const PARTS: f64 = 1_000_000.0;
-    let (value, span) = section.value("rate", "a number", mistakes)?;
+    let (value, span) = section.value("rate", "a number", diagnostics)?;
     let number = value.as_float().or(value.as_integer().map(|number| number as f64));
     let Some(number) = number else {
-        section.wrong_type("rate", "a number", value, &span, mistakes);
+        section.wrong_type("rate", "a number", value, &span, diagnostics);
         return None;
     };
     if !(0.001..=1_000_000.0).contains(&number) {
-        mistakes.add(&span, "`rate` must be from 0.001 to 1000000 records per second");
+        diagnostics.add(&span, "`rate` must be from 0.001 to 1000000 records per second");
         return None;
     }
     Some(Rate::new((number * PARTS).round() as u64, PARTS as u64))
 }
 
-fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -> Option<Kind> {
-    let rate = rate(section, mistakes);
-    let value_bytes = section.whole("value-bytes", mistakes).map(|bytes| bytes.value as usize);
-    let keys = section.whole("keys", mistakes).map(|keys| keys.value as u64);
-    let key_prefix = section.text("key-prefix", mistakes).map(|text| text.value);
-    let tombstones = section.whole("tombstones", mistakes).map(|every| every.value as u64);
+fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics) -> Option<Kind> {
+    let rate = rate(section, diagnostics);
+    let value_bytes = section.whole("value-bytes", diagnostics).map(|bytes| bytes.value as usize);
+    let keys = section.whole("keys", diagnostics).map(|keys| keys.value as u64);
+    let key_prefix = section.text("key-prefix", diagnostics).map(|text| text.value);
+    let tombstones = section.whole("tombstones", diagnostics).map(|every| every.value as u64);
     if !section.has("keys") {
         let of_keys = |key: &&Text| ["key-prefix", "tombstones"].contains(&key.value.as_str());
         if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(|key| of_keys(&key)) {
-            mistakes
+            diagnostics
                 .add(&key.span, format!("`{}` needs `keys`: the records have none", key.value))
                 .help("for example `keys = 10`");
         }
     }
-    let timestamp_offset_ms = section.shift_ms("timestamp-offset", mistakes).map_or(0, |offset| offset.value);
-    let format = section.word("format", VALUE_FORMATS, mistakes)?.unwrap_or_default();
-    let random_arrivals = section.word("arrivals", ARRIVALS, mistakes)?.unwrap_or_default();
+    let timestamp_offset_ms = section.shift_ms("timestamp-offset", diagnostics).map_or(0, |offset| offset.value);
+    let format = section.word("format", VALUE_FORMATS, diagnostics)?.unwrap_or_default();
+    let random_arrivals = section.word("arrivals", ARRIVALS, diagnostics)?.unwrap_or_default();
     let is_transactional = config.iter().any(|setting| setting.key.value == "transactional.id");
     if let Some(key) = ["transaction", "aborts", "polls"].into_iter().find(|key| section.has(key) && !is_transactional)
     {
-        mistakes
+        diagnostics
             .add(&section.span_of(key), format!("`{key}` needs a producer with transactions"))
             .help("for example `config = { \"transactional.id\" = \"job-1\" }`");
     }
     if is_transactional && section.has("clients") {
         let message = "`clients` would share one `transactional.id`, so that each stops the one before it";
-        mistakes.add(&section.span_of("clients"), message).help("write one [[workload]] for each producer");
+        diagnostics.add(&section.span_of("clients"), message).help("write one [[workload]] for each producer");
     }
-    let transaction = section.whole("transaction", mistakes).map(|records| records.value as u64);
-    let aborts = section.whole("aborts", mistakes).map(|every| every.value as u64);
-    let polls = section.whole("polls", mistakes).map(|every| every.value as usize);
-    let exits_after = section.positive_duration("exit-after", mistakes).map(|after| after.value);
-    let acks = acks(section, config, mistakes);
-    if !section.has("records") {
-        section.missing("records", "records = 500", mistakes);
-    }
-    let records = section.whole("records", mistakes)?.value as u64;
+    let transaction = section.whole("transaction", diagnostics).map(|records| records.value as u64);
+    let aborts = section.whole("aborts", diagnostics).map(|every| every.value as u64);
+    let polls = section.whole("polls", diagnostics).map(|every| every.value as usize);
+    let exits_after = section.positive_duration("exit-after", diagnostics).map(|after| after.value);
+    let acks = acks(section, config, diagnostics);
+    section.require("records", "500", diagnostics);
+    let records = section.whole("records", diagnostics)?.value as u64;
     let plain = ProduceLoad::plain(records, rate);
     let load = ProduceLoad {
         random_arrivals,
@@ -522,33 +523,33 @@ fn produce(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -
     Some(Kind::Produce { load, acks })
 }
 
-fn consume(section: &Section<'_>, start: Duration, draft: &Draft, mistakes: &mut Mistakes) -> Option<Kind> {
-    let Some(group) = section.text("group", mistakes) else {
+fn consume(section: &Section<'_>, start: Duration, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<Kind> {
+    let Some(group) = section.text("group", diagnostics) else {
         let of_member = |key: &Text| catalogue::find(&key.value).is_some_and(|row| row.clients == Clients::Members);
         if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(of_member) {
-            mistakes
+            diagnostics
                 .add(&key.span, format!("`{}` needs `group`: the consumer is in none", key.value))
                 .help("for example `group = \"billing\"`");
         }
         return (!section.has("group")).then_some(Kind::Consume { membership: None, is_static: false });
     };
-    let commit = section.word("commit", COMMIT_STYLES, mistakes)?.unwrap_or(CommitStyle::Automatic);
+    let commit = section.word("commit", COMMIT_STYLES, diagnostics)?.unwrap_or(CommitStyle::Automatic);
     let processing =
-        section.durations("processing", mistakes).map_or((Duration::ZERO, Duration::ZERO), |time| time.value);
-    let ending = ending(section, start, mistakes)?;
-    let is_static = section.boolean("static", mistakes).is_some_and(|is_static| is_static.value);
+        section.durations("processing", diagnostics).map_or((Duration::ZERO, Duration::ZERO), |time| time.value);
+    let ending = ending(section, start, diagnostics)?;
+    let is_static = section.boolean("static", diagnostics).is_some_and(|is_static| is_static.value);
     let membership = Membership {
         group: group.value,
         commit,
         processing: processing.0,
         processing_spread: processing.1 - processing.0,
-        workers: section.whole("workers", mistakes).map_or(1, |workers| workers.value as usize),
+        workers: section.whole("workers", diagnostics).map_or(1, |workers| workers.value as usize),
         ending,
-        pause: pause(section, mistakes)?,
-        seek: seek(section, mistakes)?,
-        poison: poison(section, mistakes)?,
-        window: section.whole("window", mistakes).map(|records| records.value as usize),
-        output: output(section, commit, draft, mistakes)?,
+        pause: pause(section, diagnostics)?,
+        seek: seek(section, diagnostics)?,
+        poison: poison(section, diagnostics)?,
+        window: section.whole("window", diagnostics).map(|records| records.value as usize),
+        output: output(section, commit, draft, diagnostics)?,
     };
     Some(Kind::Consume { membership: Some(membership), is_static })
 }
@@ -558,28 +559,28 @@ fn output(
     section: &Section<'_>,
     commit: CommitStyle,
     draft: &Draft,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<Option<String>> {
-    let Some(topic) = section.text("output", mistakes) else {
+    let Some(topic) = section.text("output", diagnostics) else {
         if commit == CommitStyle::Transaction && !section.has("output") {
-            section.missing("output", "output = \"invoices\"", mistakes);
+            section.missing("output", "output = \"invoices\"", diagnostics);
         }
         return (commit != CommitStyle::Transaction).then_some(None);
     };
     if !matches!(commit, CommitStyle::Transaction | CommitStyle::After) {
-        mistakes
+        diagnostics
             .add(&section.span_of("output"), "a member that writes to a topic commits once that is done")
             .help("set `commit = \"transaction\"` or `commit = \"after\"`");
     }
-    note_unknown_topic(&topic, draft, mistakes);
+    report_unknown_topic(&topic, draft, diagnostics);
     Some(Some(topic.value))
 }
 
 /// Notes a topic that the scenario does not have.
-fn note_unknown_topic(topic: &Text, draft: &Draft, mistakes: &mut Mistakes) -> bool {
+fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mut Diagnostics) -> bool {
     let is_unknown = draft.topics_are_complete && !draft.topics.iter().any(|known| known.name == topic.value);
     if is_unknown {
-        mistakes
+        diagnostics
             .add(&topic.span, format!("unknown topic `{}`", topic.value))
             .suggest(&topic.value, draft.topics.iter().map(|known| known.name.as_str()));
     }
@@ -587,26 +588,24 @@ fn note_unknown_topic(topic: &Text, draft: &Draft, mistakes: &mut Mistakes) -> b
 }
 
 /// `end`, `end-at`, `back-after`; none of them is no ending.
-fn ending(section: &Section<'_>, start: Duration, mistakes: &mut Mistakes) -> Option<Option<Ending>> {
-    let kind = section.word("end", ENDINGS, mistakes)?;
-    let at = section.durations("end-at", mistakes);
-    let back_after = section.durations("back-after", mistakes).map(|after| after.value);
+fn ending(section: &Section<'_>, start: Duration, diagnostics: &mut Diagnostics) -> Option<Option<Ending>> {
+    let kind = section.word("end", ENDINGS, diagnostics)?;
+    let at = section.durations("end-at", diagnostics);
+    let back_after = section.durations("back-after", diagnostics).map(|after| after.value);
     let Some(kind) = kind else {
         if let Some(key) = ["end-at", "back-after"].into_iter().find(|key| section.has(key)) {
-            mistakes
+            diagnostics
                 .add(&section.span_of(key), format!("`{key}` needs `end`: the member does not end"))
                 .help("for example `end = \"stop\"`");
         }
         return Some(None);
     };
     let Some(at) = at else {
-        if !section.has("end-at") {
-            section.missing("end-at", "end-at = \"10s\"", mistakes);
-        }
+        section.require("end-at", "\"10s\"", diagnostics);
         return None;
     };
     if at.value.0 <= start {
-        mistakes.add(&at.span, format!("this member would end before it starts ({start:?})"));
+        diagnostics.add(&at.span, format!("this member would end before it starts ({start:?})"));
     }
     let leeway = leeway(at.value, back_after.unwrap_or_default());
     Some(Some(Ending { kind, at: at.value.0, back_after: back_after.map(|(least, _)| least), leeway }))
@@ -618,68 +617,74 @@ fn leeway(start: (Duration, Duration), duration: (Duration, Duration)) -> Leeway
 }
 
 /// Two keys that go together, as one value; none of them is none.
-fn together(section: &Section<'_>, one: (&str, &str), other: (&str, &str), mistakes: &mut Mistakes) -> Option<bool> {
+fn together(
+    section: &Section<'_>,
+    one: (&str, &str),
+    other: (&str, &str),
+    diagnostics: &mut Diagnostics,
+) -> Option<bool> {
     for ((key, _), (missing, example)) in [(one, other), (other, one)] {
         if section.has(key) && !section.has(missing) {
-            section.missing(missing, example, mistakes);
+            section.missing(missing, example, diagnostics);
             return None;
         }
     }
     Some(section.has(one.0))
 }
 
-fn pause(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Option<Pause>> {
+fn pause(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Pause>> {
     let keys = (("pause-at", "pause-at = \"10s\""), ("pause-for", "pause-for = \"5s\""));
-    if !together(section, keys.0, keys.1, mistakes)? {
+    if !together(section, keys.0, keys.1, diagnostics)? {
         return Some(None);
     }
-    let (at, lasts) = (section.durations("pause-at", mistakes), section.positive_durations("pause-for", mistakes));
+    let (at, lasts) =
+        (section.durations("pause-at", diagnostics), section.positive_durations("pause-for", diagnostics));
     let (at, lasts) = (at?.value, lasts?.value);
     Some(Some(Pause { at: at.0, lasts: lasts.0, leeway: leeway(at, lasts) }))
 }
 
-fn seek(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Option<Seek>> {
+fn seek(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Seek>> {
     let keys = (("seek-at", "seek-at = \"10s\""), ("seek-to", "seek-to = \"beginning\""));
-    if !together(section, keys.0, keys.1, mistakes)? {
+    if !together(section, keys.0, keys.1, diagnostics)? {
         return Some(None);
     }
-    let (at, to) = (section.durations("seek-at", mistakes), section.word("seek-to", SEEKS, mistakes));
+    let (at, to) = (section.durations("seek-at", diagnostics), section.word("seek-to", SEEKS, diagnostics));
     let (least, most) = at?.value;
     Some(Some(Seek { at: least, to: to??, leeway: most - least }))
 }
 
-fn poison(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<Option<Poison>> {
+fn poison(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Poison>> {
     let keys = (("poison", "poison = 100"), ("on-poison", "on-poison = \"crash\""));
-    if !together(section, keys.0, keys.1, mistakes)? {
+    if !together(section, keys.0, keys.1, diagnostics)? {
         return Some(None);
     }
-    let value = section.whole("poison", mistakes);
-    let reaction = section.word("on-poison", POISON_REACTIONS, mistakes);
+    let value = section.whole("poison", diagnostics);
+    let reaction = section.word("on-poison", POISON_REACTIONS, diagnostics);
     Some(Some(Poison { value: value?.value as u64, reaction: reaction?? }))
 }
 
-fn acks(section: &Section<'_>, config: &[Setting], mistakes: &mut Mistakes) -> Option<Setting> {
+fn acks(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics) -> Option<Setting> {
     let in_config = config.iter().find(|setting| setting.key.value == "acks").cloned();
     let direct = section.entries().into_iter().find(|entry| entry.key.value == "acks");
     let Some(entry) = direct else { return in_config };
-    let setting = setting(entry.key, entry.item.as_value(), Scope::Producer, mistakes)?;
+    let setting = setting(entry.key, entry.item.as_value(), Scope::Producer, diagnostics)?;
     if in_config.is_some() {
-        mistakes.add(&setting.key.span, "`acks` is set twice: here and in `config`");
+        diagnostics.add(&setting.key.span, "`acks` is set twice: here and in `config`");
     }
     Some(setting)
 }
 
 /// The `config` of a section: every key known and modelled, every value legal, none set twice.
-pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, mistakes: &mut Mistakes) -> Vec<Setting> {
-    let from_file = if section.has("properties") { properties::read(section, scope, mistakes) } else { Vec::new() };
-    let Some(table) = section.table("config", what, mistakes) else { return from_file };
+pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
+    let from_file = if section.has("properties") { properties::read(section, scope, diagnostics) } else { Vec::new() };
+    let Some(table) = section.table("config", what, diagnostics) else { return from_file };
     let mut settings: Vec<Setting> = Vec::new();
     for entry in table.entries() {
-        let Some(new) = setting(entry.key, entry.item.as_value(), scope, mistakes) else { continue };
+        let Some(new) = setting(entry.key, entry.item.as_value(), scope, diagnostics) else { continue };
         let name = faultline_config::canonical_name(scope, &new.key.value);
         match settings.iter().find(|old| faultline_config::canonical_name(scope, &old.key.value) == name) {
             Some(old) => {
-                mistakes.add(
+                diagnostics.add(
                     &new.key.span,
                     format!("`{}` and `{}` are two names of one configuration", old.key.value, new.key.value),
                 );
@@ -694,57 +699,71 @@ pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, mistakes
     settings
 }
 
-fn setting(key: Text, value: Option<&toml_edit::Value>, scope: Scope, mistakes: &mut Mistakes) -> Option<Setting> {
+/// Returns the values of the settings by key.
+pub(super) fn to_map(settings: &[Setting]) -> BTreeMap<String, String> {
+    settings.iter().map(|setting| (setting.key.value.clone(), setting.value.value.clone())).collect()
+}
+
+fn setting(
+    key: Text,
+    value: Option<&toml_edit::Value>,
+    scope: Scope,
+    diagnostics: &mut Diagnostics,
+) -> Option<Setting> {
     let Some(value) = value else {
-        mistakes.add(&key.span, format!("`{}` must be a value, not a table", key.value));
+        diagnostics.add(&key.span, format!("`{}` must be a value, not a table", key.value));
         return None;
     };
     let span = value.span().unwrap_or_else(|| key.span.clone());
     let Some(text) = scalar(value) else {
         let message = format!("`{}` must be a string, a number or a boolean, not {}", key.value, type_of(value));
-        mistakes.add(&span, message);
+        diagnostics.add(&span, message);
         return None;
     };
     if let Err(error) = faultline_config::check(scope, &key.value, &text) {
-        note_config(&error, &key.span, &span, mistakes);
+        report_config(&error, &key.span, &span, diagnostics);
         return None;
     }
     Some(Setting { key, value: Spanned { value: text, span } })
 }
 
 /// Notes why a configuration was refused: at its value if that is wrong, at its key otherwise.
-pub(super) fn note_config(error: &ConfigError, key: &Range<usize>, value: &Range<usize>, mistakes: &mut Mistakes) {
+pub(super) fn report_config<'d>(
+    error: &ConfigError,
+    key: &Range<usize>,
+    value: &Range<usize>,
+    diagnostics: &'d mut Diagnostics,
+) -> &'d mut Diagnostic {
     let span = match error {
         ConfigError::Invalid { .. } => value,
         ConfigError::Unknown { .. } | ConfigError::NotModelled { .. } | ConfigError::Conflict { .. } => key,
     };
-    let found = mistakes.add(span, error.to_string());
-    if let Some(help) = error.help() {
-        found.help(help);
-    }
+    diagnostics.add(span, error.to_string()).help_if_any(error.help())
 }
 
-fn axes(root: &Section<'_>, mistakes: &mut Mistakes) -> Vec<AxisDraft> {
-    let Some(matrix) = root.table("matrix", "[matrix]", mistakes) else { return Vec::new() };
+fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
+    let Some(matrix) = root.table("matrix", "[matrix]", diagnostics) else { return Vec::new() };
     let mut axes: Vec<AxisDraft> = Vec::new();
     for entry in matrix.entries() {
         let is_of_kafka = is_of_kafka(&entry.key.value);
         let (key, scopes) =
-            if is_of_kafka { (entry.key.value.clone(), Vec::new()) } else { axis_key(&entry.key, mistakes) };
+            if is_of_kafka { (entry.key.value.clone(), Vec::new()) } else { axis_key(&entry.key, diagnostics) };
         let Some(array) = entry.item.as_array() else {
             let message = format!("axis `{}` must be an array of values", entry.key.value);
-            mistakes.add(&entry.value_span(), message).help(format!("for example `\"{}\" = [1, 2]`", entry.key.value));
+            diagnostics
+                .add(&entry.value_span(), message)
+                .help(format!("for example `\"{}\" = [1, 2]`", entry.key.value));
             continue;
         };
         if array.is_empty() {
-            mistakes.add(&entry.value_span(), format!("axis `{}` has no values", entry.key.value));
+            diagnostics.add(&entry.value_span(), format!("axis `{}` has no values", entry.key.value));
             continue;
         }
         let values = array.iter().filter_map(|value| {
             if is_of_kafka {
-                kafka_value(&entry.key.value, value, root.file(), mistakes)
+                kafka_value(&entry.key.value, value, root.file(), diagnostics)
             } else {
-                axis_value(&entry.key, &key, value, &scopes, mistakes)
+                axis_value(&entry.key, &key, value, &scopes, diagnostics)
             }
         });
         let mut unique: Vec<Spanned<String>> = Vec::new();
@@ -752,7 +771,7 @@ fn axes(root: &Section<'_>, mistakes: &mut Mistakes) -> Vec<AxisDraft> {
         for value in values {
             if unique.iter().any(|known| known.value == value.value) {
                 let message = format!("axis `{}` has the value {} twice", entry.key.value, value.value);
-                mistakes.add(&value.span, message);
+                diagnostics.add(&value.span, message);
             } else {
                 unique.push(value);
             }
@@ -762,7 +781,7 @@ fn axes(root: &Section<'_>, mistakes: &mut Mistakes) -> Vec<AxisDraft> {
         if let Some(other) = duplicate {
             let message =
                 format!("`{}` and `{}` are two names of one configuration", other.name.value, entry.key.value);
-            mistakes.add(&entry.key.span, message);
+            diagnostics.add(&entry.key.span, message);
             continue;
         }
         if !unique.is_empty() && (is_of_kafka || !scopes.is_empty()) {
@@ -783,25 +802,25 @@ pub(super) fn same_key(one: &str, other: &str, scope: Option<Scope>) -> bool {
 }
 
 /// The configuration key of an axis, and the configurations that it sets.
-fn axis_key(name: &Text, mistakes: &mut Mistakes) -> (String, Vec<Scope>) {
+fn axis_key(name: &Text, diagnostics: &mut Diagnostics) -> (String, Vec<Scope>) {
     for scope in [Scope::Broker, Scope::Producer, Scope::Consumer] {
         let key = name.value.strip_prefix(&format!("{scope}."));
         if let Some(key) = key.filter(|key| faultline_config::scopes_of(key).contains(&scope)) {
             return (key.to_owned(), vec![scope]);
         }
     }
-    (name.value.clone(), axis_scopes(name, mistakes))
+    (name.value.clone(), axis_scopes(name, diagnostics))
 }
 
 /// The configurations that an axis sets. The cluster's stands for its topics' too; a key that both servers and
 /// clients have would be ambiguous.
-fn axis_scopes(key: &Text, mistakes: &mut Mistakes) -> Vec<Scope> {
+fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
     let scopes = faultline_config::scopes_of(&key.value);
     let servers = scopes.contains(&Scope::Broker) || scopes.contains(&Scope::Topic);
     let clients: Vec<Scope> =
         scopes.iter().copied().filter(|s| matches!(s, Scope::Producer | Scope::Consumer)).collect();
     if servers && !clients.is_empty() {
-        mistakes
+        diagnostics
             .add(&key.span, format!("`{}` cannot be an axis: brokers and clients both have it", key.value))
             .help(format!("say whose: `broker.{}` or `{}.{}`", key.value, clients[0], key.value));
         return Vec::new();
@@ -810,27 +829,24 @@ fn axis_scopes(key: &Text, mistakes: &mut Mistakes) -> Vec<Scope> {
         return vec![Scope::Broker];
     }
     if clients.is_empty() {
-        note_unknown_axis(key, mistakes);
+        report_unknown_axis(key, diagnostics);
     }
     clients
 }
 
-fn note_unknown_axis(key: &Text, mistakes: &mut Mistakes) {
+fn report_unknown_axis(key: &Text, diagnostics: &mut Diagnostics) {
     let owner = Scope::ALL.into_iter().find_map(|scope| match faultline_config::unknown_key(scope, &key.value) {
         error @ ConfigError::NotModelled { .. } => Some(error),
         ConfigError::Unknown { .. } | ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => None,
     });
-    match owner {
-        Some(error) => note_config(&error, &key.span, &key.span, mistakes),
-        None => {
-            let modelled = Scope::ALL.into_iter().flat_map(faultline_config::modelled);
-            let found = mistakes.add(&key.span, format!("unknown axis `{}`", key.value));
-            match faultline_config::nearest(&key.value, modelled.flat_map(|key| key.names())) {
-                Some(near) => found.help(format!("did you mean `{near}`?")),
-                None => found.help("an axis is `acks` or another configuration key of Kafka"),
-            };
-        }
+    if let Some(error) = owner {
+        report_config(&error, &key.span, &key.span, diagnostics);
+        return;
     }
+    let names = Scope::ALL.into_iter().flat_map(faultline_config::modelled).flat_map(|key| key.names());
+    let near = did_you_mean(&key.value, names);
+    let help = near.as_deref().unwrap_or("an axis is `acks` or another configuration key of Kafka");
+    diagnostics.add(&key.span, format!("unknown axis `{}`", key.value)).help(help);
 }
 
 fn axis_value(
@@ -838,17 +854,17 @@ fn axis_value(
     key: &str,
     value: &toml_edit::Value,
     scopes: &[Scope],
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<Spanned<String>> {
     let span = value.span().unwrap_or_else(|| name.span.clone());
     let Some(text) = scalar(value) else {
         let message = format!("`{}` cannot be {}", name.value, type_of(value));
-        mistakes.add(&span, message).help("a value is a string, a number or a boolean");
+        diagnostics.add(&span, message).help("a value is a string, a number or a boolean");
         return None;
     };
     for scope in scopes {
         if let Err(error) = faultline_config::check(*scope, key, &text) {
-            note_config(&error, &name.span, &span, mistakes);
+            report_config(&error, &name.span, &span, diagnostics);
             return None;
         }
     }
@@ -856,12 +872,17 @@ fn axis_value(
 }
 
 /// `none`, a defect, or several joined by `+`; or a release.
-fn kafka_value(axis: &str, value: &toml_edit::Value, file: &str, mistakes: &mut Mistakes) -> Option<Spanned<String>> {
+fn kafka_value(
+    axis: &str,
+    value: &toml_edit::Value,
+    file: &str,
+    diagnostics: &mut Diagnostics,
+) -> Option<Spanned<String>> {
     if axis == RELEASE_AXIS {
-        let release = element_text(value, "a release", file, mistakes)?.read(expression::release, mistakes)?;
+        let release = element_text(value, "a release", file, diagnostics)?.read(expression::release, diagnostics)?;
         return Some(Spanned { value: release.value.to_string(), span: release.span });
     }
-    let defects = element_text(value, "a defect", file, mistakes)?.read(expression::defects, mistakes)?;
+    let defects = element_text(value, "a defect", file, diagnostics)?.read(expression::defects, diagnostics)?;
     Some(Spanned { value: defects.value.to_string(), span: defects.span })
 }
 
@@ -878,12 +899,17 @@ pub(super) fn normal(key: &str, value: &str) -> String {
 }
 
 /// The string at `value`, for elements of arrays.
-pub(super) fn element_text(value: &toml_edit::Value, what: &str, file: &str, mistakes: &mut Mistakes) -> Option<Text> {
+pub(super) fn element_text(
+    value: &toml_edit::Value,
+    what: &str,
+    file: &str,
+    diagnostics: &mut Diagnostics,
+) -> Option<Text> {
     let span = value.span()?;
     match value.as_str() {
         Some(text) => Some(text_at(text, span, file)),
         None => {
-            mistakes.add(&span, format!("{what} must be a string, not {}", type_of(value)));
+            diagnostics.add(&span, format!("{what} must be a string, not {}", type_of(value)));
             None
         }
     }

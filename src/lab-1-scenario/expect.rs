@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::catalogue::{METRICS, Metric, MetricKind, metric};
-use super::diagnostics::Mistakes;
+use super::diagnostics::Diagnostics;
 use super::draft::normal;
 use super::expression::{self, Selector};
 use super::model::{Axis, Comparison, Expectation};
@@ -18,26 +18,26 @@ pub(super) struct ExpectDraft {
 }
 
 /// Reads `[expect]` against the final axes; `None` if they could not be read, so that no selector can be judged.
-pub(super) fn read(root: &Section<'_>, axes: Option<&[Axis]>, mistakes: &mut Mistakes) -> Vec<ExpectDraft> {
-    let Some(section) = root.table("expect", "[expect]", mistakes) else { return Vec::new() };
+pub(super) fn read(root: &Section<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Vec<ExpectDraft> {
+    let Some(section) = root.table("expect", "[expect]", diagnostics) else { return Vec::new() };
     let mut drafts = Vec::new();
     for entry in section.entries() {
-        drafts.extend(selected(&entry, axes, root.file(), mistakes));
+        drafts.extend(selected(&entry, axes, root.file(), diagnostics));
     }
     drafts
 }
 
-fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, mistakes: &mut Mistakes) -> Vec<ExpectDraft> {
-    let selector = selector(entry, axes, mistakes);
+fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, diagnostics: &mut Diagnostics) -> Vec<ExpectDraft> {
+    let selector = selector(entry, axes, diagnostics);
     let Some(table) = entry.item.as_table_like() else {
-        mistakes
+        diagnostics
             .add(&entry.value_span(), "an expectation must be a table of metrics")
             .help(format!("write \"{}\" = {{ lost-write = 0 }}", entry.key.value));
         return Vec::new();
     };
     let section = Section::new(table, "the expectation", entry.key.span.clone(), file);
     let read = |metric: Entry<'_>| {
-        let expectation = expectation(&metric, file, mistakes)?;
+        let expectation = expectation(&metric, file, diagnostics)?;
         Some((expectation, metric.key.span.start..metric.value_span().end))
     };
     let read: Vec<_> = section.entries().into_iter().filter_map(read).collect();
@@ -47,15 +47,16 @@ fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, mistakes: &mut
 }
 
 /// The selector, if its axes and values exist.
-fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, mistakes: &mut Mistakes) -> Option<Selector> {
-    let mut pins = match entry.key.read(expression::selector, mistakes)?.value {
+fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Option<Selector> {
+    let mut pins = match entry.key.read(expression::selector, diagnostics)?.value {
         Selector::Every => return Some(Selector::Every),
         Selector::Where(pins) => pins,
     };
     let axes = axes?;
     for (name, value) in &mut pins {
         let Some(axis) = axes.iter().find(|axis| axis.name == *name) else {
-            let found = mistakes.add(&entry.key.span, format!("no variant is meant: the matrix has no axis `{name}`"));
+            let found =
+                diagnostics.add(&entry.key.span, format!("no variant is meant: the matrix has no axis `{name}`"));
             match (name.as_str(), axes) {
                 ("acks", _) => found.help("`acks` is no axis when every produce workload sets it"),
                 (_, []) => found.help("the only variant is selected by \"*\""),
@@ -65,7 +66,7 @@ fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, mistakes: &mut Mistakes) -
         };
         *value = normal(name, value);
         if !axis.values.contains(value) {
-            mistakes
+            diagnostics
                 .add(&entry.key.span, format!("no variant is meant: `{name}` is never {value}"))
                 .help(format!("its values are {}", axis.values.join(", ")));
             return None;
@@ -74,48 +75,53 @@ fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, mistakes: &mut Mistakes) -
     Some(Selector::Where(pins))
 }
 
-fn expectation(entry: &Entry<'_>, file: &str, mistakes: &mut Mistakes) -> Option<Expectation> {
+fn expectation(entry: &Entry<'_>, file: &str, diagnostics: &mut Diagnostics) -> Option<Expectation> {
     let name = entry.key.value.as_str();
     let Some(metric) = metric(name) else {
-        mistakes
+        diagnostics
             .add(&entry.key.span, format!("unknown metric `{name}`"))
             .suggest(name, METRICS.iter().map(|metric| metric.name));
         return None;
     };
-    let (compare, value) = expected(entry, &metric, file, mistakes)?;
+    let (compare, value) = expected(entry, &metric, file, diagnostics)?;
     if (compare, value) == (Comparison::Lt, 0) || (compare, value) == (Comparison::Ge, 0) {
         let truth = if compare == Comparison::Lt { "never" } else { "always" };
-        mistakes.add(&entry.value_span(), format!("this {truth} holds: a metric is 0 or more"));
+        diagnostics.add(&entry.value_span(), format!("this {truth} holds: a metric is 0 or more"));
         return None;
     }
     Some(Expectation { metric: name.to_owned(), compare, value })
 }
 
-fn expected(entry: &Entry<'_>, metric: &Metric, file: &str, mistakes: &mut Mistakes) -> Option<(Comparison, u64)> {
+fn expected(
+    entry: &Entry<'_>,
+    metric: &Metric,
+    file: &str,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Comparison, u64)> {
     let span = entry.value_span();
     let Some(value) = entry.item.as_value() else {
-        mistakes.add(&span, format!("`{}` must be compared with a number", entry.key.value));
+        diagnostics.add(&span, format!("`{}` must be compared with a number", entry.key.value));
         return None;
     };
     let is_time = metric.kind == MetricKind::Millis;
     if let Some(text) = value.as_str() {
         let parse = if is_time { expression::duration_compared } else { expression::comparison };
-        return text_at(text, span, file).read(parse, mistakes).map(|read| read.value);
+        return text_at(text, span, file).read(parse, diagnostics).map(|read| read.value);
     }
     if is_time && value.as_integer().is_some_and(|number| number != 0) {
         let message = format!("`{}` is a time, and needs a unit", entry.key.value);
-        mistakes.add(&span, message).help("for example \"< 5s\"");
+        diagnostics.add(&span, message).help("for example \"< 5s\"");
         return None;
     }
     match value.as_integer().map(u64::try_from) {
         Some(Ok(number)) => Some((Comparison::Eq, number)),
         Some(Err(_)) => {
-            mistakes.add(&span, "a metric is 0 or more");
+            diagnostics.add(&span, "a metric is 0 or more");
             None
         }
         None => {
             let message = format!("`{}` must be an integer or a comparison, not {}", entry.key.value, type_of(value));
-            mistakes.add(&span, message).help("for example 0, or \"> 0\"");
+            diagnostics.add(&span, message).help("for example 0, or \"> 0\"");
             None
         }
     }

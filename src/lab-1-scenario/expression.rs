@@ -5,26 +5,26 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_config::nearest;
 use faultline_protocol::defect::{self, Defect, Defects, Release, UnknownRelease};
 
+use super::diagnostics::{did_you_mean, suggestion};
 use super::model::{Comparison, Condition, Counter, Target};
-use super::vocabulary::{CONDITIONS, TARGETS, UNITS};
+use super::vocabulary::{CONDITIONS, TARGETS, UNITS, name_of};
 
 /// A mistake inside a string; `at` counts bytes of that string.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Slip {
+pub(super) struct ParseError {
     pub at: Range<usize>,
     pub message: String,
     pub help: Option<String>,
 }
 
-impl Slip {
-    pub(super) fn new(at: Range<usize>, message: impl Into<String>) -> Slip {
-        Slip { at, message: message.into(), help: None }
+impl ParseError {
+    pub(super) fn new(at: Range<usize>, message: impl Into<String>) -> ParseError {
+        ParseError { at, message: message.into(), help: None }
     }
 
-    pub(super) fn help(mut self, help: impl Into<String>) -> Slip {
+    pub(super) fn help(mut self, help: impl Into<String>) -> ParseError {
         self.help = Some(help.into());
         self
     }
@@ -38,17 +38,17 @@ impl Slip {
     }
 
     /// For a text that begins `by` bytes into another.
-    pub(super) fn shifted(self, by: usize) -> Slip {
-        Slip { at: self.at.start + by..self.at.end + by, ..self }
+    pub(super) fn shifted(self, by: usize) -> ParseError {
+        ParseError { at: self.at.start + by..self.at.end + by, ..self }
     }
 }
 
 /// `2s`, `500ms`, `0.2ms`, `250us`, `1m`, `1h`. Exact: no floating point.
-pub(super) fn duration(text: &str) -> Result<Duration, Slip> {
+pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
     let all = 0..text.len();
     let example = "write a number and a unit: 250us, 0.5ms, 2s, 1m";
     if text.contains("..") {
-        return Err(Slip::new(all, format!("`{text}` is a range, and this must be one duration")).help(example));
+        return Err(ParseError::new(all, format!("`{text}` is a range, and this must be one duration")).help(example));
     }
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(unit_at);
@@ -58,26 +58,25 @@ pub(super) fn duration(text: &str) -> Result<Duration, Slip> {
         "s" => 1_000_000_000,
         "m" => 60_000_000_000,
         "h" => 3_600_000_000_000,
-        "" if !number.is_empty() => return Err(Slip::new(all, format!("`{text}` has no unit")).help(example)),
-        _ if number.is_empty() => return Err(Slip::new(all, format!("`{text}` is not a duration")).help(example)),
+        "" if !number.is_empty() => return Err(ParseError::new(all, format!("`{text}` has no unit")).help(example)),
+        _ if number.is_empty() => return Err(ParseError::new(all, format!("`{text}` is not a duration")).help(example)),
         other => {
-            let slip = Slip::new(unit_at..text.len(), format!("`{other}` is not a unit of time"));
-            return Err(slip.help(format!("units: {}", UNITS.join(", "))));
+            let error = ParseError::new(unit_at..text.len(), format!("`{other}` is not a unit of time"));
+            return Err(error.help(format!("units: {}", UNITS.join(", "))));
         }
     };
     decimal(number, unit_ns)
         .map(Duration::from_nanos)
-        .ok_or_else(|| Slip::new(all, format!("`{text}` is not a duration")).help(example))
+        .ok_or_else(|| ParseError::new(all, format!("`{text}` is not a duration")).help(example))
 }
 
 /// A number of whole milliseconds forwards or, with a `-`, backwards: `-720h`, `5m`.
-pub(super) fn shift_ms(text: &str) -> Result<i64, Slip> {
+pub(super) fn shift_ms(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let skipped = text.len() - rest.len();
-    let duration =
-        duration(rest).map_err(|slip| Slip { at: slip.at.start + skipped..slip.at.end + skipped, ..slip })?;
+    let duration = duration(rest).map_err(|error| error.shifted(skipped))?;
     if duration.subsec_nanos() % 1_000_000 != 0 {
-        return Err(Slip::new(0..text.len(), format!("`{text}` is no whole number of milliseconds")));
+        return Err(ParseError::new(0..text.len(), format!("`{text}` is no whole number of milliseconds")));
     }
     Ok(sign * i64::try_from(duration.as_millis()).expect("a duration in nanoseconds fits in milliseconds"))
 }
@@ -108,13 +107,13 @@ pub(super) struct Term<'a> {
 }
 
 /// Reads one term at the start of `text` (after blanks); returns it with the offset behind it.
-pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), Slip> {
+pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), ParseError> {
     let start = text.len() - text.trim_start().len();
     let rest = &text[start..];
     let name_len = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').unwrap_or(rest.len());
     let name_at = start..start + name_len;
     if name_len == 0 {
-        return Err(Slip::new(start..text.len().max(start), "a name is missing here"));
+        return Err(ParseError::new(start..text.len().max(start), "a name is missing here"));
     }
     let name = &text[name_at.clone()];
     if !text[name_at.end..].starts_with('(') {
@@ -122,7 +121,7 @@ pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), Slip> {
     }
     let open = name_at.end;
     let Some(length) = text[open..].find(')') else {
-        return Err(Slip::new(open..text.len(), "the parenthesis is not closed"));
+        return Err(ParseError::new(open..text.len(), "the parenthesis is not closed"));
     };
     let close = open + length;
     let arguments = text[open + 1..close].split(',').map(str::trim).collect();
@@ -131,39 +130,37 @@ pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), Slip> {
 
 impl<'a> Term<'a> {
     /// The one argument; `example` shows the right form.
-    fn one(&self, example: &str) -> Result<&'a str, Slip> {
+    fn one(&self, example: &str) -> Result<&'a str, ParseError> {
         match self.arguments.as_deref() {
             Some([only]) if !only.is_empty() => Ok(only),
-            Some(_) | None => Err(Slip::new(self.at.clone(), format!("`{}` needs one argument", self.name))
+            Some(_) | None => Err(ParseError::new(self.at.clone(), format!("`{}` needs one argument", self.name))
                 .help(format!("for example `{example}`"))),
         }
     }
 
-    fn one_number<T: std::str::FromStr>(&self, example: &str) -> Result<T, Slip> {
+    fn one_number<T: std::str::FromStr>(&self, example: &str) -> Result<T, ParseError> {
         let text = self.one(example)?;
         text.parse().map_err(|_| {
-            Slip::new(self.at.clone(), format!("`{text}` is not a number")).help(format!("for example `{example}`"))
+            ParseError::new(self.at.clone(), format!("`{text}` is not a number"))
+                .help(format!("for example `{example}`"))
         })
     }
 
-    fn none(&self) -> Result<(), Slip> {
+    fn none(&self) -> Result<(), ParseError> {
         match self.arguments {
             None => Ok(()),
-            Some(_) => Err(Slip::new(self.at.clone(), format!("`{}` takes no argument", self.name))),
+            Some(_) => Err(ParseError::new(self.at.clone(), format!("`{}` takes no argument", self.name))),
         }
     }
 
-    fn unknown(&self, what: &str, known: &[&'static str]) -> Slip {
-        let slip = Slip::new(self.name_at.clone(), format!("unknown {what} `{}`", self.name));
-        match nearest(self.name, known.iter().copied()) {
-            Some(near) => slip.help(format!("did you mean `{near}`?")),
-            None => slip.help(format!("known here: {}", known.join(", "))),
-        }
+    fn unknown(&self, what: &str, known: &[&'static str]) -> ParseError {
+        ParseError::new(self.name_at.clone(), format!("unknown {what} `{}`", self.name))
+            .help(suggestion(self.name, known))
     }
 }
 
 /// `broker(1)`, `leader(orders-0)`, `follower(orders-0, 1)`, `brokers`, …
-pub(super) fn target(text: &str) -> Result<Target, Slip> {
+pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     if let Some(machine) = machine(text.trim()) {
         return Ok(machine);
     }
@@ -200,27 +197,27 @@ fn machine(text: &str) -> Option<Target> {
     }
 }
 
-fn follower(term: &Term<'_>) -> Result<Target, Slip> {
+fn follower(term: &Term<'_>) -> Result<Target, ParseError> {
     match term.arguments.as_deref() {
         Some([partition, nth]) => match nth.parse() {
             Ok(nth) if nth >= 1 => Ok(Target::Follower((*partition).to_owned(), Some(nth))),
-            Ok(_) | Err(_) => Err(Slip::new(term.at.clone(), format!("`{nth}` does not choose a follower"))
+            Ok(_) | Err(_) => Err(ParseError::new(term.at.clone(), format!("`{nth}` does not choose a follower"))
                 .help("followers are numbered from 1, in the order of their broker ids: `follower(orders-0, 1)`")),
         },
         Some(_) | None => Ok(Target::Follower(term.one("follower(orders-0)")?.to_owned(), None)),
     }
 }
 
-fn nothing_after(text: &str, end: usize) -> Result<(), Slip> {
+pub(super) fn nothing_after(text: &str, end: usize) -> Result<(), ParseError> {
     let rest = text[end..].trim();
     if rest.is_empty() {
         return Ok(());
     }
-    Err(Slip::new(end..text.len(), format!("`{rest}` is left over")))
+    Err(ParseError::new(end..text.len(), format!("`{rest}` is left over")))
 }
 
 /// `acked(orders) >= 200`, `isr(orders-0) == [1]`, `isr(orders-0).size < 3`, `leader(orders-0) != 1`, `fault(2).ended`.
-pub(super) fn condition(text: &str) -> Result<Condition, Slip> {
+pub(super) fn condition(text: &str) -> Result<Condition, ParseError> {
     let (term, end) = term(text)?;
     match term.name {
         "sent" => count(Counter::Sent, &term, text, end),
@@ -233,13 +230,13 @@ pub(super) fn condition(text: &str) -> Result<Condition, Slip> {
     }
 }
 
-fn count(what: Counter, term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
+fn count(what: Counter, term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
     let of = term.one("acked(orders) >= 200")?.to_owned();
     let (compare, value) = number_compared(text, end)?;
     Ok(Condition::Count { what, of, compare, value })
 }
 
-fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
+fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
     const EXAMPLE: &str = "isr(orders-0) == [1, 2]";
     let partition = term.one(EXAMPLE)?.to_owned();
     if text[end..].starts_with(".size") {
@@ -249,7 +246,7 @@ fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
     let (compare, operand) = operator(text, end)?;
     let at = operand..text.len();
     if compare != Comparison::Eq {
-        return Err(Slip::new(end..text.len(), "in-sync replicas can only be compared with ==")
+        return Err(ParseError::new(end..text.len(), "in-sync replicas can only be compared with ==")
             .help("to ask for their number, write `isr(orders-0).size < 3`"));
     }
     let list = text[operand..].trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
@@ -261,12 +258,12 @@ fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
             Ok(Condition::Isr { partition, equals })
         }
         Some(Err(_)) | None => {
-            Err(Slip::new(at, "a list of broker ids is needed here").help(format!("for example `{EXAMPLE}`")))
+            Err(ParseError::new(at, "a list of broker ids is needed here").help(format!("for example `{EXAMPLE}`")))
         }
     }
 }
 
-fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
+fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
     const EXAMPLE: &str = "leader(orders-0) != 1";
     let partition = term.one(EXAMPLE)?.to_owned();
     let (compare, operand) = operator(text, end)?;
@@ -274,48 +271,48 @@ fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
         Comparison::Eq => false,
         Comparison::Ne => true,
         Comparison::Lt | Comparison::Le | Comparison::Gt | Comparison::Ge => {
-            return Err(Slip::new(end..text.len(), "a leader can only be compared with == and !="));
+            return Err(ParseError::new(end..text.len(), "a leader can only be compared with == and !="));
         }
     };
     let broker = match text[operand..].trim() {
         "none" => 0,
         id => id.parse().map_err(|_| {
-            Slip::new(operand..text.len(), "a broker id or `none` is needed here")
+            ParseError::new(operand..text.len(), "a broker id or `none` is needed here")
                 .help(format!("for example `{EXAMPLE}`"))
         })?,
     };
     Ok(Condition::Leader { partition, negated, broker })
 }
 
-fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, Slip> {
+fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
     let index = term.one_number("fault(1).ended")?;
     match text[end..].trim_end() {
         ".started" => Ok(Condition::Fault { index, ended: false }),
         ".ended" => Ok(Condition::Fault { index, ended: true }),
-        _ => Err(Slip::new(end..text.len(), "`.started` or `.ended` is needed after `fault(…)`")
+        _ => Err(ParseError::new(end..text.len(), "`.started` or `.ended` is needed after `fault(…)`")
             .help(format!("for example `fault({index}).ended`"))),
     }
 }
 
 /// An operator and a number at `from`, and nothing after them.
-fn number_compared(text: &str, from: usize) -> Result<(Comparison, u64), Slip> {
+fn number_compared(text: &str, from: usize) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) = operator(text, from)?;
     let value = text[operand..].trim().parse().map_err(|_| {
-        Slip::new(operand..text.len(), "a whole number is needed here").help("for example `acked(orders) >= 200`")
+        ParseError::new(operand..text.len(), "a whole number is needed here").help("for example `acked(orders) >= 200`")
     })?;
     Ok((compare, value))
 }
 
 /// The operator at `from` and the offset behind it.
-fn operator(text: &str, from: usize) -> Result<(Comparison, usize), Slip> {
+fn operator(text: &str, from: usize) -> Result<(Comparison, usize), ParseError> {
     let start = text.len() - text[from..].trim_start().len();
     for (sign, compare) in OPERATORS {
         if text[start..].starts_with(sign) {
             return Ok((*compare, start + sign.len()));
         }
     }
-    let slip = Slip::new(start.min(text.len())..text.len(), "a comparison is missing here");
-    Err(slip.help("one of ==, !=, <, <=, >, >="))
+    let error = ParseError::new(start.min(text.len())..text.len(), "a comparison is missing here");
+    Err(error.help("one of ==, !=, <, <=, >, >="))
 }
 
 /// Two-character operators first, so that none is read as its own prefix.
@@ -329,33 +326,34 @@ const OPERATORS: &[(&str, Comparison)] = &[
 ];
 
 /// An expected number: `> 0`, `== 3`.
-pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), Slip> {
-    let (compare, operand) = operator(text, 0).map_err(|slip| slip.help("for example \"> 0\", or the number alone"))?;
-    let value = text[operand..]
-        .trim()
-        .parse()
-        .map_err(|_| Slip::new(operand..text.len(), "a whole number is needed here").help("for example \"> 0\""))?;
+pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), ParseError> {
+    let (compare, operand) =
+        operator(text, 0).map_err(|error| error.help("for example \"> 0\", or the number alone"))?;
+    let value = text[operand..].trim().parse().map_err(|_| {
+        ParseError::new(operand..text.len(), "a whole number is needed here").help("for example \"> 0\"")
+    })?;
     Ok((compare, value))
 }
 
 /// `< 5s`, in milliseconds.
-pub(super) fn duration_compared(text: &str) -> Result<(Comparison, u64), Slip> {
-    let (compare, operand) = operator(text, 0).map_err(|slip| slip.help("for example \"< 5s\""))?;
+pub(super) fn duration_compared(text: &str) -> Result<(Comparison, u64), ParseError> {
+    let (compare, operand) = operator(text, 0).map_err(|error| error.help("for example \"< 5s\""))?;
     let blank = text[operand..].len() - text[operand..].trim_start().len();
-    let read = duration(text[operand..].trim()).map_err(|slip| slip.shifted(operand + blank))?;
+    let read = duration(text[operand..].trim()).map_err(|error| error.shifted(operand + blank))?;
     Ok((compare, u64::try_from(read.as_millis()).unwrap_or(u64::MAX)))
 }
 
 /// `4.4`.
-pub(super) fn release(text: &str) -> Result<Release, Slip> {
+pub(super) fn release(text: &str) -> Result<Release, ParseError> {
     text.parse().map_err(|error: UnknownRelease| {
         let (first, last) = (Release::ALL[0], Release::ALL[Release::ALL.len() - 1]);
-        Slip::new(0..text.len(), error.to_string()).help(format!("write a line of releases, from {first} to {last}"))
+        ParseError::new(0..text.len(), error.to_string())
+            .help(format!("write a line of releases, from {first} to {last}"))
     })
 }
 
 /// `none`, `truncate-to-hw`, `isr-no-leso+truncate-to-hw`.
-pub(super) fn defects(text: &str) -> Result<Defects, Slip> {
+pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
     if text.trim() == defect::NONE {
         return Ok(Defects::NONE);
     }
@@ -366,14 +364,12 @@ pub(super) fn defects(text: &str) -> Result<Defects, Slip> {
         start = at.end + 1;
         let name = part.trim();
         let Some(found) = Defect::named(name) else {
-            let slip = Slip::new(at, format!("unknown defect `{name}`"));
-            return Err(match nearest(name, Defect::ALL.iter().map(|defect| defect.name())) {
-                Some(near) => slip.help(format!("did you mean `{near}`?")),
-                None => slip.help("`faultline defects` lists them; `none` is none of them"),
-            });
+            let error = ParseError::new(at, format!("unknown defect `{name}`"));
+            let near = did_you_mean(name, Defect::ALL.iter().map(|defect| defect.name()));
+            return Err(error.help(near.as_deref().unwrap_or("`faultline defects` lists them; `none` is none of them")));
         };
         if defects.contains(found) {
-            return Err(Slip::new(at, format!("defect `{name}` is named twice")));
+            return Err(ParseError::new(at, format!("defect `{name}` is named twice")));
         }
         defects = defects.with(found);
     }
@@ -399,7 +395,7 @@ impl Selector {
     }
 }
 
-pub(super) fn selector(text: &str) -> Result<Selector, Slip> {
+pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
     if text.trim() == "*" {
         return Ok(Selector::Every);
     }
@@ -411,12 +407,12 @@ pub(super) fn selector(text: &str) -> Result<Selector, Slip> {
         let (axis, value) = match part.split_once('=') {
             Some((axis, value)) if !axis.trim().is_empty() && !value.trim().is_empty() => (axis.trim(), value.trim()),
             Some(_) | None => {
-                return Err(Slip::new(at, format!("`{}` does not select variants", part.trim()))
+                return Err(ParseError::new(at, format!("`{}` does not select variants", part.trim()))
                     .help("write axis=value, for example \"acks=all,min.insync.replicas=1\", or \"*\" for all"));
             }
         };
         if pins.iter().any(|(known, _)| known == axis) {
-            return Err(Slip::new(at, format!("`{axis}` is selected twice")));
+            return Err(ParseError::new(at, format!("`{axis}` is selected twice")));
         }
         pins.push((axis.to_owned(), value.to_owned()));
     }
@@ -439,14 +435,7 @@ impl Comparison {
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Comparison::Eq => "==",
-            Comparison::Ne => "!=",
-            Comparison::Lt => "<",
-            Comparison::Le => "<=",
-            Comparison::Gt => ">",
-            Comparison::Ge => ">=",
-        })
+        f.write_str(name_of(OPERATORS, self))
     }
 }
 
@@ -484,10 +473,7 @@ impl fmt::Display for Condition {
                 };
                 write!(f, "{what}({of}) {compare} {value}")
             }
-            Condition::Isr { partition, equals } => {
-                let ids: Vec<String> = equals.iter().map(u32::to_string).collect();
-                write!(f, "isr({partition}) == [{}]", ids.join(", "))
-            }
+            Condition::Isr { partition, equals } => write!(f, "isr({partition}) == {equals:?}"),
             Condition::IsrSize { partition, compare, value } => write!(f, "isr({partition}).size {compare} {value}"),
             Condition::Leader { partition, negated, broker } => {
                 let sign = if *negated { "!=" } else { "==" };
@@ -593,7 +579,7 @@ mod tests {
     #[test]
     fn conditions_read_as_documented() {
         let orders = || "orders-0".to_owned();
-        let read = |text| condition(text).unwrap_or_else(|slip| panic!("{text}: {}", slip.message));
+        let read = |text| condition(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
         assert_eq!(
             read("acked(orders) >= 200"),
             Condition::Count { what: Counter::Acked, of: "orders".into(), compare: Comparison::Ge, value: 200 }
@@ -671,8 +657,8 @@ mod tests {
             ("acks=1,", "`` does not select variants", 7..7),
             ("acks=1,acks=0", "`acks` is selected twice", 7..13),
         ] {
-            let slip = selector(text).unwrap_err();
-            assert_eq!((slip.message.as_str(), slip.at), (message, at), "{text}");
+            let error = selector(text).unwrap_err();
+            assert_eq!((error.message.as_str(), error.at), (message, at), "{text}");
         }
     }
 }

@@ -26,8 +26,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use catalogue::{METRICS, Metric, MetricKind, metric};
-use diagnostics::Mistakes;
-pub use diagnostics::{Mistake, ScenarioError};
+use diagnostics::Diagnostics;
+pub use diagnostics::{Diagnostic, ScenarioError};
 pub use faults::disk::DiskAction;
 pub use faults::{
     Action, AdminAction, ClockAction, Cycle, Link, Machines, Messages, NetworkAction, ProcessAction, Strike, Subject,
@@ -51,26 +51,19 @@ pub fn load(path: &Path) -> Result<Scenario, ScenarioError> {
 
 /// Reads a scenario from text. `file` is for messages and [`Scenario::file`].
 pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    let mut mistakes = Mistakes::of_file(Path::new(file));
-    let document = match Document::parse(text) {
-        Ok(document) => document,
-        Err(error) => {
-            let span = error.span().unwrap_or(0..0);
-            mistakes.add(&span, format!("this is not TOML: {}", error.message().trim_end()));
-            return Err(mistakes.into_error(file, text));
-        }
-    };
+    let mut diagnostics = Diagnostics::of_file(Path::new(file));
+    let document = parse_toml(file, text)?;
     let root = Section::new(document.as_table(), "the scenario", 0..text.lines().next().map_or(0, str::len), text);
-    let draft = draft::read(&root, &mut mistakes);
-    resolve::check_axes(&draft, &mut mistakes);
+    let draft = draft::read(&root, &mut diagnostics);
+    resolve::check_axes(&draft, &mut diagnostics);
     let axes = resolve::axes(&draft);
-    let faults = faults::read(&root, &draft, &mut mistakes);
+    let faults = faults::read(&root, &draft, &mut diagnostics);
     let are_axes_known = draft.axes_are_complete && draft.workloads_are_complete;
-    let expect = expect::read(&root, are_axes_known.then_some(&axes), &mut mistakes);
-    let variants = resolve::variants(&draft, &axes, &faults, &expect, &mut mistakes);
-    resolve::check_faults(&variants, &root, &mut mistakes);
-    if !mistakes.is_empty() {
-        return Err(mistakes.into_error(file, text));
+    let expect = expect::read(&root, are_axes_known.then_some(&axes), &mut diagnostics);
+    let variants = resolve::variants(&draft, &axes, &faults, &expect, &mut diagnostics);
+    resolve::check_faults(&variants, &root, &mut diagnostics);
+    if !diagnostics.is_empty() {
+        return Err(diagnostics.into_error(file, text));
     }
     Ok(Scenario {
         name: name.to_owned(),
@@ -80,7 +73,7 @@ pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioErr
         seed: draft.seed,
         matrix: axes,
         variants,
-        notes: mistakes.notes,
+        notes: diagnostics.notes,
     })
 }
 
@@ -93,33 +86,35 @@ pub fn load_faults(
 ) -> Result<Vec<Fault>, ScenarioError> {
     let file = path.display().to_string();
     let text = std::fs::read_to_string(path).map_err(|error| ScenarioError::unreadable(&file, &error))?;
-    let mut mistakes = Mistakes::of_file(path);
-    let document = match Document::parse(text.as_str()) {
-        Ok(document) => document,
-        Err(error) => {
-            mistakes.add(&error.span().unwrap_or(0..0), format!("this is not TOML: {}", error.message().trim_end()));
-            return Err(mistakes.into_error(&file, &text));
-        }
-    };
+    let mut diagnostics = Diagnostics::of_file(path);
+    let document = parse_toml(&file, &text)?;
     let root = Section::new(document.as_table(), "the file", 0..text.lines().next().map_or(0, str::len), &text);
-    root.allow(&["fault"], &mut mistakes);
-    let faults = faults::read(&root, &draft::of_running_cluster(brokers, controllers), &mut mistakes);
-    for (fault, section) in faults.iter().zip(root.tables("fault", &mut mistakes)) {
+    root.allow(&["fault"], &mut diagnostics);
+    let faults = faults::read(&root, &draft::of_running_cluster(brokers, controllers), &mut diagnostics);
+    for (fault, section) in faults.iter().zip(root.tables("fault", &mut diagnostics)) {
         if let Err(why) = check(fault) {
-            mistakes.add(&section.span, why);
+            diagnostics.add(&section.span, why);
         }
     }
-    if mistakes.is_empty() { Ok(faults) } else { Err(mistakes.into_error(&file, &text)) }
+    if diagnostics.is_empty() { Ok(faults) } else { Err(diagnostics.into_error(&file, &text)) }
+}
+
+fn parse_toml<'a>(file: &str, text: &'a str) -> Result<Document<&'a str>, ScenarioError> {
+    Document::parse(text).map_err(|error| {
+        let mut diagnostics = Diagnostics::default();
+        diagnostics.add(&error.span().unwrap_or(0..0), format!("this is not TOML: {}", error.message().trim_end()));
+        diagnostics.into_error(file, text)
+    })
 }
 
 /// A duration as scenario files write it: `2s`, `500ms`. The error says what is wrong.
 pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
-    expression::duration(text).map_err(|slip| slip.text())
+    expression::duration(text).map_err(|error| error.text())
 }
 
 /// A condition as `when` of a fault has it: `acked(orders) >= 9`. The error says what is wrong.
 pub fn parse_condition(text: &str) -> Result<Condition, String> {
-    expression::condition(text).map_err(|slip| slip.text())
+    expression::condition(text).map_err(|error| error.text())
 }
 
 /// The scenario files that `paths` mean: files as they are, directories as all `*.toml` below them. Sorted, each once.

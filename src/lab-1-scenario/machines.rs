@@ -5,7 +5,7 @@ use std::time::Duration;
 use faultline_world::sim::{Latency, LinkModel, Ppm};
 
 use super::catalogue::{CLOCK, LINK};
-use super::diagnostics::Mistakes;
+use super::diagnostics::Diagnostics;
 use super::draft::{Draft, element_text};
 use super::faults::{self, Names};
 use super::model::{ClockSetting, LinkSetting, Links, Target};
@@ -23,12 +23,12 @@ pub(super) struct LinkKeys {
 }
 
 /// Reads them; what is wrong is noted and left out.
-pub(super) fn link_keys(section: &Section<'_>, mistakes: &mut Mistakes) -> LinkKeys {
-    let latency = section.text("latency", mistakes).and_then(|text| text.read(quantity::latency, mistakes));
-    let jitter = section.duration("jitter", mistakes);
-    let bandwidth = section.text("bandwidth", mistakes).and_then(|text| text.read(quantity::bandwidth, mistakes));
-    let loss = section.text("loss", mistakes).and_then(|text| faults::loss(&text, mistakes));
-    let forgets_idle = section.positive_duration("forgets-idle", mistakes);
+pub(super) fn link_keys(section: &Section<'_>, diagnostics: &mut Diagnostics) -> LinkKeys {
+    let latency = section.text("latency", diagnostics).and_then(|text| text.read(quantity::latency, diagnostics));
+    let jitter = section.duration("jitter", diagnostics);
+    let bandwidth = section.text("bandwidth", diagnostics).and_then(|text| text.read(quantity::bandwidth, diagnostics));
+    let loss = section.text("loss", diagnostics).and_then(|text| faults::loss(&text, diagnostics));
+    let forgets_idle = section.positive_duration("forgets-idle", diagnostics);
     LinkKeys {
         latency: latency.map(|latency| latency.value),
         jitter: jitter.map(|jitter| jitter.value),
@@ -53,35 +53,34 @@ impl LinkKeys {
 }
 
 /// The rack of each broker.
-pub(super) fn racks(section: &Section<'_>, brokers: u32, mistakes: &mut Mistakes) -> Vec<String> {
-    if !section.has("racks") {
-        return Vec::new();
-    }
-    let Some(values) = section.array("racks", "an array of names", mistakes) else { return Vec::new() };
+pub(super) fn racks(section: &Section<'_>, brokers: u32, diagnostics: &mut Diagnostics) -> Vec<String> {
+    let Some(values) = section.array("racks", "an array of names", diagnostics) else { return Vec::new() };
     let texts: Option<Vec<Text>> =
-        values.iter().map(|value| element_text(value, "a rack", section.file(), mistakes)).collect();
+        values.iter().map(|value| element_text(value, "a rack", section.file(), diagnostics)).collect();
     let Some(texts) = texts else { return Vec::new() };
     for text in texts.iter().filter(|text| text.value.is_empty() || text.value.contains(['(', ')', ','])) {
-        mistakes.add(&text.span, format!("`{}` is not a rack's name", text.value)).help("it is written `rack(name)`");
+        diagnostics
+            .add(&text.span, format!("`{}` is not a rack's name", text.value))
+            .help("it is written `rack(name)`");
     }
     if texts.len() != brokers as usize {
         let message = format!("{} racks for {brokers} brokers: each broker needs its own entry", texts.len());
         let help = "broker 1 is in the first, and several brokers may be in the same";
-        mistakes.add(&section.span_of("racks"), message).help(help);
+        diagnostics.add(&section.span_of("racks"), message).help(help);
     }
     texts.into_iter().map(|text| text.value).collect()
 }
 
 /// `[[link]]` and `[[clock]]`; their targets name machines of the draft.
-pub(super) fn read(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistakes) {
-    let links = root.tables("link", mistakes);
-    draft.links = links.iter().filter_map(|section| link(section, draft, mistakes)).collect();
+pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
+    let links = root.tables("link", diagnostics);
+    draft.links = links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
     let mut clocks: Vec<ClockSetting> = Vec::new();
-    for section in &root.tables("clock", mistakes) {
-        let Some(clock) = clock(section, draft, mistakes) else { continue };
+    for section in &root.tables("clock", diagnostics) {
+        let Some(clock) = clock(section, draft, diagnostics) else { continue };
         if clocks.iter().any(|known| known.target == clock.target) {
             let message = format!("the clock of `{}` is set twice", clock.target);
-            mistakes.add(&section.span_of("target"), message);
+            diagnostics.add(&section.span_of("target"), message);
             continue;
         }
         clocks.push(clock);
@@ -89,42 +88,43 @@ pub(super) fn read(root: &Section<'_>, draft: &mut Draft, mistakes: &mut Mistake
     draft.clocks = clocks;
 }
 
-fn link(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option<LinkSetting> {
-    section.allow(&LINK.names(), mistakes);
-    let from = machine(section, "from", "from = \"broker(1)\"", draft, mistakes);
-    let to = machine(section, "to", "to = \"broker(2)\"", draft, mistakes);
-    let both_ways = section.boolean("both-ways", mistakes).is_some_and(|both| both.value);
-    let before = mistakes.len();
-    let LinkKeys { latency, jitter, bandwidth, loss, forgets_idle } = link_keys(section, mistakes);
-    if mistakes.len() > before {
+fn link(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<LinkSetting> {
+    section.allow(&LINK.names(), diagnostics);
+    let from = machine(section, "from", "broker(1)", draft, diagnostics);
+    let to = machine(section, "to", "broker(2)", draft, diagnostics);
+    let both_ways = section.boolean("both-ways", diagnostics).is_some_and(|both| both.value);
+    let before = diagnostics.len();
+    let LinkKeys { latency, jitter, bandwidth, loss, forgets_idle } = link_keys(section, diagnostics);
+    if diagnostics.len() > before {
         return None;
     }
     if !["latency", "jitter", "bandwidth", "loss", "forgets-idle"].iter().any(|key| section.has(key)) {
-        mistakes
+        diagnostics
             .add(&section.span, "this link is like every other")
             .help("add latency, jitter, bandwidth, loss or forgets-idle");
         return None;
     }
     let (from, to) = (from?, to?);
     if from.value == to.value && !from.value.may_be_several() {
-        mistakes.add(&to.span, format!("`{}` is at both ends of the link", to.value));
+        diagnostics.add(&to.span, format!("`{}` is at both ends of the link", to.value));
         return None;
     }
     let links = Links { from: from.value, to: to.value, both_ways };
     Some(LinkSetting { links, latency, jitter, bandwidth, loss, forgets_idle })
 }
 
-fn clock(section: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Option<ClockSetting> {
-    section.allow(&CLOCK.names(), mistakes);
-    let target = machine(section, "target", "target = \"broker(1)\"", draft, mistakes);
+fn clock(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<ClockSetting> {
+    section.allow(&CLOCK.names(), diagnostics);
+    let target = machine(section, "target", "broker(1)", draft, diagnostics);
     if !section.has("offset") && !section.has("drift") {
-        mistakes.add(&section.span, "this clock is right").help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");
+        diagnostics.add(&section.span, "this clock is right").help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");
         return None;
     }
-    let quantity = |key: &str, read: fn(&str) -> Result<i64, expression::Slip>, mistakes: &mut Mistakes| {
-        section.optional(|s, key, m| s.text(key, m)?.read(read, m), key, mistakes)
+    let quantity = |key: &str, read: fn(&str) -> Result<i64, expression::ParseError>, diagnostics: &mut Diagnostics| {
+        section.optional(|s, key, m| s.text(key, m)?.read(read, m), key, diagnostics)
     };
-    let (offset, drift) = (quantity("offset", quantity::shift, mistakes), quantity("drift", quantity::drift, mistakes));
+    let (offset, drift) =
+        (quantity("offset", quantity::shift, diagnostics), quantity("drift", quantity::drift, diagnostics));
     let value = |quantity: Option<Spanned<i64>>| quantity.map_or(0, |quantity| quantity.value);
     Some(ClockSetting { offset_ns: value(offset?), drift_ppm: value(drift?), target: target?.value })
 }
@@ -135,13 +135,9 @@ fn machine(
     key: &str,
     example: &str,
     draft: &Draft,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<Spanned<Target>> {
-    if !section.has(key) {
-        section.missing(key, example, mistakes);
-        return None;
-    }
-    let target = section.text(key, mistakes)?.read(expression::target, mistakes)?;
+    let target = section.needed_text(key, example, diagnostics)?.read(expression::target, diagnostics)?;
     match &target.value {
         Target::Broker(_)
         | Target::Brokers
@@ -157,17 +153,14 @@ fn machine(
         | Target::Isr(_)
         | Target::Coordinator(_)
         | Target::SameAs(_) => {
-            mistakes
+            diagnostics
                 .add(&target.span, format!("`{}` is not always the same machine", target.value))
                 .help("broker(1), brokers, controller(1), controllers, client(producer-1), rack(a) and machines are");
             return None;
         }
     }
-    if let Err((message, help)) = Names::new(draft, 0).target(&target.value, 0) {
-        let found = mistakes.add(&target.span, message);
-        if let Some(help) = help {
-            found.help(help);
-        }
+    if let Err((message, help)) = Names::new(draft).target(&target.value) {
+        diagnostics.add(&target.span, message).help_if_any(help);
         return None;
     }
     Some(target)

@@ -345,11 +345,11 @@ impl Workload {
     }
 
     /// When a consumer has begun with everything that it does at a set time, since the workloads started.
-    pub fn last_deed(&self) -> Duration {
+    pub fn last_scheduled_time(&self) -> Duration {
         let Workload::Consume { start, membership, .. } = self else { return Duration::ZERO };
         let Some(Membership { ending, pause, seek, .. }) = membership else { return *start };
-        let deeds = [ending.map(|ending| ending.at), pause.map(|pause| pause.at), seek.map(|seek| seek.at)];
-        deeds.into_iter().flatten().fold(*start, Duration::max)
+        let times = [ending.map(|ending| ending.at), pause.map(|pause| pause.at), seek.map(|seek| seek.at)];
+        times.into_iter().flatten().fold(*start, Duration::max)
     }
 
     /// Whether it reads or writes the topic in transactions.

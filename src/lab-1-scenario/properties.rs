@@ -4,8 +4,8 @@ use std::path::Path;
 
 use faultline_config::{ConfigError, Scope};
 
-use super::diagnostics::Mistakes;
-use super::draft::{Setting, note_config};
+use super::diagnostics::Diagnostics;
+use super::draft::{Setting, report_config};
 use super::table::{Section, Spanned, Text};
 
 /// Keys that mean another one in a larger unit, with the milliseconds of one (`KafkaConfig.getLogRetentionTimeMillis`,
@@ -17,13 +17,13 @@ const IN_OTHER_UNITS: &[(&str, &str, i64)] = &[
 ];
 
 /// What the file that `properties` names sets in `scope`. Keys without influence on a run are noted, not refused.
-pub(super) fn read(section: &Section<'_>, scope: Scope, mistakes: &mut Mistakes) -> Vec<Setting> {
-    let Some(name) = section.text("properties", mistakes) else { return Vec::new() };
-    let path = mistakes.directory.join(&name.value);
+pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
+    let Some(name) = section.text("properties", diagnostics) else { return Vec::new() };
+    let path = diagnostics.directory.join(&name.value);
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) => {
-            mistakes
+            diagnostics
                 .add(&name.span, format!("{} cannot be read: {error}", path.display()))
                 .help("the path is relative to the scenario file");
             return Vec::new();
@@ -45,12 +45,14 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, mistakes: &mut Mistakes)
                 value: Spanned { value, span: name.span.clone() },
             }),
             Err(ConfigError::Unknown { suggestion: Some(meant), .. }) if is_mistyped(&key, meant) => {
-                mistakes.notes.push(format!("{place}: Kafka has no `{key}`, and ignores it. Did you mean `{meant}`?"));
+                diagnostics
+                    .notes
+                    .push(format!("{place}: Kafka has no `{key}`, and ignores it. Did you mean `{meant}`?"));
             }
             Err(ConfigError::Unknown { .. } | ConfigError::NotModelled { .. }) if LOG_DIRS.contains(&&*key) => {}
             Err(ConfigError::Unknown { .. } | ConfigError::NotModelled { .. }) => {
                 if key == "process.roles" && value.contains("broker") && value.contains("controller") {
-                    mistakes.notes.push(format!(
+                    diagnostics.notes.push(format!(
                         "{place}: your controllers run on the brokers. Here they have machines of their own, so they \
                          survive when brokers fail, unless a scenario has `combined = true` in [cluster]."
                     ));
@@ -58,14 +60,13 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, mistakes: &mut Mistakes)
                 ignored.push(key);
             }
             Err(error @ (ConfigError::Invalid { .. } | ConfigError::Conflict { .. })) => {
-                note_config(&error, &name.span, &name.span, mistakes);
-                mistakes.label_last(format!("line {line} of {place}"));
+                report_config(&error, &name.span, &name.span, diagnostics).label(format!("line {line} of {place}"));
             }
         }
     }
     if !ignored.is_empty() {
         ignored.sort_unstable();
-        mistakes.notes.push(format!("{place}: without influence here: {}", ignored.join(", ")));
+        diagnostics.notes.push(format!("{place}: without influence here: {}", ignored.join(", ")));
     }
     settings
 }
@@ -74,9 +75,9 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, mistakes: &mut Mistakes)
 const LOG_DIRS: [&str; 2] = ["log.dirs", "log.dir"];
 
 /// How many log directories the file that `properties` names gives each broker.
-pub(super) fn log_dirs(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<u32> {
-    let name = section.text("properties", mistakes)?;
-    let text = std::fs::read_to_string(mistakes.directory.join(&name.value)).ok()?;
+pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u32> {
+    let name = section.text("properties", diagnostics)?;
+    let text = std::fs::read_to_string(diagnostics.directory.join(&name.value)).ok()?;
     let pairs = pairs(&text);
     let set = LOG_DIRS.iter().find_map(|key| pairs.iter().find(|(_, other, _)| other == key));
     set.map(|(.., value)| value.split(',').filter(|dir| !dir.trim().is_empty()).count().clamp(1, 16) as u32)

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use faultline_config::nearest;
 use faultline_world::sim::{Latency, Ppm};
 
-use super::expression::{Slip, decimal, duration, term};
-use super::vocabulary::{BANDWIDTH_UNITS, DISTRIBUTIONS};
+use super::diagnostics::did_you_mean;
+use super::expression::{ParseError, decimal, duration, nothing_after, term};
+use super::vocabulary::{BANDWIDTH_UNITS, DISTRIBUTIONS, names};
 
 /// A clock is at most so wrong, either way: 20 years, so that no timestamp is before 1970.
 const SHIFT_MAX: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
@@ -15,31 +15,25 @@ const SHIFT_MAX: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 /// A clock that loses a million parts per million stands still.
 const DRIFT_PPM_MAX: i64 = 999_999;
 
-/// Where `part`, a slice of `text`, begins in it.
-fn offset_in(text: &str, part: &str) -> usize {
-    part.as_ptr() as usize - text.as_ptr() as usize
-}
-
 /// A slip inside `part`, as one inside `text`.
-fn shifted(slip: Slip, text: &str, part: &str) -> Slip {
-    let start = offset_in(text, part);
-    Slip { at: slip.at.start + start..slip.at.end + start, ..slip }
+fn shifted(error: ParseError, text: &str, part: &str) -> ParseError {
+    error.shifted(part.as_ptr() as usize - text.as_ptr() as usize)
 }
 
 /// `0.2ms..0.5ms`, or one duration for both ends.
-pub(super) fn durations(text: &str) -> Result<(Duration, Duration), Slip> {
+pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> {
     let Some((low, high)) = text.split_once("..") else {
         return duration(text).map(|both| (both, both));
     };
-    let (low, high) = (duration(low)?, duration(high).map_err(|slip| shifted(slip, text, high))?);
+    let (low, high) = (duration(low)?, duration(high).map_err(|error| shifted(error, text, high))?);
     if low > high {
-        return Err(Slip::new(0..text.len(), "the shorter duration comes first"));
+        return Err(ParseError::new(0..text.len(), "the shorter duration comes first"));
     }
     Ok((low, high))
 }
 
 /// `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)`, `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`.
-pub(super) fn latency(text: &str) -> Result<Latency, Slip> {
+pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
     if !text.trim_start().starts_with(|c: char| c.is_ascii_alphabetic()) {
         let (min, max) = durations(text)?;
         return Ok(if min == max { Latency::Fixed(min) } else { Latency::Uniform { min, max } });
@@ -48,38 +42,36 @@ pub(super) fn latency(text: &str) -> Result<Latency, Slip> {
     let at = term.at.clone();
     let distribution = match (term.name, term.arguments.as_deref()) {
         ("exponential", Some([min, mean])) => {
-            let read = |part| duration(part).map_err(|slip| shifted(slip, text, part));
+            let read = |part| duration(part).map_err(|error| shifted(error, text, part));
             let (min, mean) = (read(min)?, read(mean)?);
             if mean < min {
-                return Err(Slip::new(at, "the mean of a latency is not below its minimum"));
+                return Err(ParseError::new(at, "the mean of a latency is not below its minimum"));
             }
             Latency::Exponential { min, mean }
         }
         ("exponential", _) => {
             let help = "its minimum and its mean, for example `exponential(0.2ms, 1ms)`";
-            return Err(Slip::new(at, "`exponential` needs two arguments").help(help));
+            return Err(ParseError::new(at, "`exponential` needs two arguments").help(help));
         }
         ("bimodal", Some([fast, slow, share])) => {
-            let read = |part| durations(part).map_err(|slip| shifted(slip, text, part));
-            let slow_share = self::share(share).map_err(|slip| shifted(slip, text, share))?;
+            let read = |part| durations(part).map_err(|error| shifted(error, text, part));
+            let slow_share = self::share(share).map_err(|error| shifted(error, text, share))?;
             Latency::Bimodal { fast: read(fast)?, slow: read(slow)?, slow_share }
         }
         ("bimodal", _) => {
             let help = "fast, slow, and the share of the slow, for example `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`";
-            return Err(Slip::new(at, "`bimodal` needs three arguments").help(help));
+            return Err(ParseError::new(at, "`bimodal` needs three arguments").help(help));
         }
         (other, _) => {
-            let slip = Slip::new(term.name_at.clone(), format!("unknown distribution `{other}`"));
-            return Err(match nearest(other, DISTRIBUTIONS.iter().copied()) {
-                Some(near) => slip.help(format!("did you mean `{near}`?")),
-                None => slip.help("write 0.5ms, 0.2ms..0.5ms, exponential(MIN, MEAN) or bimodal(FAST, SLOW, SHARE)"),
-            });
+            let error = ParseError::new(term.name_at.clone(), format!("unknown distribution `{other}`"));
+            let near = did_you_mean(other, DISTRIBUTIONS.iter().copied());
+            return Err(error.help(
+                near.as_deref()
+                    .unwrap_or("write 0.5ms, 0.2ms..0.5ms, exponential(MIN, MEAN) or bimodal(FAST, SLOW, SHARE)"),
+            ));
         }
     };
-    match text[end..].trim() {
-        "" => Ok(distribution),
-        rest => Err(Slip::new(end..text.len(), format!("`{rest}` is left over"))),
-    }
+    nothing_after(text, end).map(|()| distribution)
 }
 
 /// Splits a number from what follows it.
@@ -91,18 +83,18 @@ fn number_and_unit(text: &str) -> (&str, &str) {
 }
 
 /// `10Mbit/s`, `1.5MB/s`: bytes per second.
-pub(super) fn bandwidth(text: &str) -> Result<u64, Slip> {
+pub(super) fn bandwidth(text: &str) -> Result<u64, ParseError> {
     let (number, unit) = number_and_unit(text);
     let wrong = |message: String| {
-        let units: Vec<&str> = BANDWIDTH_UNITS.iter().map(|(name, _)| *name).collect();
-        Slip::new(0..text.len(), message).help(format!("write a number and a unit: {}", units.join(", ")))
+        let units = names(BANDWIDTH_UNITS);
+        ParseError::new(0..text.len(), message).help(format!("write a number and a unit: {}", units.join(", ")))
     };
     let Some((_, factor)) = BANDWIDTH_UNITS.iter().find(|(name, _)| *name == unit) else {
         return Err(wrong(format!("`{text}` is not a bandwidth")));
     };
     match decimal(number, *factor) {
         Some(0) => {
-            Err(Slip::new(0..text.len(), "a bandwidth is more than nothing").help("a link is cut by `partition`"))
+            Err(ParseError::new(0..text.len(), "a bandwidth is more than nothing").help("a link is cut by `partition`"))
         }
         Some(bytes) => Ok(bytes),
         None => Err(wrong(format!("`{text}` is not a bandwidth in whole bytes"))),
@@ -110,13 +102,12 @@ pub(super) fn bandwidth(text: &str) -> Result<u64, Slip> {
 }
 
 /// `1%`, `0.05%`, up to 100 %.
-pub(super) fn share(text: &str) -> Result<Ppm, Slip> {
+pub(super) fn share(text: &str) -> Result<Ppm, ParseError> {
     let (number, unit) = number_and_unit(text);
     let ppm = if unit == "%" { decimal(number, 10_000) } else { None };
-    ppm.and_then(|ppm| u32::try_from(ppm).ok())
-        .map(Ppm)
-        .filter(|share| *share <= Ppm::ONE)
-        .ok_or_else(|| Slip::new(0..text.len(), format!("`{text}` is not a share")).help("for example `25%` or `0.1%`"))
+    ppm.and_then(|ppm| u32::try_from(ppm).ok()).map(Ppm).filter(|share| *share <= Ppm::ONE).ok_or_else(|| {
+        ParseError::new(0..text.len(), format!("`{text}` is not a share")).help("for example `25%` or `0.1%`")
+    })
 }
 
 /// A sign, `+` if there is none, and what follows it.
@@ -129,27 +120,31 @@ fn signed(text: &str) -> (i64, &str) {
 }
 
 /// `10m`, `-5s`, `+250ms`: how far a clock is moved, in nanoseconds.
-pub(super) fn shift(text: &str) -> Result<i64, Slip> {
+pub(super) fn shift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
-    let magnitude = duration(rest).map_err(|slip| shifted(slip, text, rest))?;
+    let magnitude = duration(rest).map_err(|error| shifted(error, text, rest))?;
     if magnitude > SHIFT_MAX {
-        return Err(Slip::new(0..text.len(), "a clock can be wrong by 20 years at most").help("write up to `175200h`"));
+        return Err(
+            ParseError::new(0..text.len(), "a clock can be wrong by 20 years at most").help("write up to `175200h`")
+        );
     }
     if magnitude.is_zero() {
-        return Err(Slip::new(0..text.len(), "this would not move the clock"));
+        return Err(ParseError::new(0..text.len(), "this would not move the clock"));
     }
     Ok(sign * i64::try_from(magnitude.as_nanos()).expect("20 years of nanoseconds fit"))
 }
 
 /// `200ppm`, `-50ppm`: how much a clock gains.
-pub(super) fn drift(text: &str) -> Result<i64, Slip> {
+pub(super) fn drift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
     let ppm = rest.strip_suffix("ppm").and_then(|number| number.trim().parse::<i64>().ok());
     match ppm {
         Some(ppm) if (1..=DRIFT_PPM_MAX).contains(&ppm) => Ok(sign * ppm),
-        Some(ppm) if ppm > DRIFT_PPM_MAX => Err(Slip::new(0..text.len(), "a clock can drift by 999999ppm at most")
-            .help("a clock that stands still is `clock-freeze`")),
-        Some(_) | None => Err(Slip::new(0..text.len(), format!("`{text}` is not a drift"))
+        Some(ppm) if ppm > DRIFT_PPM_MAX => {
+            Err(ParseError::new(0..text.len(), "a clock can drift by 999999ppm at most")
+                .help("a clock that stands still is `clock-freeze`"))
+        }
+        Some(_) | None => Err(ParseError::new(0..text.len(), format!("`{text}` is not a drift"))
             .help("write parts per million, for example `200ppm` or `-50ppm`")),
     }
 }
@@ -185,8 +180,8 @@ mod tests {
             ("bimodal(1ms, 2ms, 3%) now", "`now` is left over", 21..25),
             ("expnential(1ms, 2ms)", "unknown distribution `expnential`", 0..10),
         ] {
-            let slip = latency(text).unwrap_err();
-            assert_eq!((slip.message.as_str(), slip.at), (message, at), "{text}");
+            let error = latency(text).unwrap_err();
+            assert_eq!((error.message.as_str(), error.at), (message, at), "{text}");
         }
         assert_eq!(latency("bimodel(1ms)").unwrap_err().help.as_deref(), Some("did you mean `bimodal`?"));
     }

@@ -7,8 +7,10 @@ use std::time::Duration;
 use faultline_config::{BrokerConfig, ConfigError, ConsumerConfig, ProducerConfig, Scope, TopicConfig};
 use faultline_protocol::defect::{Defects, Release};
 
-use super::diagnostics::Mistakes;
-use super::draft::{AxisDraft, ClusterDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, note_config, same_key};
+use super::diagnostics::{Diagnostics, did_you_mean};
+use super::draft::{
+    AxisDraft, ClusterDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, report_config, same_key, to_map,
+};
 use super::expect::{ExpectDraft, contradiction};
 use super::model::{Axis, Cluster, CommitStyle, Fault, Topic, Variant, Workload};
 use super::table::Section;
@@ -20,7 +22,7 @@ const VARIANTS_MAX: usize = 256;
 
 /// The value of one axis at one point, with its place; `None` for the default `acks` axis, which has none.
 #[derive(Clone, Debug)]
-struct Pin<'a> {
+struct AxisValue<'a> {
     name: &'a str,
     /// The configuration key.
     key: &'a str,
@@ -52,11 +54,11 @@ pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
 }
 
 /// Notes axes that would change nothing, or fight with a fixed value.
-pub(super) fn check_axes(draft: &Draft, mistakes: &mut Mistakes) {
+pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
     for axis in &draft.axes {
         let name = &axis.name.value;
         if let Some(place) = fixed_elsewhere(draft, axis) {
-            mistakes
+            diagnostics
                 .add(&axis.name.span, format!("`{name}` is an axis and is also set in {place}"))
                 .help("which one counts would be a guess: remove one of them");
         }
@@ -67,7 +69,7 @@ pub(super) fn check_axes(draft: &Draft, mistakes: &mut Mistakes) {
         {
             let kinds: Vec<String> = axis.scopes.iter().map(Scope::to_string).collect();
             let message = format!("axis `{name}` changes nothing: there is no {}", kinds.join(" or "));
-            mistakes.add(&axis.name.span, message);
+            diagnostics.add(&axis.name.span, message);
         }
     }
 }
@@ -109,26 +111,26 @@ pub(super) fn variants(
     axes: &[Axis],
     faults: &[Fault],
     expect: &[ExpectDraft],
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Vec<Variant> {
     let count = axes.iter().fold(1_usize, |count, axis| count.saturating_mul(axis.values.len()));
     if count > VARIANTS_MAX {
         let span = draft.axes.last().map_or(0..0, |axis| axis.name.span.clone());
         let message = format!("the matrix has {count} variants, more than {VARIANTS_MAX}");
-        mistakes.add(&span, message).help("split the scenario");
+        diagnostics.add(&span, message).help("split the scenario");
         return Vec::new();
     }
-    (0..count).map(|index| variant(draft, &point(draft, axes, index), faults, expect, mistakes)).collect()
+    (0..count).map(|index| variant(draft, &point(draft, axes, index), faults, expect, diagnostics)).collect()
 }
 
-fn point<'a>(draft: &'a Draft, axes: &'a [Axis], mut index: usize) -> Vec<Pin<'a>> {
+fn point<'a>(draft: &'a Draft, axes: &'a [Axis], mut index: usize) -> Vec<AxisValue<'a>> {
     const ACKS: &[Scope] = &[Scope::Producer];
-    let mut pins: Vec<Pin<'a>> = Vec::new();
+    let mut pins: Vec<AxisValue<'a>> = Vec::new();
     for axis in axes.iter().rev() {
         let at = index % axis.values.len();
         index /= axis.values.len();
         let declared = draft.axes.iter().find(|declared| declared.name.value == axis.name);
-        pins.push(Pin {
+        pins.push(AxisValue {
             name: &axis.name,
             key: declared.map_or(&axis.name, |declared| &declared.key),
             value: &axis.values[at],
@@ -142,17 +144,20 @@ fn point<'a>(draft: &'a Draft, axes: &'a [Axis], mut index: usize) -> Vec<Pin<'a
 
 fn variant(
     draft: &Draft,
-    pins: &[Pin<'_>],
+    pins: &[AxisValue<'_>],
     faults: &[Fault],
     expect: &[ExpectDraft],
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Variant {
-    let config = broker_config(draft, pins, mistakes);
+    let config = broker_config(draft, pins, diagnostics);
     let topics = draft.topics.iter().map(topic).collect();
-    let workloads: Vec<Workload> =
-        draft.workloads.iter().map(|workload| self::workload(workload, release(draft, pins), pins, mistakes)).collect();
-    check_client_racks(draft, &workloads, pins, mistakes);
-    check_keys(draft, &config, mistakes);
+    let workloads: Vec<Workload> = draft
+        .workloads
+        .iter()
+        .map(|workload| self::workload(workload, release(draft, pins), pins, diagnostics))
+        .collect();
+    check_client_racks(draft, &workloads, pins, diagnostics);
+    check_keys(draft, &config, diagnostics);
     let point: Vec<(String, String)> = pins.iter().map(|pin| (pin.name.to_owned(), pin.value.to_owned())).collect();
     let expected: Vec<&ExpectDraft> = expect.iter().filter(|expect| expect.selector.matches(&point)).collect();
     let variant = Variant {
@@ -165,7 +170,7 @@ fn variant(
     };
     if let Some((first, last)) = contradiction(&expected) {
         let (one, other) = (&first.expectation, &last.expectation);
-        mistakes
+        diagnostics
             .add(&last.span, format!("`{}` cannot meet every expectation in variant {}", other.metric, variant.label()))
             .help(format!("{} {} and {} {} are both expected", one.compare, one.value, other.compare, other.value));
     }
@@ -173,7 +178,7 @@ fn variant(
 }
 
 /// Those of the release, and those that are named.
-fn defects(draft: &Draft, pins: &[Pin<'_>]) -> Defects {
+fn defects(draft: &Draft, pins: &[AxisValue<'_>]) -> Defects {
     let named = match pins.iter().find(|pin| pin.name == DEFECTS_AXIS) {
         Some(pin) => expression::defects(pin.value).expect("checked when it was read"),
         None => draft.cluster.defects.unwrap_or_default(),
@@ -181,7 +186,7 @@ fn defects(draft: &Draft, pins: &[Pin<'_>]) -> Defects {
     release(draft, pins).map_or(Defects::NONE, Defects::of).iter().fold(named, Defects::with)
 }
 
-fn release(draft: &Draft, pins: &[Pin<'_>]) -> Option<Release> {
+fn release(draft: &Draft, pins: &[AxisValue<'_>]) -> Option<Release> {
     match pins.iter().find(|pin| pin.name == RELEASE_AXIS) {
         Some(pin) => Some(expression::release(pin.value).expect("checked when it was read")),
         None => draft.cluster.kafka,
@@ -189,40 +194,26 @@ fn release(draft: &Draft, pins: &[Pin<'_>]) -> Option<Release> {
 }
 
 fn cluster(draft: &Draft, config: BrokerConfig, defects: Defects) -> Cluster {
-    let ClusterDraft {
-        brokers,
-        controllers,
-        observers,
-        is_combined,
-        log_dirs: _,
-        link,
-        event_cost,
-        racks,
-        rack_aware,
-        config: _,
-        defects: _,
-        kafka: _,
-        span: _,
-    } = &draft.cluster;
+    let cluster = &draft.cluster;
     Cluster {
-        brokers: *brokers,
-        controllers: *controllers,
-        observers: *observers,
-        is_combined: *is_combined,
-        log_dirs: draft.cluster.log_dirs(),
+        brokers: cluster.brokers,
+        controllers: cluster.controllers,
+        observers: cluster.observers,
+        is_combined: cluster.is_combined,
+        log_dirs: cluster.log_dirs(),
         defects,
         config,
-        link: *link,
+        link: cluster.link,
         links: draft.links.clone(),
         clocks: draft.clocks.clone(),
-        event_cost: *event_cost,
-        racks: racks.clone(),
-        rack_aware: *rack_aware,
+        event_cost: cluster.event_cost,
+        racks: cluster.racks.clone(),
+        rack_aware: cluster.rack_aware,
     }
 }
 
 /// A consumer in a rack that no broker is in would never be sent to a replica.
-fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[Pin<'_>], mistakes: &mut Mistakes) {
+fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) {
     const KEY: &str = "client.rack";
     let racks = &draft.cluster.racks;
     for (of, workload) in draft.workloads.iter().zip(workloads) {
@@ -232,40 +223,39 @@ fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[Pin<'_>], m
             continue;
         }
         let span = origin(KEY, Scope::Consumer, &of.config, pins).unwrap_or_else(|| of.span.clone());
-        let help = match faultline_config::nearest(rack, racks.iter().map(String::as_str)) {
-            Some(near) => format!("did you mean `{near}`?"),
-            None if racks.is_empty() => {
-                "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned()
-            }
-            None => format!("the racks are {}", racks.join(", ")),
-        };
-        mistakes.add(&span, format!("`{KEY}` is `{rack}`, but no broker is in that rack")).help(help);
+        let help = did_you_mean(rack, racks.iter().map(String::as_str)).unwrap_or_else(|| draft.cluster.racks_help());
+        diagnostics.add(&span, format!("`{KEY}` is `{rack}`, but no broker is in that rack")).help(help);
     }
 }
 
 /// Refuses faults that the variant's cluster would not let happen.
-pub(super) fn check_faults(variants: &[Variant], root: &Section<'_>, mistakes: &mut Mistakes) {
-    let sections = root.tables("fault", mistakes);
+pub(super) fn check_faults(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnostics) {
+    let sections = root.tables("fault", diagnostics);
     for variant in variants {
         for (fault, section) in variant.faults.iter().zip(&sections) {
             if let Action::Process(ProcessAction::Restart { config }) = &fault.action {
-                check_restart(variant, config, section, mistakes);
+                check_restart(variant, config, section, diagnostics);
             } else if let Action::Admin(action) = &fault.action {
-                faults::admin::check(action, variant, section, mistakes);
+                faults::admin::check(action, variant, section, diagnostics);
             }
         }
     }
 }
 
 /// A configuration may contradict what else the brokers have.
-fn check_restart(variant: &Variant, config: &BTreeMap<String, String>, section: &Section<'_>, mistakes: &mut Mistakes) {
+fn check_restart(
+    variant: &Variant,
+    config: &BTreeMap<String, String>,
+    section: &Section<'_>,
+    diagnostics: &mut Diagnostics,
+) {
     let mut merged = variant.cluster.config.clone();
     for (key, value) in config {
         merged.set(key, value).expect("checked when it was read");
     }
     if let Err(error) = merged.validate() {
         let span = section.span_of("config");
-        note_config(&error, &span, &span, mistakes);
+        report_config(&error, &span, &span, diagnostics);
     }
 }
 
@@ -276,18 +266,18 @@ fn apply(settings: &[Setting], mut set: impl FnMut(&str, &str) -> Result<(), Con
     }
 }
 
-fn apply_pins(pins: &[Pin<'_>], scope: Scope, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
+fn apply_pins(pins: &[AxisValue<'_>], scope: Scope, mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
     for pin in pins.iter().filter(|pin| pin.scopes.contains(&scope)) {
         set(pin.key, pin.value).expect("checked when it was read");
     }
 }
 
-fn broker_config(draft: &Draft, pins: &[Pin<'_>], mistakes: &mut Mistakes) -> BrokerConfig {
+fn broker_config(draft: &Draft, pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) -> BrokerConfig {
     let mut config = release(draft, pins).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
     apply(&draft.cluster.config, |key, value| config.set(key, value));
     apply_pins(pins, Scope::Broker, |key, value| config.set(key, value));
     if let Err(error) = config.validate().and_then(|()| check_features(&draft.cluster, &config)) {
-        note_conflict(&error, Scope::Broker, &draft.cluster.config, pins, &draft.cluster.span, mistakes);
+        report_conflict(&error, Scope::Broker, &draft.cluster.config, pins, &draft.cluster.span, diagnostics);
     }
     config
 }
@@ -304,24 +294,24 @@ fn check_features(cluster: &ClusterDraft, config: &BrokerConfig) -> Result<(), C
 }
 
 /// Notes a conflict between keys at the first of them that the file sets.
-fn note_conflict(
+fn report_conflict(
     error: &ConfigError,
     scope: Scope,
     settings: &[Setting],
-    pins: &[Pin<'_>],
+    pins: &[AxisValue<'_>],
     otherwise: &Range<usize>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) {
     let span = match error {
         ConfigError::Conflict { keys, .. } => keys.iter().find_map(|key| origin(key, scope, settings, pins)),
         ConfigError::Unknown { .. } | ConfigError::NotModelled { .. } | ConfigError::Invalid { .. } => None,
     };
     let span = span.unwrap_or_else(|| otherwise.clone());
-    note_config(error, &span, &span, mistakes);
+    report_config(error, &span, &span, diagnostics);
 }
 
 /// Where the value of `key` comes from: a setting or an axis.
-fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[Pin<'_>]) -> Option<Range<usize>> {
+fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[AxisValue<'_>]) -> Option<Range<usize>> {
     let set = settings.iter().find(|setting| same_key(&setting.key.value, key, Some(scope)));
     let pinned = || {
         let pin = pins.iter().find(|pin| pin.scopes.contains(&scope) && same_key(pin.key, key, Some(scope)))?;
@@ -331,17 +321,16 @@ fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[Pin<'_>]) -> Op
 }
 
 fn topic(topic: &TopicDraft) -> Topic {
-    let settings = topic.config.iter().map(|s| (s.key.value.clone(), s.value.value.clone()));
     Topic {
         name: topic.name.clone(),
         partitions: topic.partitions,
         replication_factor: topic.replication_factor.as_ref().map_or(1, |factor| factor.value),
-        config: settings.collect::<BTreeMap<_, _>>(),
+        config: to_map(&topic.config),
     }
 }
 
 /// A compacted topic refuses records without a key.
-fn check_keys(draft: &Draft, broker: &BrokerConfig, mistakes: &mut Mistakes) {
+fn check_keys(draft: &Draft, broker: &BrokerConfig, diagnostics: &mut Diagnostics) {
     for workload in &draft.workloads {
         let is_without_keys = match &workload.kind {
             Kind::Produce { load, .. } => load.keys.is_none(),
@@ -353,17 +342,22 @@ fn check_keys(draft: &Draft, broker: &BrokerConfig, mistakes: &mut Mistakes) {
         apply(&topic.config, |key, value| config.set(key, value));
         if config.effective(broker).log.cleanup_policy.compacts() {
             let message = format!("topic `{}` is compacted and takes no records without a key", topic.name);
-            mistakes.add(&workload.topic.span, message).help("give the workload `keys`, for example `keys = 10`");
+            diagnostics.add(&workload.topic.span, message).help("give the workload `keys`, for example `keys = 10`");
         }
     }
 }
 
-fn workload(draft: &WorkloadDraft, release: Option<Release>, pins: &[Pin<'_>], mistakes: &mut Mistakes) -> Workload {
+fn workload(
+    draft: &WorkloadDraft,
+    release: Option<Release>,
+    pins: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
+) -> Workload {
     let (name, topic) = (draft.name.clone(), draft.topic.value.clone());
     let start: Duration = draft.start.value;
     match &draft.kind {
         Kind::Produce { load, acks } => {
-            let config = producer_config(draft, acks.as_ref(), release, pins, mistakes);
+            let config = producer_config(draft, acks.as_ref(), release, pins, diagnostics);
             Workload::Produce { name, topic, load: load.clone(), start, config }
         }
         Kind::Consume { membership, is_static } => {
@@ -380,7 +374,7 @@ fn workload(draft: &WorkloadDraft, release: Option<Release>, pins: &[Pin<'_>], m
                 config.enable_auto_commit &= set("enable.auto.commit") || membership.commit == CommitStyle::Automatic;
             }
             if let Err(error) = config.validate(set) {
-                note_conflict(&error, Scope::Consumer, &draft.config, pins, &draft.span, mistakes);
+                report_conflict(&error, Scope::Consumer, &draft.config, pins, &draft.span, diagnostics);
             }
             Workload::Consume { name, topic, start, config, membership: membership.clone() }
         }
@@ -391,8 +385,8 @@ fn producer_config(
     draft: &WorkloadDraft,
     acks: Option<&Setting>,
     release: Option<Release>,
-    pins: &[Pin<'_>],
-    mistakes: &mut Mistakes,
+    pins: &[AxisValue<'_>],
+    diagnostics: &mut Diagnostics,
 ) -> ProducerConfig {
     let defaults = release.map_or_else(ProducerConfig::default, ProducerConfig::of_release);
     let mut config = ProducerConfig { client_id: draft.name.clone(), ..defaults };
@@ -404,12 +398,12 @@ fn producer_config(
     let set = |key: &str| is_set(key, draft, pins);
     settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
     if let Err(error) = config.settle(set) {
-        note_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, mistakes);
+        report_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, diagnostics);
     }
     config
 }
 
-fn is_set(key: &str, draft: &WorkloadDraft, pins: &[Pin<'_>]) -> bool {
+fn is_set(key: &str, draft: &WorkloadDraft, pins: &[AxisValue<'_>]) -> bool {
     let pinned = pins.iter().any(|pin| pin.key == key && pin.scopes.contains(&draft.scope()));
     pinned || draft.sets(key)
 }

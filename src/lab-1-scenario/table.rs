@@ -6,8 +6,8 @@ use std::time::Duration;
 use toml_edit::{Item, TableLike, Value};
 
 use super::catalogue::{self, Form};
-use super::diagnostics::{Found, Mistakes};
-use super::expression::{self, Slip};
+use super::diagnostics::{Diagnostic, Diagnostics};
+use super::expression::{self, ParseError};
 use super::quantity;
 use super::vocabulary::names;
 
@@ -35,28 +35,25 @@ impl Text {
     /// Reads the string with one of the small languages; a slip becomes a mistake at its place.
     pub(super) fn read<T>(
         &self,
-        parse: impl Fn(&str) -> Result<T, Slip>,
-        mistakes: &mut Mistakes,
+        parse: impl Fn(&str) -> Result<T, ParseError>,
+        diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<T>> {
         match parse(&self.value) {
             Ok(value) => Some(Spanned { value, span: self.span.clone() }),
-            Err(slip) => {
-                self.slip(slip, mistakes);
+            Err(error) => {
+                self.report(error, diagnostics);
                 None
             }
         }
     }
 
     /// Notes a slip at its place inside the string, or at the whole string if there is nothing to underline.
-    pub(super) fn slip(&self, slip: Slip, mistakes: &mut Mistakes) {
+    pub(super) fn report(&self, error: ParseError, diagnostics: &mut Diagnostics) {
         let span = match self.content_at {
-            Some(start) if !slip.at.is_empty() => start + slip.at.start..start + slip.at.end,
+            Some(start) if !error.at.is_empty() => start + error.at.start..start + error.at.end,
             Some(_) | None => self.span.clone(),
         };
-        let found = mistakes.add(&span, slip.message);
-        if let Some(help) = slip.help {
-            found.help(help);
-        }
+        diagnostics.add(&span, error.message).help_if_any(error.help);
     }
 }
 
@@ -82,10 +79,10 @@ impl<'a> Section<'a> {
     }
 
     /// Notes every key that is not one of `known`.
-    pub(super) fn allow(&self, known: &[&'static str], mistakes: &mut Mistakes) {
+    pub(super) fn allow(&self, known: &[&'static str], diagnostics: &mut Diagnostics) {
         for (name, item) in self.table.iter() {
             if !known.contains(&name) {
-                mistakes
+                diagnostics
                     .add(&self.key_span(name, item), format!("unknown key `{name}` in {}", self.what))
                     .suggest(name, known.iter().copied());
             }
@@ -109,23 +106,31 @@ impl<'a> Section<'a> {
         first_line(own.unwrap_or_else(|| self.span.clone()), self.file)
     }
 
+    /// Returns whether the table has `name`, and reports the key as missing if not. `example` is a valid value.
+    pub(super) fn require(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> bool {
+        if !self.has(name) {
+            self.missing(name, &format!("{name} = {example}"), diagnostics);
+        }
+        self.has(name)
+    }
+
     /// Notes that `name` is absent, with an example of what to write.
-    pub(super) fn missing(&self, name: &str, example: &str, mistakes: &mut Mistakes) {
-        mistakes.add(&self.span, format!("`{name}` is missing in {}", self.what)).help(format!("write `{example}`"));
+    pub(super) fn missing(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) {
+        diagnostics.add(&self.span, format!("`{name}` is missing in {}", self.what)).help(format!("write `{example}`"));
     }
 
     pub(super) fn value(
         &self,
         name: &str,
         expected: &str,
-        mistakes: &mut Mistakes,
+        diagnostics: &mut Diagnostics,
     ) -> Option<(&'a Value, Range<usize>)> {
         let item = self.table.get(name)?;
         let span = self.key_span(name, item);
         match item.as_value() {
             Some(value) => Some((value, value.span().unwrap_or(span))),
             None => {
-                mistakes.add(&span, format!("`{name}` must be {expected}, not a table"));
+                diagnostics.add(&span, format!("`{name}` must be {expected}, not a table"));
                 None
             }
         }
@@ -137,28 +142,28 @@ impl<'a> Section<'a> {
         expected: &str,
         value: &Value,
         span: &Range<usize>,
-        mistakes: &'m mut Mistakes,
-    ) -> &'m mut Found {
-        mistakes.add(span, format!("`{name}` must be {expected}, not {}", type_of(value)))
+        diagnostics: &'m mut Diagnostics,
+    ) -> &'m mut Diagnostic {
+        diagnostics.add(span, format!("`{name}` must be {expected}, not {}", type_of(value)))
     }
 
-    pub(super) fn text(&self, name: &str, mistakes: &mut Mistakes) -> Option<Text> {
-        let (value, span) = self.value(name, "a string", mistakes)?;
+    pub(super) fn text(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
+        let (value, span) = self.value(name, "a string", diagnostics)?;
         match value.as_str() {
             Some(text) => Some(text_at(text, span, self.file)),
             None => {
-                let written = value.to_string();
-                self.wrong_type(name, "a string", value, &span, mistakes)
-                    .help(format!("write {name} = \"{}\"", written.trim()));
+                let text = value.to_string();
+                self.wrong_type(name, "a string", value, &span, diagnostics)
+                    .help(format!("write {name} = \"{}\"", text.trim()));
                 None
             }
         }
     }
 
     /// A whole number within the bounds that the catalogue gives its key.
-    pub(super) fn whole(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<i64>> {
+    pub(super) fn whole(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<i64>> {
         match catalogue::find(name).map(|key| key.form) {
-            Some(Form::Integer(min, max)) => self.integer(name, min..=max, mistakes),
+            Some(Form::Integer(min, max)) => self.integer(name, min..=max, diagnostics),
             _ => unreachable!("the catalogue has no bounds for `{name}`"),
         }
     }
@@ -168,11 +173,11 @@ impl<'a> Section<'a> {
         &self,
         name: &str,
         bounds: RangeInclusive<i64>,
-        mistakes: &mut Mistakes,
+        diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<i64>> {
-        let (value, span) = self.value(name, "an integer", mistakes)?;
+        let (value, span) = self.value(name, "an integer", diagnostics)?;
         let Some(number) = value.as_integer() else {
-            let found = self.wrong_type(name, "an integer", value, &span, mistakes);
+            let found = self.wrong_type(name, "an integer", value, &span, diagnostics);
             if let Some(number) = value.as_str().and_then(|text| text.trim().parse::<i64>().ok()) {
                 found.help(format!("write {name} = {number}"));
             }
@@ -183,7 +188,7 @@ impl<'a> Section<'a> {
                 i64::MAX => format!("`{name}` must be at least {}", bounds.start()),
                 end => format!("`{name}` must be from {} to {end}", bounds.start()),
             };
-            mistakes.add(&span, message);
+            diagnostics.add(&span, message);
             return None;
         }
         Some(Spanned { value: number, span })
@@ -194,60 +199,71 @@ impl<'a> Section<'a> {
         &self,
         name: &str,
         words: &[(&'static str, T)],
-        mistakes: &mut Mistakes,
+        diagnostics: &mut Diagnostics,
     ) -> Option<Option<T>> {
         if !self.has(name) {
             return Some(None);
         }
-        let text = self.text(name, mistakes)?;
+        let text = self.text(name, diagnostics)?;
         let Some((_, value)) = words.iter().find(|(word, _)| *word == text.value) else {
             let help = format!("one of {}", names(words).join(", "));
-            mistakes.add(&text.span, format!("`{name}` cannot be `{}`", text.value)).help(help);
+            diagnostics.add(&text.span, format!("`{name}` cannot be `{}`", text.value)).help(help);
             return None;
         };
         Some(Some(*value))
     }
 
-    pub(super) fn boolean(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<bool>> {
-        let (value, span) = self.value(name, "true or false", mistakes)?;
+    pub(super) fn boolean(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<bool>> {
+        let (value, span) = self.value(name, "true or false", diagnostics)?;
         match value.as_bool() {
             Some(value) => Some(Spanned { value, span }),
             None => {
-                self.wrong_type(name, "true or false", value, &span, mistakes);
+                self.wrong_type(name, "true or false", value, &span, diagnostics);
                 None
             }
         }
     }
 
-    pub(super) fn duration(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<Duration>> {
-        let (value, span) = self.value(name, "a duration", mistakes)?;
-        match value.as_str() {
-            Some(text) => text_at(text, span, self.file).read(expression::duration, mistakes),
-            None => {
-                self.wrong_type(name, "a duration", value, &span, mistakes)
-                    .help(format!("write a string with a unit, for example {name} = \"2s\""));
-                None
-            }
-        }
+    pub(super) fn duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
+        self.time(name, "2s", expression::duration, diagnostics)
+    }
+
+    /// Reads a string with a unit of time.
+    fn time<T>(
+        &self,
+        name: &str,
+        example: &str,
+        parse: fn(&str) -> Result<T, ParseError>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<T>> {
+        let (value, span) = self.value(name, "a duration", diagnostics)?;
+        let Some(text) = value.as_str() else {
+            let help = format!("write a string with a unit, for example {name} = \"{example}\"");
+            self.wrong_type(name, "a duration", value, &span, diagnostics).help(help);
+            return None;
+        };
+        text_at(text, span, self.file).read(parse, diagnostics)
     }
 
     /// The least and the most: `"2s..6s"`, or one duration for both.
-    pub(super) fn durations(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<(Duration, Duration)>> {
+    pub(super) fn durations(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<(Duration, Duration)>> {
         if self.text_of(name).is_none_or(|text| !text.contains("..")) {
-            return self.duration(name, mistakes).map(|one| Spanned { value: (one.value, one.value), span: one.span });
+            return self
+                .duration(name, diagnostics)
+                .map(|one| Spanned { value: (one.value, one.value), span: one.span });
         }
-        self.text(name, mistakes)?.read(quantity::durations, mistakes)
+        self.text(name, diagnostics)?.read(quantity::durations, diagnostics)
     }
 
     /// As [`Section::durations`], and longer than nothing.
     pub(super) fn positive_durations(
         &self,
         name: &str,
-        mistakes: &mut Mistakes,
+        diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<(Duration, Duration)>> {
-        let durations = self.durations(name, mistakes)?;
+        let durations = self.durations(name, diagnostics)?;
         if durations.value.0.is_zero() {
-            mistakes.add(&durations.span, format!("`{name}` must be longer than nothing"));
+            diagnostics.add(&durations.span, format!("`{name}` must be longer than nothing"));
             return None;
         }
         Some(durations)
@@ -258,52 +274,40 @@ impl<'a> Section<'a> {
     }
 
     /// Milliseconds forwards or backwards, written as a duration with or without a `-`.
-    pub(super) fn shift_ms(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<i64>> {
-        let (value, span) = self.value(name, "a duration", mistakes)?;
-        match value.as_str() {
-            Some(text) => text_at(text, span, self.file).read(expression::shift_ms, mistakes),
-            None => {
-                self.wrong_type(name, "a duration", value, &span, mistakes)
-                    .help(format!("write a string with a unit, for example {name} = \"-720h\""));
-                None
-            }
-        }
+    pub(super) fn shift_ms(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<i64>> {
+        self.time(name, "-720h", expression::shift_ms, diagnostics)
     }
 
     /// A duration longer than nothing.
-    pub(super) fn positive_duration(&self, name: &str, mistakes: &mut Mistakes) -> Option<Spanned<Duration>> {
-        let duration = self.duration(name, mistakes)?;
+    pub(super) fn positive_duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
+        let duration = self.duration(name, diagnostics)?;
         if duration.value.is_zero() {
-            mistakes.add(&duration.span, format!("`{name}` must be longer than nothing"));
+            diagnostics.add(&duration.span, format!("`{name}` must be longer than nothing"));
             return None;
         }
         Some(duration)
     }
 
     /// A text that must be there; `example`: one that would do.
-    pub(super) fn needed_text(&self, name: &str, example: &str, mistakes: &mut Mistakes) -> Option<Text> {
-        if !self.has(name) {
-            self.missing(name, &format!("{name} = \"{example}\""), mistakes);
-        }
-        self.text(name, mistakes)
+    pub(super) fn needed_text(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
+        self.require(name, &format!("\"{example}\""), diagnostics);
+        self.text(name, diagnostics)
     }
 
     /// A time that must be there and longer than nothing; `example`: one that would do.
-    pub(super) fn needed_duration(&self, name: &str, example: &str, mistakes: &mut Mistakes) -> Option<Duration> {
-        if !self.has(name) {
-            self.missing(name, &format!("{name} = \"{example}\""), mistakes);
-        }
-        self.positive_duration(name, mistakes).map(|duration| duration.value)
+    pub(super) fn needed_duration(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Duration> {
+        self.require(name, &format!("\"{example}\""), diagnostics);
+        self.positive_duration(name, diagnostics).map(|duration| duration.value)
     }
 
     /// What `read` makes of a key that may be absent: `Some(None)` if it is, `None` if it is there and wrong.
     pub(super) fn optional<T>(
         &self,
-        read: impl Fn(&Section<'a>, &str, &mut Mistakes) -> Option<T>,
+        read: impl Fn(&Section<'a>, &str, &mut Diagnostics) -> Option<T>,
         name: &str,
-        mistakes: &mut Mistakes,
+        diagnostics: &mut Diagnostics,
     ) -> Option<Option<T>> {
-        if self.has(name) { read(self, name, mistakes).map(Some) } else { Some(None) }
+        if self.has(name) { read(self, name, diagnostics).map(Some) } else { Some(None) }
     }
 
     pub(super) fn is_array(&self, name: &str) -> bool {
@@ -311,19 +315,19 @@ impl<'a> Section<'a> {
     }
 
     /// An array, element by element.
-    pub(super) fn array(&self, name: &str, expected: &str, mistakes: &mut Mistakes) -> Option<Vec<&'a Value>> {
-        let (value, span) = self.value(name, expected, mistakes)?;
+    pub(super) fn array(&self, name: &str, expected: &str, diagnostics: &mut Diagnostics) -> Option<Vec<&'a Value>> {
+        let (value, span) = self.value(name, expected, diagnostics)?;
         match value.as_array() {
             Some(array) => Some(array.iter().collect()),
             None => {
-                self.wrong_type(name, expected, value, &span, mistakes);
+                self.wrong_type(name, expected, value, &span, diagnostics);
                 None
             }
         }
     }
 
     /// A table or inline table under `name`.
-    pub(super) fn table(&self, name: &str, what: &str, mistakes: &mut Mistakes) -> Option<Section<'a>> {
+    pub(super) fn table(&self, name: &str, what: &str, diagnostics: &mut Diagnostics) -> Option<Section<'a>> {
         let item = self.table.get(name)?;
         let span = self.key_span(name, item);
         match item.as_table_like() {
@@ -333,7 +337,7 @@ impl<'a> Section<'a> {
             }
             None => {
                 let is_list = item.is_array_of_tables();
-                let found = mistakes.add(&span, format!("`{name}` must be a table"));
+                let found = diagnostics.add(&span, format!("`{name}` must be a table"));
                 if is_list {
                     found.help(format!("write [{name}], once"));
                 }
@@ -343,7 +347,7 @@ impl<'a> Section<'a> {
     }
 
     /// An array of tables under `name`: `[[topic]]`, or `topic = [{ … }]`.
-    pub(super) fn tables(&self, name: &str, mistakes: &mut Mistakes) -> Vec<Section<'a>> {
+    pub(super) fn tables(&self, name: &str, diagnostics: &mut Diagnostics) -> Vec<Section<'a>> {
         let what = format!("[[{name}]]");
         let Some(item) = self.table.get(name) else { return Vec::new() };
         let key_span = self.key_span(name, item);
@@ -357,7 +361,7 @@ impl<'a> Section<'a> {
         if let Some(Some(tables)) = inline {
             return tables.into_iter().map(|table| section(table, table.span())).collect();
         }
-        mistakes
+        diagnostics
             .add(&key_span, format!("`{name}` must be a list of tables"))
             .help(format!("write [[{name}]] with two brackets, once for each"));
         Vec::new()

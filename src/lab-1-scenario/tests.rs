@@ -463,9 +463,9 @@ proptest::proptest! {
         let to = WHOLE.floor_char_boundary((from + length).min(WHOLE.len())).max(from);
         let text = format!("{}{patch}{}", &WHOLE[..from], &WHOLE[to..]);
         if let Err(error) = parse("test", "test.toml", &text) {
-            assert!(!error.mistakes.is_empty());
-            for mistake in &error.mistakes {
-                assert!(error.render(false, 80).contains(mistake.message.split_whitespace().next().unwrap()));
+            assert!(!error.diagnostics.is_empty());
+            for diagnostic in &error.diagnostics {
+                assert!(error.render(false, 80).contains(diagnostic.message.split_whitespace().next().unwrap()));
             }
         }
     }

@@ -457,9 +457,9 @@ impl Supervisor {
     /// Consumers must have begun all their timed actions. They read any remaining records after healing.
     async fn workload(&self, nemesis: &mut Nemesis, until: Option<Time>) -> Result<(), String> {
         let bound = self.testbed.now() + WORKLOAD_MAX;
-        let last_deed = self.variant.workloads.iter().map(Workload::last_deed).max().unwrap_or_default();
+        let last_scheduled = self.variant.workloads.iter().map(Workload::last_scheduled_time).max().unwrap_or_default();
         // The extra millisecond lets the last timed action happen first.
-        let begun_at = self.testbed.now() + last_deed + Duration::from_millis(1);
+        let begun_at = self.testbed.now() + last_scheduled + Duration::from_millis(1);
         loop {
             nemesis.step();
             let now = self.testbed.now();

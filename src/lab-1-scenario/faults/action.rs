@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use faultline_world::sim::{DiskScope, LinkConditions, Load, MessageEffect, Ppm, Survivors};
 
-use super::super::diagnostics::Mistakes;
-use super::super::model::{Links, Target};
-use super::super::quantity;
-use super::super::table::Section;
 use super::disk::DiskAction;
-use super::{AdminAction, ClockAction, Messages, Misfit, NetworkAction, ProcessAction, entry};
+use super::{AdminAction, ClockAction, Messages, NetworkAction, ProcessAction, WrongTarget, entry};
+use crate::diagnostics::Diagnostics;
+use crate::model::{Links, Target};
+use crate::quantity;
+use crate::table::Section;
 
 /// What is done to the target: one of a family. Each family is a file.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,7 +18,7 @@ pub enum Action {
     Process(ProcessAction),
     Clock(ClockAction),
     Network(NetworkAction),
-    /// [`Fault::target`](super::super::model::Fault::target) says on which machines.
+    /// [`Fault::target`](crate::Fault::target) says on which machines.
     Disk {
         what: DiskAction,
         on: DiskScope,
@@ -117,10 +117,10 @@ impl Action {
     }
 
     /// Why this cannot be done to the target, if it cannot.
-    pub(super) fn misfit(&self, target: &Target, controllers: u32) -> Option<Misfit> {
+    pub(super) fn check_target(&self, target: &Target, controllers: u32) -> Option<WrongTarget> {
         match self {
-            Action::Process(action) => action.misfit(target, controllers),
-            Action::Network(action) => action.misfit(target),
+            Action::Process(action) => action.check_target(target, controllers),
+            Action::Network(action) => action.check_target(target),
             Action::Clock(_) | Action::Disk { .. } | Action::Admin(_) => None,
         }
     }
@@ -230,16 +230,16 @@ impl Cycle {
     }
 
     /// `period`, `duty` and `count`, with the text that a report shows.
-    pub(super) fn read(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Cycle, String)> {
-        let period = section.needed_duration("period", "2s", mistakes);
-        let duty = section.needed_text("duty", "25%", mistakes);
-        let duty = duty.and_then(|text| text.read(quantity::share, mistakes));
-        let count = section.optional(Section::whole, "count", mistakes);
+    pub(super) fn read(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Cycle, String)> {
+        let period = section.needed_duration("period", "2s", diagnostics);
+        let duty = section.needed_text("duty", "25%", diagnostics);
+        let duty = duty.and_then(|text| text.read(quantity::share, diagnostics));
+        let count = section.optional(Section::whole, "count", diagnostics);
         let (period, duty, count) = (period?, duty?, count?.map(|count| count.value as u32));
         let cycle = Cycle { period, duty: duty.value, count };
         if cycle.on().is_zero() || cycle.on() == cycle.period {
             let message = "a cycle is on for a part of its period, and off for the rest";
-            mistakes.add(&duty.span, message).help("for example `duty = \"25%\"`");
+            diagnostics.add(&duty.span, message).help("for example `duty = \"25%\"`");
             return None;
         }
         let mut text = format!("{:?} of {:?}", cycle.on(), cycle.period);

@@ -8,13 +8,13 @@ use faultline_config::Scope;
 use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
 use faultline_protocol::TopicPartition;
 
-use super::super::catalogue::PARTITIONS_MAX;
-use super::super::diagnostics::Mistakes;
-use super::super::draft::{replication_factor, settings};
-use super::super::expression;
-use super::super::model::{Fault, Target, Topic, Variant};
-use super::super::table::{Section, Text};
-use super::{Action, Entry, Names, Read, note};
+use super::{Action, Entry, Names, ReadAction, report};
+use crate::catalogue::PARTITIONS_MAX;
+use crate::diagnostics::Diagnostics;
+use crate::draft::{replication_factor, settings, to_map};
+use crate::expression;
+use crate::model::{Fault, Target, Topic, Variant};
+use crate::table::{Section, Text};
 
 /// Asked of the cluster by a client of its own. Their `target` is what the request is about.
 #[derive(Clone, Debug, PartialEq)]
@@ -96,38 +96,43 @@ actions! {
     Self::Upgrade(_) => "upgrade", ["config"], [];
 }
 
-pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Read> {
+pub(super) fn read(
+    section: &Section<'_>,
+    what: &Text,
+    names: &Names<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<ReadAction> {
     let (action, text) = match what.value.as_str() {
         "elect-preferred" => {
-            let of = topic_or_partition(section, what, names, mistakes)?;
+            let of = topic_or_partition(section, what, names, diagnostics)?;
             (AdminAction::ElectPreferred { of: of.clone() }, of)
         }
         "delete-records" => {
-            let before = section.optional(Section::whole, "before-offset", mistakes);
-            let of = topic_or_partition(section, what, names, mistakes)?;
+            let before = section.optional(Section::whole, "before-offset", diagnostics);
+            let of = topic_or_partition(section, what, names, diagnostics)?;
             let before = before?.map(|before| before.value.unsigned_abs());
             let text = before.map_or(of.clone(), |offset| format!("{of} before {offset}"));
             (AdminAction::DeleteRecords { of, before }, text)
         }
         "create-partitions" => {
-            let count = section.integer("count", 1..=PARTITIONS_MAX, mistakes);
-            let topic = topic(section, what, names, mistakes)?;
+            let count = section.integer("count", 1..=PARTITIONS_MAX, diagnostics);
+            let topic = topic(section, what, names, diagnostics)?;
             let count = count?.value as i32;
             let text = format!("{topic} to {count}");
             (AdminAction::CreatePartitions { topic, count }, text)
         }
         "delete-topic" => {
-            let topic = topic(section, what, names, mistakes)?;
+            let topic = topic(section, what, names, diagnostics)?;
             (AdminAction::DeleteTopic { topic: topic.clone() }, topic)
         }
         "create-topic" => {
-            let partitions = section.optional(Section::whole, "partitions", mistakes);
+            let partitions = section.optional(Section::whole, "partitions", diagnostics);
             let brokers = names.draft.cluster.brokers;
-            let factor = |section: &Section<'_>, _: &str, mistakes: &mut Mistakes| {
-                replication_factor(section, brokers, mistakes)
+            let factor = |section: &Section<'_>, _: &str, diagnostics: &mut Diagnostics| {
+                replication_factor(section, brokers, diagnostics)
             };
-            let replication_factor = section.optional(factor, "replication-factor", mistakes);
-            let topic = topic(section, what, names, mistakes)?;
+            let replication_factor = section.optional(factor, "replication-factor", diagnostics);
+            let topic = topic(section, what, names, diagnostics)?;
             let partitions = partitions?.map(|count| count.value as i32);
             let replication_factor = replication_factor?.map(|factor| factor.value);
             let mut text = topic.clone();
@@ -136,36 +141,35 @@ pub(super) fn read(section: &Section<'_>, what: &Text, names: &Names<'_>, mistak
             (AdminAction::CreateTopic { topic, partitions, replication_factor }, text)
         }
         "reassign" => {
-            let replicas = replicas(section, names, mistakes);
-            let of = topic_or_partition(section, what, names, mistakes)?;
+            let replicas = replicas(section, names, diagnostics);
+            let of = topic_or_partition(section, what, names, diagnostics)?;
             let replicas = replicas?;
             let text = format!("{of} to brokers {}", list(&replicas));
             (AdminAction::Reassign { of, replicas }, text)
         }
         "cancel-reassignment" => {
-            let of = topic_or_partition(section, what, names, mistakes)?;
+            let of = topic_or_partition(section, what, names, diagnostics)?;
             (AdminAction::CancelReassignment { of: of.clone() }, of)
         }
         "alter-config" => {
-            let is_of_brokers = section.text("target", &mut Mistakes::default()).is_some_and(|of| of.value == BROKERS);
+            let is_of_brokers =
+                section.text("target", &mut Diagnostics::default()).is_some_and(|of| of.value == BROKERS);
             let scope = if is_of_brokers { Scope::Broker } else { Scope::Topic };
-            if !section.has("config") {
-                section.missing("config", "config = { \"min.insync.replicas\" = 2 }", mistakes);
-            }
-            let before = mistakes.len();
-            let settings = settings(section, "the fault's config", scope, mistakes);
-            let topic = if is_of_brokers { None } else { Some(topic(section, what, names, mistakes)?) };
-            if mistakes.len() > before || settings.is_empty() {
+            section.require("config", "{ \"min.insync.replicas\" = 2 }", diagnostics);
+            let before = diagnostics.len();
+            let settings = settings(section, "the fault's config", scope, diagnostics);
+            let topic = if is_of_brokers { None } else { Some(topic(section, what, names, diagnostics)?) };
+            if diagnostics.len() > before || settings.is_empty() {
                 return None;
             }
-            let config: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+            let config = to_map(&settings);
             let pairs: String = config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
             let text = format!("{}{pairs}", topic.as_deref().unwrap_or(BROKERS));
             (AdminAction::AlterConfig { topic, config }, text)
         }
-        "move-replica" => move_replica(section, what, names, mistakes)?,
-        "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, mistakes)?,
-        "upgrade" => upgrade(section, mistakes)?,
+        "move-replica" => move_replica(section, what, names, diagnostics)?,
+        "unregister-broker" | "add-controller" | "remove-controller" => of_node(section, what, names, diagnostics)?,
+        "upgrade" => upgrade(section, diagnostics)?,
         other => unreachable!("`{other}` is no entry of this family"),
     };
     Some((Action::Admin(action), None, text))
@@ -175,20 +179,18 @@ fn move_replica(
     section: &Section<'_>,
     what: &Text,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(AdminAction, String)> {
     let cluster = &names.draft.cluster;
     if cluster.log_dirs == 1 {
-        mistakes.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
+        diagnostics.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
         return None;
     }
     let [broker, log_dir] = [("broker", cluster.brokers), ("log-dir", cluster.log_dirs)].map(|(key, max)| {
-        if !section.has(key) {
-            section.missing(key, &format!("{key} = {max}"), mistakes);
-        }
-        section.integer(key, 1..=max.into(), mistakes).map(|number| number.value as u32)
+        section.require(key, &max.to_string(), diagnostics);
+        section.integer(key, 1..=max.into(), diagnostics).map(|number| number.value as u32)
     });
-    let (of, broker, log_dir) = (topic_or_partition(section, what, names, mistakes)?, broker?, log_dir?);
+    let (of, broker, log_dir) = (topic_or_partition(section, what, names, diagnostics)?, broker?, log_dir?);
     let text = format!("{of} to data-{log_dir} of broker {broker}");
     Some((AdminAction::MoveReplica { of, broker, log_dir }, text))
 }
@@ -197,11 +199,11 @@ fn of_node(
     section: &Section<'_>,
     what: &Text,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(AdminAction, String)> {
     let role = if what.value.ends_with("broker") { "broker" } else { "controller" };
-    let text = section.needed_text("target", &format!("{role}(3)"), mistakes)?;
-    let action = match (what.value.as_str(), text.read(expression::target, mistakes)?.value) {
+    let text = section.needed_text("target", &format!("{role}(3)"), diagnostics)?;
+    let action = match (what.value.as_str(), text.read(expression::target, diagnostics)?.value) {
         ("unregister-broker", Target::Broker(n)) => names.broker(n).map(|()| AdminAction::UnregisterBroker(n)),
         ("add-controller", Target::ControllerNode(n)) => names.controller(n).map(|()| AdminAction::AddController(n)),
         ("remove-controller", Target::ControllerNode(n)) => {
@@ -211,27 +213,27 @@ fn of_node(
             Err((format!("`{what}` is for one {role}, by its number"), Some(format!("for example `{role}(3)`"))))
         }
     };
-    Some((action.map_err(|mistake| note(mistake, &text.span, mistakes)).ok()?, text.value))
+    Some((action.map_err(|error| report(error, &text.span, diagnostics)).ok()?, text.value))
 }
 
-fn upgrade(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(AdminAction, String)> {
-    let before = mistakes.len();
-    let settings = settings(section, "the fault's config", Scope::Broker, mistakes);
-    if settings.is_empty() && mistakes.len() == before {
-        section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", mistakes);
+fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(AdminAction, String)> {
+    let before = diagnostics.len();
+    let settings = settings(section, "the fault's config", Scope::Broker, diagnostics);
+    if settings.is_empty() && diagnostics.len() == before {
+        section.missing("config", "config = { \"metadata.version\" = \"4.4-IV2\" }", diagnostics);
     }
     for key in settings.iter().map(|setting| &setting.key).filter(|key| !FEATURES.contains(&key.value.as_str())) {
-        mistakes
+        diagnostics
             .add(&key.span, format!("`{}` cannot be upgraded", key.value))
             .help(format!("these can: {}", FEATURES.join(", ")));
     }
-    let levels: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+    let levels = to_map(&settings);
     let text = levels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
-    (mistakes.len() == before).then_some((AdminAction::Upgrade(levels), text))
+    (diagnostics.len() == before).then_some((AdminAction::Upgrade(levels), text))
 }
 
 /// What can be said only when the topics' configurations are known.
-pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: &Section<'_>, mistakes: &mut Mistakes) {
+pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'_>, diagnostics: &mut Diagnostics) {
     match action {
         // A broker deletes no records of topics that are only compacted (`Partition.deleteRecordsOnLeader`).
         AdminAction::DeleteRecords { of, before: _ } => {
@@ -241,7 +243,7 @@ pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: 
             let Some(topic) = variant.topics.iter().find(is_meant) else { return };
             if !topic.effective_config(&variant.cluster.config).log.cleanup_policy.deletes() {
                 let message = format!("topic `{}` is compacted, and its records are not deleted by offset", topic.name);
-                let found = mistakes.add(&section.span_of("target"), message);
+                let found = diagnostics.add(&section.span_of("target"), message);
                 found.help("a broker refuses it unless the topic's `cleanup.policy` includes `delete`");
             }
         }
@@ -250,23 +252,24 @@ pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: 
             let topic = variant.topics.iter().find(|topic| topic.name == *name);
             if let Some(topic) = topic.filter(|topic| topic.partitions >= *count) {
                 let message = format!("topic `{name}` has {} partitions already", topic.partitions);
-                mistakes.add(&section.span_of("count"), message).help("`count` says how many there shall be in all");
+                diagnostics.add(&section.span_of("count"), message).help("`count` says how many there shall be in all");
             }
         }
         AdminAction::DeleteTopic { topic } => {
             if variant.workloads.iter().any(|workload| workload.uses_in_transactions(topic)) {
                 let message = format!("`{topic}` is used in transactions, and cannot be deleted here");
-                mistakes.add(&section.span_of("target"), message).help("use clients without transactions");
+                diagnostics.add(&section.span_of("target"), message).help("use clients without transactions");
             }
         }
         AdminAction::CreateTopic { topic: name, .. } => {
             let deletes = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::DeleteTopic { topic }) if topic == name);
             if !variant.faults.iter().any(deletes) {
-                let found = mistakes.add(&section.span_of("target"), format!("topic `{name}` exists from the start"));
+                let found =
+                    diagnostics.add(&section.span_of("target"), format!("topic `{name}` exists from the start"));
                 found.help("`create-topic` is for a topic that a `delete-topic` has deleted");
             } else if variant.cluster.config.auto_create_topics_enable {
                 let message = format!("clients create `{name}` before this fault does, with the brokers' defaults");
-                let found = mistakes.add(&section.span_of("target"), message);
+                let found = diagnostics.add(&section.span_of("target"), message);
                 found.help("set `\"auto.create.topics.enable\" = false` in [cluster.config]");
             }
         }
@@ -280,7 +283,7 @@ pub(in super::super) fn check(action: &AdminAction, variant: &Variant, section: 
         AdminAction::AddController(_) | AdminAction::RemoveController(_) => {
             let upgrades = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::Upgrade(levels)) if levels.contains_key(KRAFT_VERSION));
             if variant.cluster.config.kraft_version == 0 && !variant.faults.iter().any(upgrades) {
-                let found = mistakes.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
+                let found = diagnostics.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
                 found.help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
             }
         }
@@ -338,35 +341,22 @@ impl AdminAction {
             {
                 vec![AdminAction::CreateTopic { topic: topic.clone(), partitions: None, replication_factor: None }]
             }
-            AdminAction::ElectPreferred { .. }
-            | AdminAction::CreatePartitions { .. }
-            | AdminAction::DeleteTopic { .. }
-            | AdminAction::CreateTopic { .. }
-            | AdminAction::DeleteRecords { .. }
-            | AdminAction::Reassign { .. }
-            | AdminAction::CancelReassignment { .. }
-            | AdminAction::UnregisterBroker(_)
-            | AdminAction::AddController(_)
-            | AdminAction::RemoveController(_)
-            | AdminAction::Upgrade(_)
-            | AdminAction::MoveReplica { .. }
-            | AdminAction::AlterConfig { .. } => Vec::new(),
+            _ => Vec::new(),
         }
     }
 }
 
 /// The ids of `replicas`, in the order that they are to have.
-fn replicas(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Vec<u32>> {
+fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Vec<u32>> {
     const EXPECTED: &str = "a list of broker ids";
-    if !section.has("replicas") {
-        section.missing("replicas", "replicas = [2, 3, 4]", mistakes);
+    if !section.require("replicas", "[2, 3, 4]", diagnostics) {
         return None;
     }
     let mut replicas = Vec::new();
-    for value in section.array("replicas", EXPECTED, mistakes)? {
+    for value in section.array("replicas", EXPECTED, diagnostics)? {
         let span = value.span().unwrap_or_else(|| section.span_of("replicas"));
         let id = value.as_integer().and_then(|id| u32::try_from(id).ok());
-        let mistake = match id {
+        let error = match id {
             None => ("`replicas` takes broker ids".to_owned(), Some("for example `replicas = [2, 3, 4]`".to_owned())),
             Some(id) if replicas.contains(&id) => (format!("broker {id} is there twice"), None),
             Some(id) => match names.broker(id) {
@@ -374,14 +364,14 @@ fn replicas(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -
                     replicas.push(id);
                     continue;
                 }
-                Err(dangling) => dangling,
+                Err(error) => error,
             },
         };
-        note(mistake, &span, mistakes);
+        report(error, &span, diagnostics);
         return None;
     }
     if replicas.is_empty() {
-        let found = mistakes.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
+        let found = diagnostics.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
         found.help("`cancel-reassignment` takes a move back");
         return None;
     }
@@ -393,13 +383,13 @@ fn list(ids: &[u32]) -> String {
 }
 
 /// The `target` of an action on a whole topic.
-fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<String> {
-    let topic = topic_or_partition(section, what, names, mistakes)?;
+fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<String> {
+    let topic = topic_or_partition(section, what, names, diagnostics)?;
     if names.draft.topics.iter().any(|known| known.name == topic) {
         return Some(topic);
     }
     let message = format!("`{}` is for a topic, not for one of its partitions", what.value);
-    mistakes.add(&section.span_of("target"), message).help("for example `target = \"orders\"`");
+    diagnostics.add(&section.span_of("target"), message).help("for example `target = \"orders\"`");
     None
 }
 
@@ -407,15 +397,11 @@ fn topic_or_partition(
     section: &Section<'_>,
     what: &Text,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<String> {
-    if !section.has("target") {
-        section.missing("target", "target = \"orders\"", mistakes);
-        return None;
-    }
-    let of = section.text("target", mistakes)?;
+    let of = section.needed_text("target", "orders", diagnostics)?;
     if of.value.contains('(') {
-        mistakes
+        diagnostics
             .add(&of.span, format!("`{}` is for a topic or a partition, not for a machine", what.value))
             .help("for example `target = \"orders\"` or `target = \"orders-0\"`");
         return None;
@@ -424,8 +410,8 @@ fn topic_or_partition(
     if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
         return Some(of.value);
     }
-    if let Err(dangling) = names.topic_or_partition(&of.value) {
-        note(dangling, &of.span, mistakes);
+    if let Err(error) = names.topic_or_partition(&of.value) {
+        report(error, &of.span, diagnostics);
         return None;
     }
     Some(of.value)

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use super::super::diagnostics::Mistakes;
-use super::super::quantity;
-use super::super::table::{Section, Text};
 use super::{Cycle, Entry, Machines, Strike};
+use crate::diagnostics::Diagnostics;
+use crate::quantity;
+use crate::table::{Section, Text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClockAction {
@@ -33,27 +33,27 @@ actions! {
 }
 
 /// The action, and what a report says about it after the target.
-pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) -> Option<(ClockAction, String)> {
-    let shift = |mistakes: &mut Mistakes| {
-        let text = section.needed_text("by", "-10s", mistakes)?;
-        let by_ns = text.read(quantity::shift, mistakes)?.value;
+pub(super) fn read(section: &Section<'_>, what: &Text, diagnostics: &mut Diagnostics) -> Option<(ClockAction, String)> {
+    let shift = |diagnostics: &mut Diagnostics| {
+        let text = section.needed_text("by", "-10s", diagnostics)?;
+        let by_ns = text.read(quantity::shift, diagnostics)?.value;
         Some((by_ns, format!(" by {}", text.value)))
     };
     match what.value.as_str() {
         "clock-step" => {
-            let (by_ns, text) = shift(mistakes)?;
+            let (by_ns, text) = shift(diagnostics)?;
             Some((ClockAction::Step { by_ns }, text))
         }
         "clock-drift" => {
-            let text = section.needed_text("drift", "200ppm", mistakes)?;
-            let drift_ppm = text.read(quantity::drift, mistakes)?.value;
+            let text = section.needed_text("drift", "200ppm", diagnostics)?;
+            let drift_ppm = text.read(quantity::drift, diagnostics)?.value;
             Some((ClockAction::Drift { drift_ppm }, format!(" by {}", text.value)))
         }
         "clock-strobe" => {
-            let shift = shift(mistakes);
-            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
+            let shift = shift(diagnostics);
+            let (cycle, cycle_text) = Cycle::read(section, diagnostics)?;
             let (by_ns, text) = shift?;
-            Some((ClockAction::Strobe { by_ns, cycle }, format!("{text} {rhythm}")))
+            Some((ClockAction::Strobe { by_ns, cycle }, format!("{text} {cycle_text}")))
         }
         "clock-freeze" => Some((ClockAction::Freeze, String::new())),
         other => unreachable!("`{other}` is no entry of this family"),

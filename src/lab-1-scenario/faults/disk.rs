@@ -6,13 +6,13 @@ use std::fmt;
 use faultline_world::sim::{DiskFault, DiskScope, Numbers, Survival, Survivors};
 use glob::Pattern;
 
-use super::super::expression::{self, Slip};
-use super::super::model::Target;
-use super::super::table::{Section, Text};
-use super::super::vocabulary::{DISK_TARGETS, name_of};
 use super::network::needed_bandwidth;
-use super::{Action, Entry, Names, Read, note, target};
-use crate::diagnostics::Mistakes;
+use super::{Action, Entry, Names, ReadAction, report, target};
+use crate::diagnostics::Diagnostics;
+use crate::expression::{self, ParseError};
+use crate::model::Target;
+use crate::table::{Section, Text};
+use crate::vocabulary::{DISK_TARGETS, name_of};
 
 /// What is done to the disks that [`DiskScope`] names on the machines of [`Fault::target`](crate::Fault::target).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -122,16 +122,18 @@ pub struct DiskTarget<'a> {
 
 impl fmt::Display for DiskTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let machines = match self.machines {
-            Target::Broker(id) => id.to_string(),
-            role => role.to_string(),
-        };
+        let machines = inner_target(self.machines);
         match (&self.scope.files, &self.scope.log_dir) {
             (Some(files), _) => write!(f, "file({machines}, \"{files}\")"),
             (None, Some(log_dir)) => write!(f, "disk({machines}, {log_dir})"),
             (None, None) => write!(f, "disk({machines})"),
         }
     }
+}
+
+/// Formats the machines inside `disk(…)` or `file(…)`, where a broker is only its id.
+fn inner_target(machines: &Target) -> String {
+    if let Target::Broker(id) = machines { id.to_string() } else { machines.to_string() }
 }
 
 /// The word for it, or the list of numbers.
@@ -198,40 +200,37 @@ actions! {
 pub(super) fn read(
     section: &Section<'_>,
     what: &Text,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<Read> {
-    let (machines, scope) = aim(section, what, own, names, mistakes)?;
+    diagnostics: &mut Diagnostics,
+) -> Option<ReadAction> {
+    let (machines, scope) = disk_target(section, what, names, diagnostics)?;
     let action = match what.value.as_str() {
-        "fsync-slow" => DiskAction::Fault(DiskFault::SyncSlow(by(section, mistakes)?)),
+        "fsync-slow" => DiskAction::Fault(DiskFault::SyncSlow(by(section, diagnostics)?)),
         "fsync-fail" => DiskAction::Fault(DiskFault::SyncFail),
         "fsync-lie" => DiskAction::Fault(DiskFault::SyncLie),
-        "read-slow" => DiskAction::Fault(DiskFault::ReadSlow(by(section, mistakes)?)),
+        "read-slow" => DiskAction::Fault(DiskFault::ReadSlow(by(section, diagnostics)?)),
         "read-fail" => DiskAction::Fault(DiskFault::ReadFail),
         "read-short" => DiskAction::Fault(DiskFault::ReadShort),
-        "write-slow" => DiskAction::Fault(DiskFault::WriteSlow(by(section, mistakes)?)),
+        "write-slow" => DiskAction::Fault(DiskFault::WriteSlow(by(section, diagnostics)?)),
         "write-fail" => DiskAction::Fault(DiskFault::WriteFail),
         "write-lost" => DiskAction::Fault(DiskFault::WriteLost),
         "write-misdirected" => DiskAction::Fault(DiskFault::WriteMisdirected),
         "disk-stall" => DiskAction::Fault(DiskFault::Stall),
         "disk-throttle" => {
-            let (bytes_per_second, _) = needed_bandwidth(section, mistakes)?;
+            let (bytes_per_second, _) = needed_bandwidth(section, diagnostics)?;
             DiskAction::Fault(DiskFault::Throttle { bytes_per_second })
         }
         "disk-full" => {
-            if !section.has("free-bytes") {
-                section.missing("free-bytes", "free-bytes = 0", mistakes);
-            }
-            let free_bytes = section.whole("free-bytes", mistakes)?.value.unsigned_abs();
+            section.require("free-bytes", "0", diagnostics);
+            let free_bytes = section.whole("free-bytes", diagnostics)?.value.unsigned_abs();
             DiskAction::Fault(DiskFault::Full { free_bytes })
         }
         "disk-replace" => DiskAction::Replace,
         "drop-cache" => DiskAction::DropCache,
-        "bit-rot" => DiskAction::BitRot(bit_rot(section, mistakes)?),
+        "bit-rot" => DiskAction::BitRot(bit_rot(section, diagnostics)?),
         other => unreachable!("`{other}` is no entry of this family"),
     };
-    check_scope(section, what, &action, &scope, mistakes)?;
+    check_scope(section, what, &action, &scope, diagnostics)?;
     let text = DiskTarget { machines: &machines, scope: &scope }.to_string();
     Some((Action::Disk { what: action, on: scope }, Some(machines), text))
 }
@@ -242,7 +241,7 @@ fn check_scope(
     what: &Text,
     action: &DiskAction,
     scope: &DiskScope,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<()> {
     let (message, help) = match action {
         DiskAction::Replace if scope.files.is_some() => (
@@ -257,59 +256,59 @@ fn check_scope(
         }
         DiskAction::Fault(_) | DiskAction::BitRot(_) | DiskAction::DropCache | DiskAction::Replace => return Some(()),
     };
-    let found = mistakes.add(&section.span_of("target"), message);
+    let found = diagnostics.add(&section.span_of("target"), message);
     found.help(help).label(format!("target of `{}`", what.value));
     None
 }
 
-fn by(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<std::time::Duration> {
-    section.needed_duration("by", "50ms", mistakes)
+fn by(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<std::time::Duration> {
+    section.needed_duration("by", "50ms", diagnostics)
 }
 
-fn bit_rot(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<BitRot> {
-    let segment = section.word("segment", SEGMENTS, mistakes)?;
-    let batch = section.word("batch", BATCHES, mistakes)?;
-    let field = section.word("field", BatchField::NAMES, mistakes)?;
+fn bit_rot(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BitRot> {
+    let segment = section.word("segment", SEGMENTS, diagnostics)?;
+    let batch = section.word("batch", BATCHES, diagnostics)?;
+    let field = section.word("field", BatchField::NAMES, diagnostics)?;
     let bit = match section.has("bit") {
-        true => section.whole("bit", mistakes)?.value.unsigned_abs() as u8,
+        true => section.whole("bit", diagnostics)?.value.unsigned_abs() as u8,
         false => 0,
     };
     let place = match (section.has("byte"), field) {
         (true, Some(_)) => {
-            mistakes.add(&section.span_of("byte"), "bit rot has either a `byte` or a `field` of a batch, not both");
+            diagnostics.add(&section.span_of("byte"), "bit rot has either a `byte` or a `field` of a batch, not both");
             return None;
         }
-        (true, None) => RotPlace::Byte(section.integer("byte", i64::MIN..=i64::MAX, mistakes)?.value),
+        (true, None) => RotPlace::Byte(section.integer("byte", i64::MIN..=i64::MAX, diagnostics)?.value),
         (false, Some(field)) => RotPlace::Field(batch.unwrap_or(BatchChoice::Last), field),
         (false, None) => {
             let help = "write `field = \"records\"`, or `byte = 0`";
-            mistakes.add(&section.span, "what rots: a `field` of a batch, or a `byte` of the file?").help(help);
+            diagnostics.add(&section.span, "what rots: a `field` of a batch, or a `byte` of the file?").help(help);
             return None;
         }
     };
     if batch.is_some() && matches!(place, RotPlace::Byte(_)) {
-        mistakes.add(&section.span_of("batch"), "`batch` goes with `field`: a `byte` counts from the file's ends");
+        diagnostics.add(&section.span_of("batch"), "`batch` goes with `field`: a `byte` counts from the file's ends");
         return None;
     }
     Some(BitRot { segment, place, bit })
 }
 
 /// Keys of a power loss: what it leaves of the pending changes.
-pub(super) fn survivors(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(Survivors, String)> {
-    let pages = survival(section, "pages", mistakes);
-    let entries = survival(section, "entries", mistakes);
+pub(super) fn survivors(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Survivors, String)> {
+    let pages = survival(section, "pages", diagnostics);
+    let entries = survival(section, "entries", diagnostics);
     let survivors = Survivors { pages: pages?, entries: entries? };
     Some((survivors, survivors_text(survivors)))
 }
 
 /// One of the words, or a list of numbers; nothing if the key is not there.
-fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option<Survival> {
+fn survival(section: &Section<'_>, key: &str, diagnostics: &mut Diagnostics) -> Option<Survival> {
     if !section.is_array(key) {
-        return section.word(key, SURVIVALS, mistakes).map(Option::unwrap_or_default);
+        return section.word(key, SURVIVALS, diagnostics).map(Option::unwrap_or_default);
     }
-    let numbers = section.array(key, "an array of numbers", mistakes)?;
+    let numbers = section.array(key, "an array of numbers", diagnostics)?;
     if numbers.is_empty() {
-        mistakes
+        diagnostics
             .add(&section.span_of(key), format!("`{key}` names none: nothing would survive"))
             .help(format!("write `{key} = [0]` for the first that is pending, or leave it out"));
         return None;
@@ -319,7 +318,7 @@ fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option
         if valid.is_none() {
             let span = number.span().unwrap_or_else(|| section.span_of(key));
             let message = format!("`{key}` counts what is pending, from 0 to {}", Numbers::MAX);
-            mistakes.add(&span, message).help(format!("for example `{key} = [0, 2]`: the first and the third"));
+            diagnostics.add(&span, message).help(format!("for example `{key} = [0, 2]`: the first and the third"));
         }
         valid
     });
@@ -328,45 +327,41 @@ fn survival(section: &Section<'_>, key: &str, mistakes: &mut Mistakes) -> Option
     read.into_iter().collect::<Option<Numbers>>().map(Survival::Chosen)
 }
 
-fn aim(
+fn disk_target(
     section: &Section<'_>,
     what: &Text,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(Target, DiskScope)> {
     if !section.has("target") {
         let message = format!("`{}` needs a `target`", what.value);
-        mistakes.add(&what.span, message).help("for example `target = \"disk(1)\"`");
+        diagnostics.add(&what.span, message).help("for example `target = \"disk(1)\"`");
         return None;
     }
-    let text = section.text("target", mistakes)?;
+    let text = section.text("target", diagnostics)?;
     if !DISK_TARGETS.iter().any(|kind| text.value.trim_start().starts_with(&format!("{kind}("))) {
         // What is no target at all gets the message for that.
-        let target = target(section, "target", what, own, names, mistakes)?;
-        let inner = match &target.value {
-            Target::Broker(id) => id.to_string(),
-            role => role.to_string(),
-        };
-        mistakes
+        let target = target(section, "target", what, names, diagnostics)?;
+        let inner = inner_target(&target.value);
+        diagnostics
             .add(&target.span, format!("`{}` is aimed at disks or files, not at machines", what.value))
             .help(format!("write `disk({inner})`, or `file({inner}, 'orders-0/*.log')`"));
         return None;
     }
-    let read = text.read(disk_or_file, mistakes)?;
+    let read = text.read(disk_or_file, diagnostics)?;
     let (machines, scope) = read.value;
-    if let Err(dangling) = names.target(&machines, own) {
-        note(dangling, &read.span, mistakes);
+    if let Err(error) = names.target(&machines) {
+        report(error, &read.span, diagnostics);
         return None;
     }
     if matches!(machines, Target::Client(_)) {
-        mistakes.add(&read.span, "a client has no disk");
+        diagnostics.add(&read.span, "a client has no disk");
         return None;
     }
     if let Some(log_dir) = &scope.log_dir {
         let known = names.draft.cluster.log_dirs();
         if !known.contains(log_dir) {
-            mistakes
+            diagnostics
                 .add(&read.span, format!("there is no log directory `{log_dir}`"))
                 .help(format!("`log-dirs` of [cluster] makes them: {}", known.join(", ")));
             return None;
@@ -376,11 +371,11 @@ fn aim(
 }
 
 /// `disk(1)`, `disk(leader(orders-0), data-2)`, `file(1, "orders-0/*.timeindex")`.
-fn disk_or_file(text: &str) -> Result<(Target, DiskScope), Slip> {
+fn disk_or_file(text: &str) -> Result<(Target, DiskScope), ParseError> {
     let start = text.len() - text.trim_start().len();
     let open = text.find('(').expect("the caller saw it");
     let Some(close) = text.trim_end().strip_suffix(')').map(str::len) else {
-        return Err(Slip::new(open..text.len(), "the parenthesis is not closed"));
+        return Err(ParseError::new(open..text.len(), "the parenthesis is not closed"));
     };
     let inside = &text[open + 1..close];
     let comma = inside.char_indices().scan(0_i32, |depth, (at, c)| {
@@ -394,18 +389,20 @@ fn disk_or_file(text: &str) -> Result<(Target, DiskScope), Slip> {
     };
     let machines = match first.trim().parse::<u32>() {
         Ok(id) => Target::Broker(id),
-        Err(_) => expression::target(first).map_err(|slip| slip.shifted(open + 1))?,
+        Err(_) => expression::target(first).map_err(|error| error.shifted(open + 1))?,
     };
     let rest = open + 1 + first.len()..close;
     let unquoted = second.map(|second| second.trim_matches(['"', '\'']));
     match (text[start..open].trim(), unquoted) {
         ("file", Some(pattern)) if !pattern.is_empty() => match Pattern::new(pattern) {
             Ok(files) => Ok((machines, DiskScope { log_dir: None, files: Some(files) })),
-            Err(error) => Err(Slip::new(rest, format!("`{pattern}` is not a file pattern: {}", error.msg))),
+            Err(error) => Err(ParseError::new(rest, format!("`{pattern}` is not a file pattern: {}", error.msg))),
         },
-        ("file", _) => Err(Slip::new(open..text.len(), "`file` needs a pattern")
+        ("file", _) => Err(ParseError::new(open..text.len(), "`file` needs a pattern")
             .help("for example `file(1, 'orders-0/*.log')`, below the log directory")),
-        (_, Some("")) => Err(Slip::new(rest, "a log directory is missing here").help("for example `disk(1, data-2)`")),
+        (_, Some("")) => {
+            Err(ParseError::new(rest, "a log directory is missing here").help("for example `disk(1, data-2)`"))
+        }
         (_, log_dir) => Ok((machines, DiskScope { log_dir: log_dir.map(str::to_owned), files: None })),
     }
 }
@@ -425,7 +422,7 @@ mod tests {
             "file(1, \"orders-0/*.timeindex\")",
             "file(leader(orders-0), \"**/*.log\")",
         ] {
-            let (machines, scope) = disk_or_file(text).unwrap_or_else(|slip| panic!("{text}: {}", slip.message));
+            let (machines, scope) = disk_or_file(text).unwrap_or_else(|error| panic!("{text}: {}", error.message));
             assert_eq!(DiskTarget { machines: &machines, scope: &scope }.to_string(), text);
         }
     }

@@ -2,8 +2,8 @@
 
 use faultline_world::sim::{MessageEffect, MessageRule};
 
-use super::super::model::{Fault, Links, Target};
 use super::{Link, Messages, Subject};
+use crate::model::{Fault, Links, Target};
 
 /// Returns the machines that a target means at this moment.
 type Resolve<'a> = &'a dyn Fn(&Target) -> Vec<String>;

@@ -44,7 +44,7 @@ pub(super) use network::{loss, requests};
 pub use process::ProcessAction;
 pub(super) use process::STOPS;
 
-use super::diagnostics::{Found, Mistakes, line_and_column};
+use super::diagnostics::{Diagnostics, did_you_mean, line_and_column};
 use super::draft::{Draft, Kind};
 use super::expression;
 use super::model::{CONTROLLERS, Comparison, Condition, Counter, Fault, Leeway, Target, When, is_program};
@@ -52,15 +52,15 @@ use super::table::{Section, Spanned, Text};
 use super::vocabulary::START_KEYS;
 
 /// Reads the schedule of a scenario whose cluster, topics and workloads are `draft`'s.
-pub(super) fn read(root: &Section<'_>, draft: &Draft, mistakes: &mut Mistakes) -> Vec<Fault> {
-    let sections = root.tables("fault", mistakes);
-    let names = Names::new(draft, sections.len());
+pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Vec<Fault> {
+    let sections = root.tables("fault", diagnostics);
+    let names = |own| Names { draft, faults: sections.len(), own };
     let read: Vec<Option<Fault>> =
-        sections.iter().enumerate().map(|(i, section)| fault(section, i + 1, &names, mistakes)).collect();
+        sections.iter().enumerate().map(|(i, section)| fault(section, &names(i + 1), diagnostics)).collect();
     let spans: Vec<Range<usize>> = sections.iter().map(|section| section.span.clone()).collect();
     if read.iter().all(Option::is_some) {
         let faults: Vec<Fault> = read.into_iter().flatten().collect();
-        check_references(&faults, &spans, mistakes);
+        check_references(&faults, &spans, diagnostics);
         return faults;
     }
     Vec::new()
@@ -88,7 +88,7 @@ impl Entry {
 }
 
 /// What people call a fault, and its name here.
-const CALLED_ELSEWHERE: &[(&[&str], &str)] = &[
+const SYNONYMS: &[(&[&str], &str)] = &[
     (&["kill", "sigkill", "kill-9", "terminate", "process-crash"], "crash"),
     (&["stop", "shutdown", "sigterm", "graceful-shutdown", "clean-shutdown"], "controlled-shutdown"),
     (&["start", "reboot", "boot", "bounce"], "restart"),
@@ -146,14 +146,17 @@ pub(super) fn entry(name: &str) -> Option<&'static Entry> {
 pub(super) struct Names<'a> {
     draft: &'a Draft,
     faults: usize,
+    /// The number of the fault that is being read, from 1.
+    own: usize,
 }
 
 /// Why a reference is wrong, and what to do about it.
-pub(super) type Dangling = (String, Option<String>);
+pub(super) type BadReference = (String, Option<String>);
 
 impl<'a> Names<'a> {
-    pub(super) fn new(draft: &'a Draft, faults: usize) -> Names<'a> {
-        Names { draft, faults }
+    /// Returns the names for a table that is not a fault.
+    pub(super) fn new(draft: &'a Draft) -> Names<'a> {
+        Names { draft, faults: 0, own: 0 }
     }
 
     fn replicas(&self, topic: &str) -> Option<usize> {
@@ -161,7 +164,7 @@ impl<'a> Names<'a> {
         topic.replication_factor.as_ref().map(|factor| factor.value as usize)
     }
 
-    fn partition(&self, text: &str) -> Result<(), Dangling> {
+    fn partition(&self, text: &str) -> Result<(), BadReference> {
         if !self.draft.topics_are_complete {
             return Ok(());
         }
@@ -204,7 +207,7 @@ impl<'a> Names<'a> {
     }
 
     /// A topic or one of its partitions.
-    fn topic_or_partition(&self, text: &str) -> Result<(), Dangling> {
+    fn topic_or_partition(&self, text: &str) -> Result<(), BadReference> {
         if !self.draft.topics_are_complete {
             return Ok(());
         }
@@ -214,14 +217,11 @@ impl<'a> Names<'a> {
         }
         match TopicPartition::parse(text) {
             Some(_) => self.partition(text),
-            None => {
-                let help = faultline_config::nearest(text, topics()).map(|near| format!("did you mean `{near}`?"));
-                Err((format!("unknown topic `{text}`"), help))
-            }
+            None => Err((format!("unknown topic `{text}`"), did_you_mean(text, topics()))),
         }
     }
 
-    fn broker(&self, id: u32) -> Result<(), Dangling> {
+    fn broker(&self, id: u32) -> Result<(), BadReference> {
         let brokers = self.draft.cluster.brokers;
         if (1..=brokers).contains(&id) {
             return Ok(());
@@ -229,7 +229,7 @@ impl<'a> Names<'a> {
         Err((format!("there is no broker {id}"), Some(format!("the cluster's brokers are 1 to {brokers}"))))
     }
 
-    fn controller(&self, id: u32) -> Result<(), Dangling> {
+    fn controller(&self, id: u32) -> Result<(), BadReference> {
         let controllers = self.draft.cluster.controllers;
         if (1..=controllers).contains(&id) {
             return Ok(());
@@ -242,8 +242,8 @@ impl<'a> Names<'a> {
         Err((format!("there is no controller {id}"), Some(help)))
     }
 
-    fn fault(&self, index: usize, own: usize) -> Result<(), Dangling> {
-        if index == own {
+    fn fault(&self, index: usize) -> Result<(), BadReference> {
+        if index == self.own {
             return Err(("a fault cannot refer to itself".to_owned(), None));
         }
         if (1..=self.faults).contains(&index) {
@@ -253,7 +253,7 @@ impl<'a> Names<'a> {
         Err((format!("there is no fault {index}"), Some(help)))
     }
 
-    fn client(&self, name: &str) -> Result<(), Dangling> {
+    fn client(&self, name: &str) -> Result<(), BadReference> {
         let clients: Vec<&str> = self.draft.workloads.iter().map(|workload| workload.name.as_str()).collect();
         if clients.contains(&name) || !self.draft.workloads_are_complete {
             return Ok(());
@@ -269,7 +269,7 @@ impl<'a> Names<'a> {
         })
     }
 
-    fn group(&self, name: &str) -> Result<(), Dangling> {
+    fn group(&self, name: &str) -> Result<(), BadReference> {
         let mut groups: BTreeSet<&str> = self.groups().collect();
         let settings = self.draft.workloads.iter().flat_map(|workload| &workload.config);
         let ids = settings.filter(|setting| setting.key.value == "transactional.id");
@@ -285,22 +285,19 @@ impl<'a> Names<'a> {
         Err((format!("there is no group or transactional.id `{name}`"), Some(help)))
     }
 
-    fn rack(&self, name: &str) -> Result<(), Dangling> {
+    fn rack(&self, name: &str) -> Result<(), BadReference> {
         let racks = &self.draft.cluster.racks;
         if racks.iter().any(|rack| rack == name) {
             return Ok(());
         }
         let help = match faultline_config::nearest(name, racks.iter().map(String::as_str)) {
             Some(near) => format!("did you mean `rack({near})`?"),
-            None if racks.is_empty() => {
-                "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned()
-            }
-            None => format!("the racks are {}", racks.join(", ")),
+            None => self.draft.cluster.racks_help(),
         };
         Err((format!("there is no rack `{name}`"), Some(help)))
     }
 
-    pub(super) fn target(&self, target: &Target, own: usize) -> Result<(), Dangling> {
+    pub(super) fn target(&self, target: &Target) -> Result<(), BadReference> {
         match target {
             Target::Broker(id) => self.broker(*id),
             Target::Brokers | Target::Controller | Target::Controllers | Target::Machines => Ok(()),
@@ -312,11 +309,11 @@ impl<'a> Names<'a> {
             Target::Follower(partition, nth) => self.partition(partition).and_then(|()| self.follower(partition, *nth)),
             Target::Client(name) => self.client(name),
             Target::Coordinator(group) => self.group(group),
-            Target::SameAs(index) => self.fault(*index, own),
+            Target::SameAs(index) => self.fault(*index),
         }
     }
 
-    fn follower(&self, partition: &str, nth: Option<usize>) -> Result<(), Dangling> {
+    fn follower(&self, partition: &str, nth: Option<usize>) -> Result<(), BadReference> {
         let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
         let Some(replicas) = self.replicas(topic) else { return Ok(()) };
         let followers = replicas - 1;
@@ -331,7 +328,7 @@ impl<'a> Names<'a> {
         Err((format!("`{partition}` has {have}"), Some(format!("the replication factor of `{topic}` is {replicas}"))))
     }
 
-    fn condition(&self, condition: &Condition, own: usize) -> Result<(), Dangling> {
+    fn condition(&self, condition: &Condition) -> Result<(), BadReference> {
         match condition {
             Condition::Count { what, of, compare, value } => {
                 self.topic_or_partition(of)?;
@@ -353,12 +350,12 @@ impl<'a> Names<'a> {
                 self.partition(partition)?;
                 if *broker == 0 { Ok(()) } else { self.broker(*broker) }
             }
-            Condition::Fault { index, ended: _ } => self.fault(*index, own),
+            Condition::Fault { index, ended: _ } => self.fault(*index),
         }
     }
 
     /// A count that the workloads cannot reach would never start the fault.
-    fn reachable(&self, what: Counter, of: &str, compare: Comparison, value: u64) -> Result<(), Dangling> {
+    fn reachable(&self, what: Counter, of: &str, compare: Comparison, value: u64) -> Result<(), BadReference> {
         let least = match (what, compare) {
             (Counter::Committed, _) => return Ok(()),
             (_, Comparison::Gt) => value.saturating_add(1),
@@ -384,31 +381,23 @@ impl<'a> Names<'a> {
     }
 }
 
-fn note<'m>(dangling: Dangling, span: &Range<usize>, mistakes: &'m mut Mistakes) -> &'m mut Found {
-    let (message, help) = dangling;
-    let found = mistakes.add(span, message);
-    if let Some(help) = help {
-        found.help(help);
-    }
-    found
+fn report((message, help): BadReference, span: &Range<usize>, diagnostics: &mut Diagnostics) {
+    diagnostics.add(span, message).help_if_any(help);
 }
 
-fn fault(section: &Section<'_>, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Fault> {
-    section.allow(&keys(), mistakes);
-    let start = when(section, own, names, mistakes);
-    if !section.has("do") {
-        section.missing("do", "do = \"crash\"", mistakes);
-    }
-    let what = section.text("do", mistakes)?;
+fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Fault> {
+    section.allow(&keys(), diagnostics);
+    let start = when(section, names, diagnostics);
+    let what = section.needed_text("do", "crash", diagnostics)?;
     let Some(entry) = entry(&what.value) else {
-        note_unknown_action(section, &what, own, names, mistakes);
+        report_unknown_action(section, &what, names, diagnostics);
         return None;
     };
     let keys = [entry.needed, entry.optional].concat();
-    let is_foreign = check_keys(section, &what.value, &keys, mistakes);
-    let duration = if keys.contains(&"for") { section.positive_durations("for", mistakes) } else { None };
+    let is_foreign = check_keys(section, &what.value, &keys, diagnostics);
+    let duration = if keys.contains(&"for") { section.positive_durations("for", diagnostics) } else { None };
     let duration = duration.map(|lasts| lasts.value);
-    let (action, target, target_text) = action(section, &what, entry, own, names, mistakes)?;
+    let (action, target, target_text) = action(section, &what, entry, names, diagnostics)?;
     let (when, after, start) = start?;
     if is_foreign || (section.has("for") && duration.is_none()) {
         return None;
@@ -426,9 +415,9 @@ fn fault(section: &Section<'_>, own: usize, names: &Names<'_>, mistakes: &mut Mi
 }
 
 /// Notes an action that does not exist, and whether its target does not exist either.
-fn note_unknown_action(section: &Section<'_>, what: &Text, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) {
-    let found = mistakes.add(&what.span, format!("unknown action `{}`", what.value));
-    let here = CALLED_ELSEWHERE.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
+fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) {
+    let found = diagnostics.add(&what.span, format!("unknown action `{}`", what.value));
+    let here = SYNONYMS.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
     let meant = match here {
         Some((_, name)) => {
             found.help(format!("it is called `{name}` here"));
@@ -439,23 +428,23 @@ fn note_unknown_action(section: &Section<'_>, what: &Text, own: usize, names: &N
             faultline_config::nearest(&what.value, entries().map(|entry| entry.name))
         }
     };
-    let Some(text) = section.text("target", mistakes) else { return };
+    let Some(text) = section.text("target", diagnostics) else { return };
     // Disks and topics are targets of other forms.
     let is_of_machines = |entry: &Entry| !entry.is_of_admin() && !entry.is_of_disks();
     if meant.and_then(entry).is_some_and(is_of_machines) || expression::target(&text.value).is_ok() {
-        checked_target(&text, own, names, mistakes);
+        checked_target(&text, names, diagnostics);
     }
 }
 
 /// Notes keys that exist but not for this action; says whether there were any.
-fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], mistakes: &mut Mistakes) -> bool {
+fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &mut Diagnostics) -> bool {
     let mut is_foreign = false;
     for key in self::keys().into_iter().filter(|key| !START_KEYS.contains(key) && !keys.contains(key)) {
         if !section.has(key) {
             continue;
         }
         is_foreign = true;
-        let found = mistakes.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
+        let found = diagnostics.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
         match (key, keys) {
             ("for", _) => found.help("it happens at once and has no end"),
             (_, []) => found.help(format!("`{action}` takes nothing else")),
@@ -467,20 +456,15 @@ fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], mistakes: &mut
 
 /// When the fault starts: exactly one of `at` and `when`, and `after` only with `when`. The last is how much later it may
 /// start than it says.
-fn when(
-    section: &Section<'_>,
-    own: usize,
-    names: &Names<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<(When, Duration, Duration)> {
-    let after = section.durations("after", mistakes);
+fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(When, Duration, Duration)> {
+    let after = section.durations("after", diagnostics);
     match (section.has("at"), section.has("when")) {
         (true, true) => {
-            mistakes.add(&section.span_of("when"), "a fault has either `at` or `when`, not both");
+            diagnostics.add(&section.span_of("when"), "a fault has either `at` or `when`, not both");
             None
         }
         (false, false) => {
-            mistakes
+            diagnostics
                 .add(&section.span, "this fault never starts: `at` or `when` is missing")
                 .help("write `at = \"2s\"`, or `when = \"acked(orders) >= 200\"`");
             None
@@ -488,16 +472,16 @@ fn when(
         (true, false) => {
             if section.has("after") {
                 let help = "`after` counts from the moment at which `when` holds: use one time, `at`";
-                mistakes.add(&section.span_of("after"), "`after` goes with `when`, not with `at`").help(help);
+                diagnostics.add(&section.span_of("after"), "`after` goes with `when`, not with `at`").help(help);
                 return None;
             }
-            at(section, names, mistakes).map(|(least, most)| (When::At(least), Duration::ZERO, most - least))
+            at(section, names, diagnostics).map(|(least, most)| (When::At(least), Duration::ZERO, most - least))
         }
         (false, true) => {
-            let text = section.text("when", mistakes)?;
-            let condition = text.read(expression::condition, mistakes)?;
-            if let Err(dangling) = names.condition(&condition.value, own) {
-                note(dangling, &condition.span, mistakes);
+            let text = section.text("when", diagnostics)?;
+            let condition = text.read(expression::condition, diagnostics)?;
+            if let Err(error) = names.condition(&condition.value) {
+                report(error, &condition.span, diagnostics);
                 return None;
             }
             if section.has("after") && after.is_none() {
@@ -509,11 +493,11 @@ fn when(
     }
 }
 
-fn at(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<(Duration, Duration)> {
-    let at = section.durations("at", mistakes)?;
+fn at(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Duration, Duration)> {
+    let at = section.durations("at", diagnostics)?;
     match &names.draft.duration {
         Some(end) if at.value.1 >= end.value => {
-            mistakes
+            diagnostics
                 .add(&at.span, format!("this fault starts at {:?}, after the scenario's end", at.value.1))
                 .help(format!("`duration` is {:?}", end.value));
             None
@@ -522,38 +506,37 @@ fn at(section: &Section<'_>, names: &Names<'_>, mistakes: &mut Mistakes) -> Opti
     }
 }
 
-type Read = (Action, Option<Target>, String);
+type ReadAction = (Action, Option<Target>, String);
 
 /// Why an action cannot be done to a target, and what can.
-type Misfit = (&'static str, &'static str);
+type WrongTarget = (&'static str, &'static str);
 
 fn action(
     section: &Section<'_>,
     what: &Text,
     entry: &Entry,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<Read> {
+    diagnostics: &mut Diagnostics,
+) -> Option<ReadAction> {
     let is_of = |family: &[Entry]| family.iter().any(|of_family| of_family.name == entry.name);
     let done = if is_of(process::ENTRIES) {
-        process::read(section, what, mistakes).map(|(action, text)| (Action::Process(action), text))
+        process::read(section, what, diagnostics).map(|(action, text)| (Action::Process(action), text))
     } else if is_of(clock::ENTRIES) {
-        clock::read(section, what, mistakes).map(|(action, text)| (Action::Clock(action), text))
+        clock::read(section, what, diagnostics).map(|(action, text)| (Action::Clock(action), text))
     } else if is_of(network::ENTRIES) {
-        network::read(section, what, own, names, mistakes).map(|(action, text)| (Action::Network(action), text))
+        network::read(section, what, names, diagnostics).map(|(action, text)| (Action::Network(action), text))
     } else if is_of(admin::ENTRIES) {
-        return admin::read(section, what, names, mistakes);
+        return admin::read(section, what, names, diagnostics);
     } else {
-        return disk::read(section, what, own, names, mistakes);
+        return disk::read(section, what, names, diagnostics);
     };
     if !entry.needed.contains(&"target") {
         return done.map(|(action, text)| (action, None, text));
     }
-    let target = target(section, "target", what, own, names, mistakes)?;
+    let target = target(section, "target", what, names, diagnostics)?;
     let (action, how) = done?;
-    if let Some((why, instead)) = action.misfit(&target.value, names.draft.cluster.controllers) {
-        mistakes.add(&target.span, why).help(instead);
+    if let Some((why, instead)) = action.check_target(&target.value, names.draft.cluster.controllers) {
+        diagnostics.add(&target.span, why).help(instead);
         return None;
     }
     let text = format!("{}{how}", target.value);
@@ -564,38 +547,37 @@ fn target(
     section: &Section<'_>,
     key: &str,
     what: &Text,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<Spanned<Target>> {
     if !section.has(key) {
         let message = format!("`{}` needs a `{key}`", what.value);
-        mistakes.add(&what.span, message).help(format!("for example `{key} = \"leader(orders-0)\"`"));
+        diagnostics.add(&what.span, message).help(format!("for example `{key} = \"leader(orders-0)\"`"));
         return None;
     }
-    checked_target(&section.text(key, mistakes)?, own, names, mistakes)
+    checked_target(&section.text(key, diagnostics)?, names, diagnostics)
 }
 
-fn checked_target(text: &Text, own: usize, names: &Names<'_>, mistakes: &mut Mistakes) -> Option<Spanned<Target>> {
-    let target = text.read(expression::target, mistakes)?;
-    if let Err(dangling) = names.target(&target.value, own) {
-        note(dangling, &target.span, mistakes);
+fn checked_target(text: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Spanned<Target>> {
+    let target = text.read(expression::target, diagnostics)?;
+    if let Err(error) = names.target(&target.value) {
+        report(error, &target.span, diagnostics);
         return None;
     }
     Some(target)
 }
 
 /// Faults that refer to one another: the other must have machines, and must be able to start first.
-fn check_references(faults: &[Fault], spans: &[Range<usize>], mistakes: &mut Mistakes) {
+fn check_references(faults: &[Fault], spans: &[Range<usize>], diagnostics: &mut Diagnostics) {
     for (i, fault) in faults.iter().enumerate() {
         for index in same_as(fault) {
-            if !has_machines(&faults[index - 1]) {
+            if faults[index - 1].target.is_none() {
                 let message = format!("fault {index} (`{}`) has no machines to aim at again", faults[index - 1].text.0);
-                mistakes.add(&spans[i], message);
+                diagnostics.add(&spans[i], message);
             }
         }
         if let Some(index) = waits_forever(faults, i + 1) {
-            mistakes
+            diagnostics
                 .add(&spans[i], format!("this fault never starts: it and fault {index} wait for each other"))
                 .help("let one of them start `at` a time or on another condition");
         }
@@ -610,26 +592,8 @@ fn same_as(fault: &Fault) -> Vec<usize> {
         Subject::Messages(messages) => messages.from.iter().chain(&messages.to).collect(),
         Subject::Target | Subject::Surroundings => Vec::new(),
     };
-    let index = |target: &Target| match target {
-        Target::SameAs(index) => Some(*index),
-        Target::Broker(_)
-        | Target::Brokers
-        | Target::Leader(_)
-        | Target::Follower(..)
-        | Target::Isr(_)
-        | Target::Controller
-        | Target::ControllerNode(_)
-        | Target::Controllers
-        | Target::Coordinator(_)
-        | Target::Client(_)
-        | Target::Rack(_)
-        | Target::Machines => None,
-    };
+    let index = |target: &Target| if let Target::SameAs(index) = target { Some(*index) } else { None };
     in_action.into_iter().chain(&fault.target).filter_map(index).collect()
-}
-
-fn has_machines(fault: &Fault) -> bool {
-    fault.target.is_some()
 }
 
 /// The faults (1-based) that must have started before this one can.

@@ -6,13 +6,13 @@ use std::time::Duration;
 use faultline_world::sim::{Direction, LinkConditions, MessageEffect, Ppm};
 use kafka_protocol::messages::ApiKey;
 
-use super::super::diagnostics::Mistakes;
-use super::super::draft::element_text;
-use super::super::model::{Links, Target};
-use super::super::quantity;
-use super::super::table::{Section, Spanned, Text, type_of};
-use super::super::vocabulary::{DIRECTIONS, names};
-use super::{Cycle, Entry, Machines, Misfit, Names, Strike, Subject, checked_target, target};
+use super::{Cycle, Entry, Machines, Names, Strike, Subject, WrongTarget, checked_target, target};
+use crate::diagnostics::{Diagnostics, did_you_mean};
+use crate::draft::element_text;
+use crate::model::{Links, Target};
+use crate::quantity;
+use crate::table::{Section, Spanned, Text, type_of};
+use crate::vocabulary::{DIRECTIONS, names};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum NetworkAction {
@@ -81,58 +81,57 @@ actions! {
 pub(super) fn read(
     section: &Section<'_>,
     what: &Text,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(NetworkAction, String)> {
     match what.value.as_str() {
         "isolate" => Some((NetworkAction::Isolate, String::new())),
-        "partition" => partition(section, own, names, mistakes),
+        "partition" => partition(section, names, diagnostics),
         "delay" => {
-            let links = links(section, what, own, names, mistakes);
-            let by = section.needed_duration("by", "500ms", mistakes);
-            let jitter = section.optional(Section::duration, "jitter", mistakes);
+            let links = links(section, what, names, diagnostics);
+            let by = section.needed_duration("by", "500ms", diagnostics);
+            let jitter = section.optional(Section::duration, "jitter", diagnostics);
             let ((links, text), by, jitter) = (links?, by?, jitter?.map_or(Duration::ZERO, |jitter| jitter.value));
             let spread = if jitter.is_zero() { String::new() } else { format!(" +{jitter:?}") };
             Some((NetworkAction::Delay { links, by, jitter }, format!("{text} by {by:?}{spread}")))
         }
         "delay-loop" => {
-            let links = links(section, what, own, names, mistakes);
-            let by = section.needed_duration("by", "500ms", mistakes);
-            let ((cycle, rhythm), (links, text), by) = (Cycle::read(section, mistakes)?, links?, by?);
-            Some((NetworkAction::DelayLoop { links, by, cycle }, format!("{text} by {by:?} {rhythm}")))
+            let links = links(section, what, names, diagnostics);
+            let by = section.needed_duration("by", "500ms", diagnostics);
+            let ((cycle, cycle_text), (links, text), by) = (Cycle::read(section, diagnostics)?, links?, by?);
+            Some((NetworkAction::DelayLoop { links, by, cycle }, format!("{text} by {by:?} {cycle_text}")))
         }
         "throttle" => {
-            let links = links(section, what, own, names, mistakes);
-            let (bandwidth, limit) = needed_bandwidth(section, mistakes)?;
+            let links = links(section, what, names, diagnostics);
+            let (bandwidth, limit) = needed_bandwidth(section, diagnostics)?;
             let (links, text) = links?;
             Some((NetworkAction::Throttle { links, bandwidth }, format!("{text} to {limit}")))
         }
         "packet-loss" => {
-            let links = links(section, what, own, names, mistakes);
-            let text = section.needed_text("loss", "5%", mistakes)?;
-            let loss = loss(&text, mistakes)?;
+            let links = links(section, what, names, diagnostics);
+            let text = section.needed_text("loss", "5%", diagnostics)?;
+            let loss = loss(&text, diagnostics)?;
             if loss.value == Ppm(0) {
-                mistakes.add(&loss.span, "`loss` must be more than nothing");
+                diagnostics.add(&loss.span, "`loss` must be more than nothing");
                 return None;
             }
             let (links, ends) = links?;
             Some((NetworkAction::PacketLoss { links, loss: loss.value }, format!("{ends} of {}", text.value)))
         }
         "flap" => {
-            let links = links(section, what, own, names, mistakes);
-            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
+            let links = links(section, what, names, diagnostics);
+            let (cycle, cycle_text) = Cycle::read(section, diagnostics)?;
             let (links, text) = links?;
-            Some((NetworkAction::Flap { links, cycle }, format!("{text} {rhythm}")))
+            Some((NetworkAction::Flap { links, cycle }, format!("{text} {cycle_text}")))
         }
         "delay-message" => {
-            let messages = messages(section, own, names, mistakes);
-            let by = section.needed_duration("by", "8s", mistakes)?;
+            let messages = messages(section, names, diagnostics);
+            let by = section.needed_duration("by", "8s", diagnostics)?;
             let (messages, text) = messages?;
             Some((NetworkAction::DelayMessage { messages, by }, format!("{text} by {by:?}")))
         }
         "drop-message" => {
-            let (messages, text) = messages(section, own, names, mistakes)?;
+            let (messages, text) = messages(section, names, diagnostics)?;
             Some((NetworkAction::DropMessage { messages }, text))
         }
         "heal" => Some((NetworkAction::Heal, String::new())),
@@ -176,7 +175,7 @@ impl NetworkAction {
     }
 
     /// Why this cannot be done to the target, if it cannot.
-    pub(super) fn misfit(&self, target: &Target) -> Option<Misfit> {
+    pub(super) fn check_target(&self, target: &Target) -> Option<WrongTarget> {
         (*self == NetworkAction::Isolate && *target == Target::Machines)
             .then_some(("nobody would be left to be cut off from", "write the machines that stay together"))
     }
@@ -295,10 +294,12 @@ impl NetworkAction {
                 }
             }
             NetworkAction::DelayMessage { messages, by } => {
-                simpler.extend(messages.wider().map(|messages| NetworkAction::DelayMessage { messages, by: *by }));
+                simpler.extend(
+                    messages.without_one_end().map(|messages| NetworkAction::DelayMessage { messages, by: *by }),
+                );
             }
             NetworkAction::DropMessage { messages } => {
-                simpler.extend(messages.wider().map(|messages| NetworkAction::DropMessage { messages }));
+                simpler.extend(messages.without_one_end().map(|messages| NetworkAction::DropMessage { messages }));
             }
             _ => {}
         }
@@ -308,7 +309,7 @@ impl NetworkAction {
 
 impl Messages {
     /// Fewer words for which messages are meant.
-    fn wider(&self) -> impl Iterator<Item = Messages> {
+    fn without_one_end(&self) -> impl Iterator<Item = Messages> {
         let from = self.from.is_some().then(|| Messages { from: None, ..self.clone() });
         let to = self.to.is_some().then(|| Messages { to: None, ..self.clone() });
         from.into_iter().chain(to)
@@ -319,7 +320,7 @@ impl Messages {
 const LOSS_MAX: Ppm = Ppm(900_000);
 
 /// Kafka's names of requests, in the order of their keys.
-pub(in super::super) fn requests() -> Vec<(String, i16)> {
+pub(crate) fn requests() -> Vec<(String, i16)> {
     ApiKey::iter().map(|key| (format!("{key:?}"), key as i16)).collect()
 }
 
@@ -327,16 +328,15 @@ pub(in super::super) fn requests() -> Vec<(String, i16)> {
 fn links(
     section: &Section<'_>,
     what: &Text,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(Links, String)> {
-    let from = target(section, "from", what, own, names, mistakes);
-    let to = target(section, "to", what, own, names, mistakes);
-    let both_ways = section.boolean("both-ways", mistakes).is_some_and(|both| both.value);
+    let from = target(section, "from", what, names, diagnostics);
+    let to = target(section, "to", what, names, diagnostics);
+    let both_ways = section.boolean("both-ways", diagnostics).is_some_and(|both| both.value);
     let (from, to) = (from?, to?);
     if from.value == to.value && !from.value.may_be_several() {
-        mistakes.add(&to.span, format!("`{}` is at both ends of the link", to.value));
+        diagnostics.add(&to.span, format!("`{}` is at both ends of the link", to.value));
         return None;
     }
     let arrow = if both_ways { "<->" } else { "->" };
@@ -345,37 +345,32 @@ fn links(
 }
 
 /// `bandwidth`, and how it is written.
-pub(super) fn needed_bandwidth(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(u64, String)> {
-    let text = section.needed_text("bandwidth", "1Mbit/s", mistakes)?;
-    let bandwidth = text.read(quantity::bandwidth, mistakes)?.value;
+pub(super) fn needed_bandwidth(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(u64, String)> {
+    let text = section.needed_text("bandwidth", "1Mbit/s", diagnostics)?;
+    let bandwidth = text.read(quantity::bandwidth, diagnostics)?.value;
     Some((bandwidth, text.value))
 }
 
 /// A share of segments that can be lost without cutting the link.
-pub(in super::super) fn loss(text: &Text, mistakes: &mut Mistakes) -> Option<Spanned<Ppm>> {
-    let loss = text.read(quantity::share, mistakes)?;
+pub(crate) fn loss(text: &Text, diagnostics: &mut Diagnostics) -> Option<Spanned<Ppm>> {
+    let loss = text.read(quantity::share, diagnostics)?;
     if loss.value > LOSS_MAX {
         let help = "a link that loses everything is cut: `partition` or `isolate`";
-        mistakes.add(&loss.span, "a link can lose 90% at most").help(help);
+        diagnostics.add(&loss.span, "a link can lose 90% at most").help(help);
         return None;
     }
     Some(loss)
 }
 
 /// Which messages, with the text that a report shows: `Fetch request broker(2) -> broker(1) x1`.
-fn messages(
-    section: &Section<'_>,
-    own: usize,
-    names: &Names<'_>,
-    mistakes: &mut Mistakes,
-) -> Option<(Messages, String)> {
-    let request = request(section, mistakes);
-    let direction = direction(section, mistakes);
-    let count = section.optional(Section::whole, "count", mistakes);
-    let end = |key: &str, mistakes: &mut Mistakes| {
-        section.optional(|s, key, m| checked_target(&s.text(key, m)?, own, names, m), key, mistakes)
+fn messages(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Messages, String)> {
+    let request = request(section, diagnostics);
+    let direction = direction(section, diagnostics);
+    let count = section.optional(Section::whole, "count", diagnostics);
+    let end = |key: &str, diagnostics: &mut Diagnostics| {
+        section.optional(|s, key, m| checked_target(&s.text(key, m)?, names, m), key, diagnostics)
     };
-    let (from, to) = (end("from", mistakes), end("to", mistakes));
+    let (from, to) = (end("from", diagnostics), end("to", diagnostics));
     let (request, (direction_name, direction), count) = (request?, direction?, count?);
     let (from, to) = (from?.map(|from| from.value), to?.map(|to| to.value));
     let name = |target: &Option<_>| target.as_ref().map_or("anyone".to_owned(), ToString::to_string);
@@ -387,25 +382,26 @@ fn messages(
     Some((Messages { request, direction, from, to, count }, text))
 }
 
-fn request(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(String, i16)> {
-    let text = section.needed_text("request", "Fetch", mistakes)?;
+fn request(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(String, i16)> {
+    let text = section.needed_text("request", "Fetch", diagnostics)?;
     let known = requests();
     let found = known.iter().find(|(name, _)| *name == text.value).cloned();
     if found.is_none() {
-        let found = mistakes.add(&text.span, format!("Kafka has no request `{}`", text.value));
-        match faultline_config::nearest(&text.value, known.iter().map(|(name, _)| name.as_str())) {
-            Some(near) => found.help(format!("did you mean `{near}`?")),
-            None => found.help("write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`"),
-        };
+        let found = diagnostics.add(&text.span, format!("Kafka has no request `{}`", text.value));
+        let near = did_you_mean(&text.value, known.iter().map(|(name, _)| name.as_str()));
+        found.help(
+            near.as_deref()
+                .unwrap_or("write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`"),
+        );
     }
     found
 }
 
-fn direction(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(&'static str, Direction)> {
-    let text = section.needed_text("direction", "response", mistakes)?;
+fn direction(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(&'static str, Direction)> {
+    let text = section.needed_text("direction", "response", diagnostics)?;
     let found = DIRECTIONS.iter().copied().find(|(name, _)| *name == text.value);
     if found.is_none() {
-        mistakes
+        diagnostics
             .add(&text.span, format!("`direction` cannot be `{}`", text.value))
             .suggest(&text.value, names(DIRECTIONS));
     }
@@ -414,44 +410,43 @@ fn direction(section: &Section<'_>, mistakes: &mut Mistakes) -> Option<(&'static
 
 fn partition(
     section: &Section<'_>,
-    own: usize,
     names: &Names<'_>,
-    mistakes: &mut Mistakes,
+    diagnostics: &mut Diagnostics,
 ) -> Option<(NetworkAction, String)> {
     const EXAMPLE: &str = "groups = [[\"leader(orders-0)\"], [\"follower(orders-0)\", \"controller\"]]";
     if !section.has("groups") {
-        section.missing("groups", EXAMPLE, mistakes);
+        section.missing("groups", EXAMPLE, diagnostics);
         return None;
     }
-    let lists = section.array("groups", "an array of groups", mistakes)?;
+    let lists = section.array("groups", "an array of groups", diagnostics)?;
     let mut groups: Vec<Vec<Spanned<Target>>> = Vec::new();
     for list in &lists {
         let span = list.span().unwrap_or_else(|| section.span_of("groups"));
         let Some(members) = list.as_array() else {
-            mistakes
+            diagnostics
                 .add(&span, format!("a group must be an array of targets, not {}", type_of(list)))
                 .help(format!("write {EXAMPLE}"));
             return None;
         };
         if members.is_empty() {
-            mistakes.add(&span, "this group is empty: nothing would be cut off");
+            diagnostics.add(&span, "this group is empty: nothing would be cut off");
             return None;
         }
-        let texts = members.iter().map(|member| element_text(member, "a target", section.file(), mistakes));
+        let texts = members.iter().map(|member| element_text(member, "a target", section.file(), diagnostics));
         let texts: Option<Vec<Text>> = texts.collect();
-        let group = texts?.iter().map(|text| checked_target(text, own, names, mistakes)).collect::<Option<Vec<_>>>();
+        let group = texts?.iter().map(|text| checked_target(text, names, diagnostics)).collect::<Option<Vec<_>>>();
         groups.push(group?);
     }
     if groups.len() < 2 {
         let span = section.span_of("groups");
-        mistakes.add(&span, "a partition has at least two groups").help(format!("write {EXAMPLE}"));
+        diagnostics.add(&span, "a partition has at least two groups").help(format!("write {EXAMPLE}"));
         return None;
     }
-    check_overlap(&groups, &names.draft.cluster.racks, mistakes)?;
-    let one_way = section.boolean("one-way", mistakes).is_some_and(|one_way| one_way.value);
+    check_overlap(&groups, &names.draft.cluster.racks, diagnostics)?;
+    let one_way = section.boolean("one-way", diagnostics).is_some_and(|one_way| one_way.value);
     if one_way && groups.len() > 2 {
         let message = "a one-way partition has two groups: only frames from the first to the second are cut";
-        mistakes.add(&section.span_of("one-way"), message);
+        diagnostics.add(&section.span_of("one-way"), message);
         return None;
     }
     let side = |group: &Vec<Spanned<Target>>| {
@@ -463,7 +458,7 @@ fn partition(
 }
 
 /// A machine cannot be on two sides.
-fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], mistakes: &mut Mistakes) -> Option<()> {
+fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], diagnostics: &mut Diagnostics) -> Option<()> {
     for (i, group) in groups.iter().enumerate() {
         for member in group {
             let others = groups[..i].iter().flatten();
@@ -473,7 +468,7 @@ fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], mistakes: &m
                 } else {
                     format!("the groups overlap: `{}` and `{}` share a machine", other.value, member.value)
                 };
-                mistakes.add(&member.span, message).help("a machine is on one side of a partition");
+                diagnostics.add(&member.span, message).help("a machine is on one side of a partition");
                 return None;
             }
         }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use faultline_config::Scope;
 use faultline_world::sim::{Load, Survivors};
 
-use super::super::diagnostics::Mistakes;
-use super::super::draft::settings;
-use super::super::model::{Target, is_program};
-use super::super::table::{Section, Text};
 use super::network::needed_bandwidth;
-use super::{Cycle, Entry, Machines, Misfit, Strike, disk};
+use super::{Cycle, Entry, Machines, Strike, WrongTarget, disk};
+use crate::diagnostics::Diagnostics;
+use crate::draft::{settings, to_map};
+use crate::model::{Target, is_program};
+use crate::table::{Section, Text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ProcessAction {
@@ -82,46 +82,50 @@ actions! {
 }
 
 /// Those that stop a process, which clients do not survive.
-pub(in super::super) const STOPS: &[&str] =
+pub(crate) const STOPS: &[&str] =
     &["crash", "power-loss", "restart", "crash-loop", "change-address", "controlled-shutdown"];
 
 /// The action, and what a report says about it after the target.
-pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) -> Option<(ProcessAction, String)> {
+pub(super) fn read(
+    section: &Section<'_>,
+    what: &Text,
+    diagnostics: &mut Diagnostics,
+) -> Option<(ProcessAction, String)> {
     let plain = |action| Some((action, String::new()));
     match what.value.as_str() {
         "crash" => plain(ProcessAction::Crash),
         "power-loss" => {
-            let (survivors, leaving) = disk::survivors(section, mistakes)?;
+            let (survivors, leaving) = disk::survivors(section, diagnostics)?;
             Some((ProcessAction::PowerLoss(survivors), leaving))
         }
         "restart" => {
-            let before = mistakes.len();
-            let settings = settings(section, "the fault's config", Scope::Broker, mistakes);
-            if mistakes.len() > before {
+            let before = diagnostics.len();
+            let settings = settings(section, "the fault's config", Scope::Broker, diagnostics);
+            if diagnostics.len() > before {
                 return None;
             }
-            let config: BTreeMap<String, String> = settings.into_iter().map(|s| (s.key.value, s.value.value)).collect();
+            let config = to_map(&settings);
             let text = config.iter().map(|(key, value)| format!(" {key}={value}")).collect();
             Some((ProcessAction::Restart { config }, text))
         }
         "crash-loop" => {
-            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
-            Some((ProcessAction::CrashLoop { cycle }, format!(" {rhythm}")))
+            let (cycle, cycle_text) = Cycle::read(section, diagnostics)?;
+            Some((ProcessAction::CrashLoop { cycle }, format!(" {cycle_text}")))
         }
         "change-address" => plain(ProcessAction::ChangeAddress),
         "controlled-shutdown" => plain(ProcessAction::ControlledShutdown),
         "pause" => plain(ProcessAction::Pause),
         "resume" => plain(ProcessAction::Resume),
         "pause-loop" => {
-            let (cycle, rhythm) = Cycle::read(section, mistakes)?;
-            Some((ProcessAction::PauseLoop { cycle }, format!(" {rhythm}")))
+            let (cycle, cycle_text) = Cycle::read(section, diagnostics)?;
+            Some((ProcessAction::PauseLoop { cycle }, format!(" {cycle_text}")))
         }
         "slow-drain" => {
-            let (bandwidth, text) = needed_bandwidth(section, mistakes)?;
+            let (bandwidth, text) = needed_bandwidth(section, diagnostics)?;
             Some((ProcessAction::SlowDrain { bandwidth }, format!(" at {text}")))
         }
         "slow-cpu" => {
-            let by = section.needed_duration("by", "5ms", mistakes)?;
+            let by = section.needed_duration("by", "5ms", diagnostics)?;
             Some((ProcessAction::SlowCpu { by }, format!(" by {by:?}")))
         }
         other => unreachable!("`{other}` is no entry of this family"),
@@ -130,7 +134,7 @@ pub(super) fn read(section: &Section<'_>, what: &Text, mistakes: &mut Mistakes) 
 
 impl ProcessAction {
     /// Why this cannot be done to the target, if it cannot.
-    pub(super) fn misfit(&self, target: &Target, controllers: u32) -> Option<Misfit> {
+    pub(super) fn check_target(&self, target: &Target, controllers: u32) -> Option<WrongTarget> {
         if !STOPS.contains(&self.name()) {
             return None;
         }

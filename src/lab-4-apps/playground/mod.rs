@@ -110,7 +110,7 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
     };
     let result = match faultline_scenario::parse(name, file, &text) {
         Err(error) => {
-            let line = error.mistakes.first().map_or(0, |mistake| mistake.line);
+            let line = error.diagnostics.first().map_or(0, |diagnostic| diagnostic.line);
             Outcome::Mistakes { text: error.render(false, 80), line }
         }
         Ok(scenario) if records(&scenario) > RECORDS_MAX => {
