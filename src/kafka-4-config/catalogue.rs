@@ -1,8 +1,8 @@
-//! Every configuration key that Faultline models, with Kafka's type, bounds and default, and how it sets its field
-//! of the typed structs. What Kafka knows beyond them is in `known`: a key found in neither is a mistake.
+//! Every configuration key that Faultline models, with Kafka's type, bounds and default, and its field in the typed
+//! structs. `known` and `reference` list Kafka's other keys. A key that is in none of them is an error.
 //!
-//! Bounds are those of Kafka's `ConfigDef`s. Two are stricter: a duration is never negative, and a period that
-//! paces a loop is at least one millisecond, because with zero simulated time would stand still.
+//! Bounds are those of Kafka's `ConfigDef`s, with two stricter rules. A duration is never negative. A period that paces
+//! a loop is at least one millisecond, because simulated time would stand still with zero.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ use super::{
     ServerAssignor, ServerAssignors, ThrottledReplicas, TopicConfig, known, reference,
 };
 
-/// Whose configuration a key belongs to.
+/// The kind of configuration that a key belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     Broker,
@@ -53,7 +53,7 @@ impl fmt::Display for Scope {
     }
 }
 
-/// Why a configuration is refused.
+/// The reason why a configuration is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// Kafka has no such key here. `suggestion`: the nearest key that Faultline models; `belongs_to`: other scopes
@@ -64,13 +64,13 @@ pub enum ConfigError {
     NotModelled { scope: Scope, key: String },
     #[error("`{key}` cannot be `{value}`: it must be {expected}")]
     Invalid { key: &'static str, value: String, expected: String },
-    /// Each value is fine by itself, together they are not.
+    /// Each value is valid by itself, but their combination is not.
     #[error("{message}")]
     Conflict { keys: Vec<&'static str>, message: String },
 }
 
 impl ConfigError {
-    /// What to do about it, where there is something to say.
+    /// Returns advice on how to fix the error, if there is any.
     pub fn help(&self) -> Option<String> {
         match self {
             ConfigError::Unknown { suggestion: Some(near), .. } => Some(format!("did you mean `{near}`?")),
@@ -100,7 +100,7 @@ impl ConfigError {
     }
 }
 
-/// What a key's value may be.
+/// The values that a key accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Int {
@@ -120,13 +120,13 @@ pub enum Kind {
     Ratio,
     /// One of these words.
     Choice(&'static [&'static str]),
-    /// Any text; none if it is empty.
+    /// Any text. An empty text means that the key is unset.
     Text,
     /// See [`ThrottledReplicas`].
     Replicas,
 }
 
-/// Largest duration accepted: Kafka's own longest type for one is a `long`, but nothing simulated lasts a century.
+/// The largest accepted duration, about 68 years. Kafka accepts any `long`, but no simulation lasts that long.
 const DURATION_MAX_MS: i64 = i32::MAX as i64 * 1_000;
 
 impl Kind {
@@ -196,7 +196,7 @@ enum Setting {
     Text(String),
 }
 
-/// A type that a key can set. `from_setting` gets only what the key's [`Kind`] has let through.
+/// A type that a key can set. `from_setting` gets only values that the key's [`Kind`] has accepted.
 trait Field: Clone {
     fn from_setting(setting: Setting) -> Option<Self>;
     fn to_setting(&self) -> Option<Setting>;
@@ -231,7 +231,7 @@ fields! {
     MetadataVersion: Word, Self::parse, Self::name;
 }
 
-/// An override: unset until a key sets it.
+/// An override is `None` until a key sets it.
 impl<T: Field> Field for Option<T> {
     fn from_setting(setting: Setting) -> Option<Self> {
         T::from_setting(setting).map(Some)
@@ -369,7 +369,8 @@ const REPLICATION_FACTOR: Kind = Kind::Int { min: 1, max: i16::MAX as i64 };
 /// Kafka's smallest segment before 4.0: the overhead of one record of format 0 (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const SEGMENT_BYTES_MIN: i64 = 14;
 
-/// A segment of the metadata log has room for the largest batch (`MetadataLogConfig.METADATA_LOG_SEGMENT_BYTES_CONFIG`).
+/// A segment of the metadata log has room for the largest batch
+/// (`MetadataLogConfig.METADATA_LOG_SEGMENT_BYTES_CONFIG`).
 const METADATA_BATCH_BYTES_MAX: i64 = 8 << 20;
 
 const BROKER: &[Key<BrokerConfig>] = &[
@@ -437,7 +438,7 @@ const BROKER: &[Key<BrokerConfig>] = &[
     key!("num.partitions", "1", int(1), num_partitions),
     key!("default.replication.factor", "1", REPLICATION_FACTOR, default_replication_factor),
     key!("fetch.max.bytes", "57671680", int(1024), fetch_max_bytes),
-    // No response may be longer either, so a consumer could not fetch a longer batch.
+    // This is also the limit of a response, so a consumer could not fetch a longer batch.
     key!("socket.request.max.bytes", "104857600", Kind::Int { min: 1, max: 100 << 20 }, socket_request_max_bytes),
     key!("queued.max.request.bytes", "138412032", long(-1), queued_max_request_bytes),
     key!("socket.connection.setup.timeout.ms", "10000", millis(1), socket_connection_setup_timeout),
@@ -675,8 +676,8 @@ pub fn scopes_of(key: &str) -> Vec<Scope> {
     Scope::ALL.into_iter().filter(holds).collect()
 }
 
-/// The one name of a key that has two in a scope (`flush.messages` of a broker is `log.flush.interval.messages`);
-/// any other key as it is.
+/// Returns the main name of a key that has an alias, and any other key unchanged. For a broker, `flush.messages`
+/// becomes `log.flush.interval.messages`.
 pub fn canonical_name(scope: Scope, key: &str) -> &str {
     modelled(scope).into_iter().find(|k| k.alias == Some(key)).map_or(key, |k| k.name)
 }
@@ -691,7 +692,7 @@ pub fn check(scope: Scope, key: &str, value: &str) -> Result<(), ConfigError> {
     }
 }
 
-/// Why `key` is none of the modelled ones: not modelled, mistyped, or of another scope.
+/// Returns the error for a key that is not modelled in `scope`: Kafka has it, or it is mistyped, or of another scope.
 pub fn unknown_key(scope: Scope, key: &str) -> ConfigError {
     if scope.leaves_out(key) {
         return ConfigError::NotModelled { scope, key: key.to_owned() };
@@ -706,10 +707,10 @@ pub fn unknown_key(scope: Scope, key: &str) -> ConfigError {
     ConfigError::Unknown { scope, key: key.to_owned(), suggestion, belongs_to }
 }
 
-/// The candidate most like `word`, if one is like it at all.
+/// Returns the candidate most like `word`, if one is similar enough.
 ///
-/// The bound is a Jaro-Winkler similarity of 0.8, tried on typical slips: a missing or doubled letter, two swapped,
-/// `_` or `-` for `.`, a word left out. Below it suggestions read as guesses.
+/// The bound is a Jaro-Winkler similarity of 0.8. It was tried on typical typing errors: a missing or doubled letter,
+/// two swapped letters, `_` or `-` for `.`, and a missing word. Below it, suggestions read as guesses.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     const SIMILARITY_MIN: f64 = 0.8;
     let folded = word.to_lowercase();

@@ -37,7 +37,7 @@ impl MetadataVersion {
     pub const ELR: MetadataVersion = MetadataVersion(23);
     pub const NEWEST: MetadataVersion = MetadataVersion(33);
 
-    /// From the oldest to the newest that Kafka 4.4 supports.
+    /// The versions that Kafka 4.4 supports, from the oldest to the newest.
     pub const NAMES: [&str; 27] = [
         "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
         "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",

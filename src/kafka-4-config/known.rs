@@ -1,6 +1,5 @@
-//! The configuration keys of clients that Kafka knows and Faultline does not model: names only, collected from the
-//! `ConfigDef`s of Kafka's source on its way to 4.0 (October 2024). They tell a key that is not modelled from one that is
-//! mistyped. Those of brokers and topics are in `reference`.
+//! The names of the client keys that Kafka knows and Faultline does not model, from Kafka's `ConfigDef`s of October
+//! 2024. They distinguish an unmodelled key from a mistyped one. The keys of brokers and topics are in `reference`.
 
 /// `ProducerConfig`.
 pub(super) const PRODUCER: &[&str] = &[

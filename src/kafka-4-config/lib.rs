@@ -34,10 +34,11 @@ pub struct BrokerConfig {
     pub metadata_version: MetadataVersion,
     /// `kraft.version` (0), which a new cluster is formatted with. With 1, voters can be added and removed (KIP-853).
     pub kraft_version: i16,
-    /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the classic protocol (KIP-848).
+    /// `group.version` (1), as long as the metadata has no level. With 0, all groups use the classic protocol
+    /// (KIP-848).
     pub group_version: i16,
-    /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs that to fill segments quickly,
-    /// but Kafka does not start with such a log.
+    /// The metadata log may have a `segment.bytes` below Kafka's minimum. A simulation needs that to fill segments
+    /// quickly, but Kafka does not start with such a log.
     pub allows_small_segments: bool,
     /// `replica.lag.time.max.ms` (30000)
     pub replica_lag_time_max: Duration,
@@ -55,11 +56,11 @@ pub struct BrokerConfig {
     pub replica_socket_timeout: Duration,
     /// `replica.high.watermark.checkpoint.interval.ms` (5000)
     pub replica_high_watermark_checkpoint_interval: Duration,
-    /// `leader.replication.throttled.rate` and `follower.replication.throttled.rate` (9223372036854775807): bytes a second of the
-    /// replicas that [`THROTTLED_REPLICAS`] name. Kafka takes them at run time only.
+    /// `leader.replication.throttled.rate` and `follower.replication.throttled.rate` (9223372036854775807): bytes a
+    /// second of the replicas that [`THROTTLED_REPLICAS`] name. Kafka takes them at run time only.
     pub leader_replication_throttled_rate: u64,
     pub follower_replication_throttled_rate: u64,
-    /// `replica.alter.log.dirs.io.max.bytes.per.second` (9223372036854775807): of replicas that move to other log directories.
+    /// `replica.alter.log.dirs.io.max.bytes.per.second` (9223372036854775807): the rate of moves between directories.
     pub replica_alter_log_dirs_io_max_bytes_per_second: u64,
     /// `replica.selector.class` (null): which replica consumers are to fetch from (KIP-392).
     pub replica_selector: ReplicaSelector,
@@ -118,9 +119,8 @@ pub struct BrokerConfig {
     pub log_cleaner_enable: bool,
     /// `log.cleaner.backoff.ms` (15000)
     pub log_cleaner_backoff: Duration,
-    /// `message.max.bytes`, `log.segment.bytes`, `log.flush.interval.messages` and so on: what a topic's log inherits.
-    /// In scenario files the topic names (`max.message.bytes`, `segment.bytes`, `flush.messages`) are accepted
-    /// in `[cluster.config]` too and mean the same.
+    /// The defaults that a topic's log inherits, such as `log.segment.bytes`. `[cluster.config]` also accepts the
+    /// topic's names for them, such as `segment.bytes`.
     pub log: LogConfig,
     pub quorum: QuorumConfig,
     pub metadata_log: MetadataLogConfig,
@@ -198,7 +198,7 @@ pub enum ServerAssignor {
 }
 
 impl ServerAssignor {
-    /// Its name in the protocol.
+    /// Returns the assignor's name in the protocol.
     pub fn name(self) -> &'static str {
         match self {
             ServerAssignor::Uniform => "uniform",
@@ -211,7 +211,7 @@ impl ServerAssignor {
     }
 }
 
-/// `group.consumer.assignors`: what a coordinator has to offer; the first one is for members that do not choose.
+/// `group.consumer.assignors`: the assignors that a coordinator offers. The first is the default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerAssignors {
     UniformThenRange,
@@ -237,13 +237,13 @@ impl ServerAssignors {
     }
 }
 
-/// How the controllers elect a leader among themselves (Kafka's `QuorumConfig`).
+/// The timeouts of elections among the controllers (Kafka's `QuorumConfig`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumConfig {
     /// `controller.quorum.election.timeout.ms` (1000): how long an election may take, at least.
     pub election_timeout: Duration,
-    /// `controller.quorum.fetch.timeout.ms` (2000): how long a follower waits for its leader. A leader resigns after one and
-    /// a half times that without a majority.
+    /// `controller.quorum.fetch.timeout.ms` (2000): how long a follower waits for its leader. A leader resigns after
+    /// one and a half times that without a majority.
     pub fetch_timeout: Duration,
     /// `controller.quorum.election.backoff.max.ms` (1000)
     pub election_backoff_max: Duration,
@@ -269,14 +269,14 @@ impl Default for QuorumConfig {
     }
 }
 
-/// When the metadata log gets a snapshot, and what is kept of the log (Kafka's `MetadataLogConfig`).
+/// The snapshot and retention settings of the metadata log (Kafka's `MetadataLogConfig`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataLogConfig {
     /// `metadata.log.max.record.bytes.between.snapshots` (20971520)
     pub bytes_between_snapshots: u64,
     /// `metadata.log.max.snapshot.interval.ms` (3600000); 0: time does not count.
     pub snapshot_interval: Duration,
-    /// `metadata.max.retention.bytes` (104857600): of the log and its snapshots together; -1: no limit.
+    /// `metadata.max.retention.bytes` (104857600) limits the log and its snapshots together. -1 means no limit.
     pub retention_bytes: i64,
     /// `metadata.max.retention.ms` (604800000); -1: no limit.
     pub retention_ms: i64,
@@ -330,17 +330,18 @@ pub struct GroupCoordinatorConfig {
     pub initial_rebalance_delay: Duration,
     /// `group.max.size` (2147483647)
     pub max_size: usize,
-    /// `group.consumer.session.timeout.ms` (45000): of members of consumer groups, whatever they would like. Within
+    /// `group.consumer.session.timeout.ms` (45000) applies to all members of consumer groups. It lies between
     /// `group.consumer.min.session.timeout.ms` (45000) and `group.consumer.max.session.timeout.ms` (60000).
     pub consumer_session_timeout: Duration,
     pub consumer_min_session_timeout: Duration,
     pub consumer_max_session_timeout: Duration,
-    /// `group.consumer.heartbeat.interval.ms` (5000): what members of consumer groups receive. Within
+    /// `group.consumer.heartbeat.interval.ms` (5000) is sent to the members of consumer groups. It lies between
     /// `group.consumer.min.heartbeat.interval.ms` (5000) and `group.consumer.max.heartbeat.interval.ms` (15000).
     pub consumer_heartbeat_interval: Duration,
     pub consumer_min_heartbeat_interval: Duration,
     pub consumer_max_heartbeat_interval: Duration,
-    /// `group.consumer.assignment.interval.ms` (1000): how long after one target assignment the next may be made (KIP-1263).
+    /// `group.consumer.assignment.interval.ms` (1000): how long after one target assignment the next may be made
+    /// (KIP-1263).
     pub consumer_assignment_interval: Duration,
     /// `group.consumer.max.size` (2147483647)
     pub consumer_max_size: usize,
@@ -402,8 +403,8 @@ impl Default for GroupCoordinatorConfig {
 /// Kafka's `TransactionLogConfig` and `TransactionStateManagerConfig`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TransactionCoordinatorConfig {
-    /// The feature `transaction.version` of the cluster (2): from 2 on a producer's epoch goes up with every transaction, and
-    /// partitions are added to it by writing to them (KIP-890).
+    /// The feature `transaction.version` of the cluster (2): from 2 on a producer's epoch goes up with every
+    /// transaction, and partitions are added to it by writing to them (KIP-890).
     pub transaction_version: i16,
     /// `transaction.max.timeout.ms` (900000)
     pub timeout_max: Duration,
@@ -423,10 +424,10 @@ pub struct TransactionCoordinatorConfig {
     pub topic_min_isr: i32,
     /// `transaction.state.log.segment.bytes` (104857600)
     pub topic_segment_bytes: u32,
-    /// `add.partitions.to.txn.retry.backoff.ms` (20): until the broker asks again whether a partition may join a transaction,
-    /// because the last one is still ending.
+    /// `add.partitions.to.txn.retry.backoff.ms` (20): the wait before the broker retries adding a partition while the
+    /// previous transaction is still ending.
     pub add_partitions_retry_backoff: Duration,
-    /// `add.partitions.to.txn.retry.backoff.max.ms` (100): how long it does so.
+    /// `add.partitions.to.txn.retry.backoff.max.ms` (100): the time after which the broker stops retrying.
     pub add_partitions_retry_backoff_max: Duration,
     /// `request.timeout.ms` (30000), of requests between brokers about transactions.
     pub request_timeout: Duration,
@@ -454,7 +455,7 @@ impl Default for TransactionCoordinatorConfig {
 }
 
 impl BrokerConfig {
-    /// The same configuration of a broker or controller with these defects.
+    /// Returns the configuration with these defects in all its parts.
     #[must_use]
     pub fn with_defects(mut self, defects: Defects) -> BrokerConfig {
         self.defects = defects;
@@ -474,7 +475,7 @@ pub enum Acks {
 }
 
 impl Acks {
-    /// As the Produce request carries it.
+    /// Returns the value in a Produce request.
     pub fn code(self) -> i16 {
         match self {
             Acks::Zero => 0,
@@ -487,9 +488,9 @@ impl Acks {
 /// `metadata.recovery.strategy`: what a client does when no broker that it knows can be reached (KIP-899).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataRecovery {
-    /// It continues trying them.
+    /// The client continues to try the brokers that it knows.
     None,
-    /// It forgets them, and begins again with its `bootstrap.servers`.
+    /// The client forgets them, and starts again from its `bootstrap.servers`.
     Rebootstrap,
 }
 
@@ -498,8 +499,8 @@ pub enum MetadataRecovery {
 pub struct ProducerConfig {
     /// `acks` (all)
     pub acks: Acks,
-    /// `enable.idempotence` (true). What holds is [`ProducerConfig::settle`]'s: with acks=0 or 1, without retries, or with
-    /// more than five requests in flight it is off.
+    /// `enable.idempotence` (true). [`ProducerConfig::settle`] switches it off with acks=0 or 1, without retries, or
+    /// with more than five requests in flight.
     pub enable_idempotence: bool,
     /// `compression.type` (none)
     pub compression: Compression,
@@ -525,7 +526,7 @@ pub struct ProducerConfig {
     pub metadata_max_age: Duration,
     /// `metadata.recovery.strategy` (rebootstrap)
     pub metadata_recovery_strategy: MetadataRecovery,
-    /// `metadata.recovery.rebootstrap.trigger.ms` (300000): it does so too after this long without metadata (KIP-1102).
+    /// `metadata.recovery.rebootstrap.trigger.ms` (300000): the time without metadata until a rebootstrap (KIP-1102).
     pub metadata_recovery_rebootstrap_trigger: Duration,
     /// `max.request.size` (1048576)
     pub max_request_size: usize,
@@ -593,9 +594,9 @@ impl Default for ProducerConfig {
 /// `replica.selector.class`: which of its replicas a partition's leader sends consumers to (KIP-392).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaSelector {
-    /// None is configured: to no other.
+    /// No selector is configured, so consumers fetch from the leader.
     Leader,
-    /// `RackAwareReplicaSelector`: one in the consumer's rack.
+    /// `RackAwareReplicaSelector` chooses a replica in the consumer's rack.
     RackAware,
 }
 
@@ -610,19 +611,19 @@ pub enum OffsetReset {
 /// `isolation.level`: how far a consumer reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Isolation {
-    /// Up to the high watermark.
+    /// The consumer reads up to the high watermark.
     ReadUncommitted,
-    /// Up to the last stable offset, and without the records of aborted transactions.
+    /// The consumer reads up to the last stable offset, and skips the records of aborted transactions.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// From its number in requests.
+    /// Converts the number in a request.
     pub fn of_level(level: i8) -> Isolation {
         if level == 1 { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
     }
 
-    /// Its number in requests.
+    /// Returns the number in a request.
     pub fn level(self) -> i8 {
         match self {
             Isolation::ReadUncommitted => 0,
@@ -641,7 +642,7 @@ pub enum Assignor {
 }
 
 impl Assignor {
-    /// Its name in the protocol (`ConsumerPartitionAssignor.name`).
+    /// Returns the assignor's name in the protocol (`ConsumerPartitionAssignor.name`).
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
@@ -668,7 +669,7 @@ impl AssignmentStrategy {
         }
     }
 
-    /// The protocol that all of the assignors support: cooperative only if all do (KIP-429).
+    /// Returns whether all of the assignors support cooperative rebalancing (KIP-429).
     pub fn is_cooperative(self) -> bool {
         self.assignors().iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
@@ -678,14 +679,14 @@ impl AssignmentStrategy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
     Classic,
-    /// KIP-848.
+    /// The consumer protocol (KIP-848).
     Consumer,
 }
 
 /// `group.remote.assignor`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemoteAssignor {
-    /// What the coordinator has first.
+    /// The coordinator uses its first assignor.
     CoordinatorsChoice,
     One(ServerAssignor),
 }
@@ -702,7 +703,7 @@ impl RemoteAssignor {
 /// Kafka's `ConsumerConfig`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerConfig {
-    /// `group.id`: none reads assigned partitions only.
+    /// `group.id`. Without it, the consumer reads only assigned partitions.
     pub group_id: Option<String>,
     /// `group.instance.id`: a static member (KIP-345).
     pub group_instance_id: Option<String>,
@@ -722,7 +723,7 @@ pub struct ConsumerConfig {
     pub auto_commit_interval: Duration,
     /// `partition.assignment.strategy`
     pub partition_assignment_strategy: AssignmentStrategy,
-    /// `client.rack` (empty: none): where the consumer stands, for a [`ReplicaSelector`].
+    /// `client.rack` (empty: none): the consumer's rack, for a [`ReplicaSelector`].
     pub client_rack: String,
     /// `auto.offset.reset` (latest)
     pub auto_offset_reset: OffsetReset,

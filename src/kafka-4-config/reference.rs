@@ -15,14 +15,14 @@ pub enum Source {
     Broker = 2,
     /// Set at run time for all brokers.
     AllBrokers = 3,
-    /// In the broker's file.
+    /// Set in the broker's file.
     File = 4,
     Default = 5,
     Logger = 6,
     Group = 8,
 }
 
-/// Whose configurations these are, as the table has them.
+/// The kind of resource that a key belongs to: the first column of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Subject {
     Broker,
@@ -42,7 +42,7 @@ pub struct ConfigKey {
     is_internal: bool,
     /// A running broker takes a new value.
     pub is_dynamic: bool,
-    /// The broker's configuration that it inherits from.
+    /// The broker's key from which this key inherits its value.
     broker_key: Option<&'static str>,
 }
 
@@ -52,7 +52,7 @@ pub const SEGMENT_BYTES_MIN: i64 = 1 << 20;
 /// The default of `group.consumer.max.assignment.interval.ms`.
 pub const ASSIGNMENT_INTERVAL_MAX: Duration = Duration::from_secs(15);
 
-/// `ConfigDef.Type.PASSWORD`: values are never told.
+/// `ConfigDef.Type.PASSWORD`. A server never reveals such values.
 const PASSWORD: i8 = 9;
 
 impl ConfigKey {
@@ -60,7 +60,7 @@ impl ConfigKey {
         self.kind == PASSWORD
     }
 
-    /// Kafka's words for a value that has not the type of this key (`ConfigDef.parseType`).
+    /// Returns Kafka's error message if the value has the wrong type for this key (`ConfigDef.parseType`).
     pub fn wrong_type(&self, value: &str) -> Option<String> {
         let (kind, value) = (KINDS[self.kind as usize - 1], value.trim());
         let is_number = match kind {
@@ -76,7 +76,7 @@ impl ConfigKey {
         (!is_number).then(|| format!("Not a number of type {kind}"))
     }
 
-    /// Kafka's words for a value that it rejects at run time although the catalogue does not (`ConfigDef.Range`).
+    /// Returns Kafka's error message for a value that it rejects although the catalogue does not (`ConfigDef.Range`).
     pub fn rejects(&self, value: &str, allows_small_segments: bool) -> Option<String> {
         let Ok(number) = value.trim().parse::<i64>() else { return self.wrong_type(value) };
         let (min, max) = match self.broker_key.unwrap_or(self.name) {
@@ -96,7 +96,7 @@ impl ConfigKey {
             .or_else(|| (number > max).then(|| format!("Value must be no more than {max}")))
     }
 
-    /// Where to read about it. Kafka sends its explanation.
+    /// Returns a link to the documentation, where Kafka would send the text itself.
     pub fn documentation(&self) -> String {
         format!("Apache Kafka's documentation explains {}: https://kafka.apache.org/documentation/", self.name)
     }
@@ -144,7 +144,8 @@ pub fn of_listener(name: &str) -> Option<&'static ConfigKey> {
     find(Subject::Broker, name.strip_prefix("listener.name.")?.split_once('.')?.1)
 }
 
-/// Keys that mean the same in other units; the first one that is set counts (`DynamicBrokerConfig.brokerConfigSynonyms`).
+/// Keys that mean the same in other units; the first one that is set counts
+/// (`DynamicBrokerConfig.brokerConfigSynonyms`).
 const SYNONYMS: [&[&str]; 4] = [
     &["log.roll.ms", "log.roll.hours"],
     &["log.roll.jitter.ms", "log.roll.jitter.hours"],
@@ -160,12 +161,12 @@ pub struct Synonym {
     pub source: Source,
 }
 
-/// A configuration as DescribeConfigs and CreateTopics tell it.
+/// A configuration as DescribeConfigs and CreateTopics report it.
 #[derive(Debug)]
 pub struct Described {
     pub key: &'static ConfigKey,
     pub value: Option<String>,
-    /// From the strongest on.
+    /// The sources of the value, with the highest precedence first.
     pub synonyms: Vec<Synonym>,
 }
 
@@ -175,14 +176,14 @@ impl Described {
     }
 }
 
-/// What is set for a broker.
+/// The settings of one broker, from all sources.
 pub struct Settings<'a> {
-    /// At run time: for this broker, and for all.
+    /// The values set at run time, for this broker and for all brokers.
     pub broker: Option<&'a BTreeMap<String, String>>,
     pub all_brokers: Option<&'a BTreeMap<String, String>>,
-    /// What it was started with.
+    /// The configuration that the broker was started with.
     pub file: &'a BrokerConfig,
-    /// The same for keys that are no part of [`BrokerConfig`]: its id, its addresses and so on.
+    /// The startup values of keys that are not in [`BrokerConfig`], such as the broker's id and addresses.
     pub identity: Vec<(&'static str, String)>,
 }
 
@@ -198,7 +199,7 @@ impl Settings<'_> {
         described.filter(|config| !config.key.is_internal || config.source() != Source::Default).collect()
     }
 
-    /// What is set for all brokers at run time.
+    /// Describes the keys that are set for all brokers at run time.
     pub fn of_all_brokers(&self) -> Vec<Described> {
         let mut described = self.of_broker();
         for config in &mut described {
@@ -235,7 +236,7 @@ impl Settings<'_> {
                     synonyms.insert(0, Synonym { name: key.name, value: value.clone(), source });
                     Some(value.clone())
                 }
-                // What the broker has in another unit, the model has in this one.
+                // Kafka's default is under a key with another unit, so the value comes from the modelled key.
                 None => match (synonyms.first(), key.broker_key) {
                     (Some(synonym), _) => Some(synonym.value.clone()),
                     (None, Some(name)) => file.get(name).map(|(value, _)| value.clone()).or_else(default),
@@ -248,7 +249,7 @@ impl Settings<'_> {
         described.filter(|config| !config.key.is_internal || config.source() != Source::Default).collect()
     }
 
-    /// Every value that the broker was started with, and whether it is another than the default.
+    /// Returns every value that the broker was started with, and whether it differs from the default.
     fn file_values(&self) -> BTreeMap<&'static str, (String, bool)> {
         let mut values = BTreeMap::new();
         let entries = self.file.entries();
@@ -261,7 +262,7 @@ impl Settings<'_> {
         values
     }
 
-    /// Where a configuration of the broker has a value (`ConfigHelper.configSynonyms`).
+    /// Returns the sources that have a value for a broker's key (`ConfigHelper.configSynonyms`).
     fn synonyms(&self, file: &BTreeMap<&'static str, (String, bool)>, name: &'static str) -> Vec<Synonym> {
         let family = SYNONYMS.iter().find(|family| family.contains(&name));
         let names: &[&'static str] = family.map_or(std::slice::from_ref(&name), |family| *family);
@@ -301,8 +302,8 @@ mod tests {
 
     #[test]
     fn every_modelled_key_is_in_the_table() {
-        // Feature levels, which Kafka sets with its storage tool, a constant, a key that Kafka 4.4 has no more, and keys that it has at run
-        // time only.
+        // These are feature levels, which Kafka's storage tool sets, a constant, a key that Kafka 4.4 has removed, and
+        // keys that exist only at run time.
         const OTHERS: [&str; 9] = [
             "producer.id.block.size",
             "metadata.version",

@@ -4,10 +4,10 @@ use faultline_protocol::defect::Release;
 
 use super::{BrokerConfig, ConsumerConfig, ProducerConfig, Scope};
 
-/// (the first release with the present default, whose, key, the default before)
+/// Each row has the first release with the present default, the scope, the key, and the earlier default.
 const BEFORE: &[(Release, Scope, &str, &str)] = &[
     (Release(4, 3), Scope::Broker, "group.consumer.assignment.interval.ms", "0"),
-    // New clusters only; it can be switched on since 4.0.
+    // The default applies only to new clusters. The feature can be switched on since 4.0.
     (Release(4, 1), Scope::Broker, "eligible.leader.replicas.version", "0"),
     (Release(4, 0), Scope::Broker, "log.message.timestamp.after.max.ms", "9223372036854775807"),
     (Release(4, 0), Scope::Producer, "linger.ms", "0"),

@@ -1,5 +1,4 @@
-//! A topic's overrides of what its brokers say (Kafka's `LogConfig` seen from the topic), and the rules that need
-//! more than one key.
+//! A topic's overrides of the broker's defaults (Kafka's `LogConfig`), and the rules that involve several keys.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -103,7 +102,7 @@ impl fmt::Display for ThrottledReplicas {
     }
 }
 
-/// What holds for a topic once its broker's configuration is taken in.
+/// The configuration of a topic, with the broker's values for the keys that the topic does not set.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EffectiveTopicConfig {
     pub log: LogConfig,
@@ -122,7 +121,7 @@ impl TopicConfig {
         Ok(config)
     }
 
-    /// The topic's own value where it has one, the broker's elsewhere.
+    /// Fills in the broker's values for the keys that the topic does not set.
     pub fn effective(&self, broker: &BrokerConfig) -> EffectiveTopicConfig {
         EffectiveTopicConfig {
             log: self.log(&broker.log, broker.log_flush_scheduler_interval_ms),
@@ -175,7 +174,7 @@ impl TopicConfig {
 }
 
 impl BrokerConfig {
-    /// What must hold between keys (`KafkaConfig.validateValues`).
+    /// Checks the rules between keys (`KafkaConfig.validateValues`).
     pub fn validate(&self) -> Result<(), ConfigError> {
         let wait = self.replica_fetch_wait_max;
         let conflict = |key: &'static str, bound: std::time::Duration| ConfigError::Conflict {
@@ -207,13 +206,13 @@ impl BrokerConfig {
 }
 
 impl GroupCoordinatorConfig {
-    /// What must hold between the keys of consumer groups (`GroupCoordinatorConfig`'s constructor).
+    /// Checks the rules between the keys of consumer groups (`GroupCoordinatorConfig`'s constructor).
     fn validate(&self) -> Result<(), ConfigError> {
         const SESSION: &str = "group.consumer.session.timeout.ms";
         const HEARTBEAT: &str = "group.consumer.heartbeat.interval.ms";
         let (session, heartbeat) = (self.consumer_session_timeout, self.consumer_heartbeat_interval);
         let ms = Duration::from_millis(1);
-        // (what, at least what)
+        // Each row has a key and its lower bound.
         let bounds = [
             ((SESSION, session), ("group.consumer.min.session.timeout.ms", self.consumer_min_session_timeout)),
             (("group.consumer.max.session.timeout.ms", self.consumer_max_session_timeout), (SESSION, session)),
@@ -242,8 +241,8 @@ impl GroupCoordinatorConfig {
 }
 
 impl ConsumerConfig {
-    /// Refuses keys that the chosen group protocol does not have (`ConsumerConfig.checkUnsupportedConfigs`), and a member
-    /// whose session ends before its next heartbeat (`Heartbeat`). `is_set` says whether the user set a key.
+    /// Rejects keys that the chosen group protocol does not have (`ConsumerConfig.checkUnsupportedConfigs`), and a
+    /// session that ends before the next heartbeat (`Heartbeat`). `is_set` says whether the user set a key.
     pub fn validate(&self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         let (protocol, unsupported): (&str, &[&'static str]) = match self.group_protocol {
             GroupProtocol::Classic => ("classic", &["group.remote.assignor"]),
@@ -270,12 +269,12 @@ impl ConsumerConfig {
     }
 }
 
-/// Batches that a broker remembers of a producer, and so requests that may overtake one another.
+/// A broker remembers this many batches of a producer, which limits the requests in flight.
 const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
 impl ProducerConfig {
-    /// Settles what must hold between keys. `is_set` says whether the user set a key: what was left at its default
-    /// gives way, what was set and cannot be is refused.
+    /// Resolves conflicts between keys. `is_set` says whether the user set a key. A conflicting default is adjusted,
+    /// and a conflicting value that the user set is rejected.
     pub fn settle(&mut self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         self.settle_idempotence(&is_set)?;
         self.settle_delivery_timeout(&is_set)

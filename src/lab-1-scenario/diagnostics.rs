@@ -1,4 +1,4 @@
-//! What is wrong with a scenario file: every mistake found, each with its place, and the error that shows them all.
+//! The diagnostics of a scenario file, each with its place, and the error that shows them all.
 
 use std::fmt;
 use std::ops::Range;
@@ -7,21 +7,21 @@ use std::path::{Path, PathBuf};
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use serde::Serialize;
 
-/// One mistake in a scenario file.
+/// One error in a scenario file, with its place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[error("{message}")]
 pub struct Diagnostic {
-    /// 1-based; 0 when the file could not be read at all.
+    /// The line, from 1. It is 0 if the file could not be read.
     pub line: usize,
-    /// 1-based, in characters; 0 when the file could not be read at all.
+    /// The column in characters, from 1. It is 0 if the file could not be read.
     pub column: usize,
     pub message: String,
-    /// What to do about it.
+    /// Advice on how to fix the error.
     pub help: Option<String>,
-    /// Said at the underlined place.
+    /// The text at the underlined place.
     #[serde(skip)]
     label: Option<String>,
-    /// In bytes of the file.
+    /// The place, in bytes of the file.
     #[serde(skip)]
     span: Option<Range<usize>>,
 }
@@ -68,7 +68,7 @@ impl miette::Diagnostic for Diagnostic {
     }
 }
 
-/// Why a scenario file was refused: all of its mistakes, in the order of the file.
+/// A scenario file was rejected. The error has all its diagnostics, in the order of the file.
 #[derive(Debug, thiserror::Error)]
 #[error("{file}: {}", count(.diagnostics.len()))]
 pub struct ScenarioError {
@@ -96,7 +96,7 @@ impl miette::Diagnostic for ScenarioError {
 }
 
 impl ScenarioError {
-    /// The file could not be read.
+    /// Returns the error for a file that could not be read.
     pub(super) fn unreadable(file: &str, error: &std::io::Error) -> ScenarioError {
         let diagnostic = Diagnostic::new(None, format!("{file} cannot be read: {error}"));
         ScenarioError {
@@ -106,8 +106,8 @@ impl ScenarioError {
         }
     }
 
-    /// For a terminal: one snippet per mistake. Colour goes with Unicode lines; without it the output is plain ASCII
-    /// lines, a function of the file and `width` alone.
+    /// Formats one snippet per diagnostic for a terminal. Without `color`, the output has ASCII lines and depends only
+    /// on the file and `width`.
     pub fn render(&self, color: bool, width: usize) -> String {
         let theme = if color { GraphicalTheme::unicode() } else { GraphicalTheme::none() };
         let handler = GraphicalReportHandler::new_themed(theme)
@@ -126,7 +126,7 @@ impl ScenarioError {
     }
 }
 
-/// A mistake together with the file that it is in.
+/// A diagnostic together with the text of its file.
 #[derive(Debug, thiserror::Error)]
 #[error("{diagnostic}")]
 struct Located<'a> {
@@ -148,13 +148,13 @@ impl miette::Diagnostic for Located<'_> {
     }
 }
 
-/// Collects mistakes while a file is read.
+/// Collects diagnostics while a file is read.
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
     found: Vec<Diagnostic>,
-    /// Where the file is: other files that it names are found from there.
+    /// The directory of the file. Paths in the file are relative to it.
     pub directory: PathBuf,
-    /// What a reader should know although it is no mistake.
+    /// Remarks for the user that are not errors.
     pub notes: Vec<String>,
 }
 
@@ -177,7 +177,7 @@ impl Diagnostics {
         self.found.len()
     }
 
-    /// In the order of the file, each said once (the variants of a matrix can find the same one).
+    /// Sorts the diagnostics by place and removes duplicates, because several variants can report the same one.
     pub(super) fn into_error(mut self, file: &str, text: &str) -> ScenarioError {
         let start = |found: &Diagnostic| found.span.as_ref().map_or(0, |span| span.start);
         self.found.sort_by_key(start);
@@ -206,7 +206,7 @@ pub(super) fn did_you_mean<'a>(word: &str, candidates: impl IntoIterator<Item = 
     faultline_config::nearest(word, candidates).map(|near| format!("did you mean `{near}`?"))
 }
 
-/// 1-based line and column (in characters) of a byte offset.
+/// Returns the line and the column (in characters) of a byte offset, both from 1.
 pub(super) fn line_and_column(text: &str, offset: usize) -> (usize, usize) {
     let before = &text[..text.floor_char_boundary(offset.min(text.len()))];
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

@@ -1,5 +1,5 @@
-//! A scenario as it stands in the file: read, each value checked by itself, places kept. `resolve` makes the
-//! variants of it.
+//! Reads a file into a draft. The draft has each value checked by itself, with its place in the file. `resolve` turns
+//! the draft into variants.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,16 +36,16 @@ pub(super) struct ClusterDraft {
     pub controllers: u32,
     pub observers: u32,
     pub is_combined: bool,
-    /// How many each broker has; [`ClusterDraft::log_dirs`] are their names.
+    /// The number of log directories of each broker.
     pub log_dirs: u32,
     pub link: LinkModel,
     pub event_cost: Duration,
     pub racks: Vec<String>,
     pub rack_aware: bool,
     pub config: Vec<Setting>,
-    /// `None` if the file says nothing of them.
+    /// `None` if the file does not set `defects`.
     pub defects: Option<Defects>,
-    /// The release whose defaults and defects it has; `None`: the newest rules, and no defects.
+    /// The release whose defaults and defects apply. `None` means the newest rules and no defects.
     pub kafka: Option<Release>,
     pub span: Range<usize>,
 }
@@ -59,7 +59,7 @@ impl ClusterDraft {
         }
     }
 
-    /// Their names.
+    /// Returns the names of the log directories.
     pub(super) fn log_dirs(&self) -> Vec<String> {
         match self.log_dirs {
             1 => vec!["data".to_owned()],
@@ -78,19 +78,19 @@ pub(super) struct TopicDraft {
 
 #[derive(Debug)]
 pub(super) struct AxisDraft {
-    /// As the file has it, perhaps with the scope in front: `producer.compression.type`.
+    /// The name in the file, which may begin with a scope: `producer.compression.type`.
     pub name: Text,
     /// The configuration key.
     pub key: String,
     pub values: Vec<Spanned<String>>,
-    /// The configurations that it sets; none for the defects.
+    /// The configurations that the axis sets. The axes `defects` and `kafka` set none.
     pub scopes: Vec<Scope>,
 }
 
 impl AxisDraft {
-    /// It sets no configuration, but what Kafka it is.
-    pub(super) fn is_of_kafka(&self) -> bool {
-        is_of_kafka(&self.name.value)
+    /// Returns whether this is the axis `defects` or `kafka`, which set no configuration key.
+    pub(super) fn is_release_or_defects(&self) -> bool {
+        is_release_or_defects(&self.name.value)
     }
 }
 
@@ -98,7 +98,7 @@ impl AxisDraft {
 pub(super) enum Kind {
     Produce {
         load: ProduceLoad,
-        /// From `acks`, or from `config`.
+        /// The setting from the key `acks` or from `config`.
         acks: Option<Setting>,
     },
     Consume {
@@ -126,13 +126,13 @@ impl WorkloadDraft {
         }
     }
 
-    /// Whether its `config` has the key.
+    /// Returns whether the workload's `config` has the key.
     pub(super) fn sets(&self, key: &str) -> bool {
         self.config.iter().any(|setting| setting.key.value == key)
     }
 }
 
-/// Everything but faults and expectations.
+/// The scenario without its faults and expectations.
 #[derive(Debug)]
 pub(super) struct Draft {
     pub title: String,
@@ -142,7 +142,7 @@ pub(super) struct Draft {
     pub links: Vec<LinkSetting>,
     pub clocks: Vec<ClockSetting>,
     pub topics: Vec<TopicDraft>,
-    /// Whether every `[[topic]]` could be read: if not, a name that is missing says nothing.
+    /// Whether every `[[topic]]` could be read. If not, an unknown topic name is not reported.
     pub topics_are_complete: bool,
     pub axes: Vec<AxisDraft>,
     /// Whether every axis and all of its values could be read.
@@ -182,7 +182,7 @@ pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     draft
 }
 
-/// A cluster that no file describes: its topics and clients can be any.
+/// Returns a draft for a running cluster that no file describes. It accepts any topic and client name.
 pub(super) fn of_running_cluster(brokers: u32, controllers: u32) -> Draft {
     let nothing = toml_edit::Table::new();
     let mut draft = read(&Section::new(&nothing, "nothing", 0..0, ""), &mut Diagnostics::of_file(Path::new("")));
@@ -191,7 +191,7 @@ pub(super) fn of_running_cluster(brokers: u32, controllers: u32) -> Draft {
     draft
 }
 
-/// The claim: the file's first line, as a comment. A line for editors (`#:schema …`) may come before it.
+/// Reads the claim, which is the comment in the first line. A line for editors (`#:schema …`) may come before it.
 fn title(file: &str, diagnostics: &mut Diagnostics) -> String {
     let mut rest = file.trim_start();
     while rest.starts_with("#:") {
@@ -333,7 +333,7 @@ pub(super) fn replication_factor(
     Some(Spanned { value: factor.value as i16, span: factor.span })
 }
 
-/// Kafka's `Topic.validate`.
+/// Applies the rules of Kafka's `Topic.validate`.
 fn check_topic_name(name: &Text, diagnostics: &mut Diagnostics) {
     const LENGTH_MAX: usize = 249;
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -356,7 +356,7 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostic
         let (scope, before) = match kind.value.as_str() {
             "produce" => (Scope::Producer, &mut producers),
             "consume" => (Scope::Consumer, &mut consumers),
-            // It runs until the end, as a consumer does.
+            // An application runs until the end, as a consumer does.
             "application" => {
                 section.require("program", "\"invoices\"", diagnostics);
                 (Scope::Consumer, &mut consumers)
@@ -385,7 +385,7 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostic
     }
 }
 
-/// The name of a program that stands in the workload's place when a test runs the scenario.
+/// Reads the name of the program that replaces the workload when a test runs the scenario.
 fn program(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<String> {
     let name = section.text("program", diagnostics)?;
     let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
@@ -428,8 +428,8 @@ fn workload(
     Some(WorkloadDraft { name, topic, start, config, kind: kind?, span: section.span.clone() })
 }
 
-/// The clients of a workload, each with a name of its own. Every producer sends its part of the records. They begin one after
-/// the other, so that the records of all of them come as evenly as those of one would.
+/// Splits a workload into named clients. Each producer sends its share of the records. The producers start one after
+/// another, so their records together are as evenly spaced as those of one producer.
 fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<WorkloadDraft> {
     if is_program(&workload.name) {
         return vec![workload.clone()];
@@ -454,7 +454,7 @@ fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<Worklo
     (0..count).map(one).collect()
 }
 
-/// `rate = 50`, or `rate = 0.5`: one record every two seconds.
+/// Reads records per second: `rate = 0.5` means one record every two seconds.
 fn rate(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Rate> {
     const PARTS: f64 = 1_000_000.0;
     let (value, span) = section.value("rate", "a number", diagnostics)?;
@@ -554,7 +554,7 @@ fn consume(section: &Section<'_>, start: Duration, draft: &Draft, diagnostics: &
     Some(Kind::Consume { membership: Some(membership), is_static })
 }
 
-/// The topic that a member writes to.
+/// Reads the topic that a member writes to.
 fn output(
     section: &Section<'_>,
     commit: CommitStyle,
@@ -576,7 +576,7 @@ fn output(
     Some(Some(topic.value))
 }
 
-/// Notes a topic that the scenario does not have.
+/// Reports a topic that the scenario does not have, and returns whether it did.
 fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mut Diagnostics) -> bool {
     let is_unknown = draft.topics_are_complete && !draft.topics.iter().any(|known| known.name == topic.value);
     if is_unknown {
@@ -587,7 +587,7 @@ fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mut Diagnosti
     is_unknown
 }
 
-/// `end`, `end-at`, `back-after`; none of them is no ending.
+/// Reads `end`, `end-at` and `back-after`. Returns `Some(None)` if the member does not end.
 fn ending(section: &Section<'_>, start: Duration, diagnostics: &mut Diagnostics) -> Option<Option<Ending>> {
     let kind = section.word("end", ENDINGS, diagnostics)?;
     let at = section.durations("end-at", diagnostics);
@@ -611,12 +611,12 @@ fn ending(section: &Section<'_>, start: Duration, diagnostics: &mut Diagnostics)
     Some(Some(Ending { kind, at: at.value.0, back_after: back_after.map(|(least, _)| least), leeway }))
 }
 
-/// How much more than the least of each there may be.
+/// Returns the widths of two ranges of time.
 fn leeway(start: (Duration, Duration), duration: (Duration, Duration)) -> Leeway {
     Leeway { start: start.1 - start.0, duration: duration.1 - duration.0 }
 }
 
-/// Two keys that go together, as one value; none of them is none.
+/// Returns whether the table has both keys, or `None` if it has only one. Each key comes with an example.
 fn together(
     section: &Section<'_>,
     one: (&str, &str),
@@ -674,7 +674,7 @@ fn acks(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics
     Some(setting)
 }
 
-/// The `config` of a section: every key known and modelled, every value legal, none set twice.
+/// Reads the `config` and `properties` of a section. Every key must be modelled, valid, and set only once.
 pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
     let from_file = if section.has("properties") { properties::read(section, scope, diagnostics) } else { Vec::new() };
     let Some(table) = section.table("config", what, diagnostics) else { return from_file };
@@ -692,7 +692,7 @@ pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnost
             None => settings.push(new),
         }
     }
-    // What the scenario says counts before what the file says.
+    // The scenario's `config` overrides the properties file.
     let name = |setting: &Setting| faultline_config::canonical_name(scope, &setting.key.value).to_owned();
     let own: Vec<String> = settings.iter().map(name).collect();
     settings.extend(from_file.into_iter().filter(|setting| !own.contains(&name(setting))));
@@ -727,7 +727,7 @@ fn setting(
     Some(Setting { key, value: Spanned { value: text, span } })
 }
 
-/// Notes why a configuration was refused: at its value if that is wrong, at its key otherwise.
+/// Reports a rejected setting. The diagnostic points at the value if that is wrong, and otherwise at the key.
 pub(super) fn report_config<'d>(
     error: &ConfigError,
     key: &Range<usize>,
@@ -745,9 +745,12 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
     let Some(matrix) = root.table("matrix", "[matrix]", diagnostics) else { return Vec::new() };
     let mut axes: Vec<AxisDraft> = Vec::new();
     for entry in matrix.entries() {
-        let is_of_kafka = is_of_kafka(&entry.key.value);
-        let (key, scopes) =
-            if is_of_kafka { (entry.key.value.clone(), Vec::new()) } else { axis_key(&entry.key, diagnostics) };
+        let is_release_or_defects = is_release_or_defects(&entry.key.value);
+        let (key, scopes) = if is_release_or_defects {
+            (entry.key.value.clone(), Vec::new())
+        } else {
+            axis_key(&entry.key, diagnostics)
+        };
         let Some(array) = entry.item.as_array() else {
             let message = format!("axis `{}` must be an array of values", entry.key.value);
             diagnostics
@@ -760,7 +763,7 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
             continue;
         }
         let values = array.iter().filter_map(|value| {
-            if is_of_kafka {
+            if is_release_or_defects {
                 kafka_value(&entry.key.value, value, root.file(), diagnostics)
             } else {
                 axis_value(&entry.key, &key, value, &scopes, diagnostics)
@@ -784,24 +787,24 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
             diagnostics.add(&entry.key.span, message);
             continue;
         }
-        if !unique.is_empty() && (is_of_kafka || !scopes.is_empty()) {
+        if !unique.is_empty() && (is_release_or_defects || !scopes.is_empty()) {
             axes.push(AxisDraft { name: entry.key, key, values: unique, scopes });
         }
     }
     axes
 }
 
-fn is_of_kafka(axis: &str) -> bool {
+fn is_release_or_defects(axis: &str) -> bool {
     [DEFECTS_AXIS, RELEASE_AXIS].contains(&axis)
 }
 
-/// Whether two names mean one key of `scope`.
+/// Returns whether two names mean the same key of `scope`.
 pub(super) fn same_key(one: &str, other: &str, scope: Option<Scope>) -> bool {
     let name = |key| scope.map_or(key, |scope| faultline_config::canonical_name(scope, key));
     name(one) == name(other)
 }
 
-/// The configuration key of an axis, and the configurations that it sets.
+/// Returns the configuration key of an axis, and the configurations that the axis sets.
 fn axis_key(name: &Text, diagnostics: &mut Diagnostics) -> (String, Vec<Scope>) {
     for scope in [Scope::Broker, Scope::Producer, Scope::Consumer] {
         let key = name.value.strip_prefix(&format!("{scope}."));
@@ -812,8 +815,8 @@ fn axis_key(name: &Text, diagnostics: &mut Diagnostics) -> (String, Vec<Scope>) 
     (name.value.clone(), axis_scopes(name, diagnostics))
 }
 
-/// The configurations that an axis sets. The cluster's stands for its topics' too; a key that both servers and
-/// clients have would be ambiguous.
+/// Returns the configurations that an axis sets. A topic's key is set on the brokers. A key that both brokers and
+/// clients have is ambiguous, and is rejected.
 fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
     let scopes = faultline_config::scopes_of(&key.value);
     let servers = scopes.contains(&Scope::Broker) || scopes.contains(&Scope::Topic);
@@ -868,10 +871,10 @@ fn axis_value(
             return None;
         }
     }
-    Some(Spanned { value: normal(key, &text), span })
+    Some(Spanned { value: normalize(key, &text), span })
 }
 
-/// `none`, a defect, or several joined by `+`; or a release.
+/// Reads a value of the axis `kafka` or `defects`.
 fn kafka_value(
     axis: &str,
     value: &toml_edit::Value,
@@ -886,8 +889,8 @@ fn kafka_value(
     Some(Spanned { value: defects.value.to_string(), span: defects.span })
 }
 
-/// One spelling for values that Kafka reads alike.
-pub(super) fn normal(key: &str, value: &str) -> String {
+/// Returns one spelling for all values that mean the same.
+pub(super) fn normalize(key: &str, value: &str) -> String {
     match (key, value.trim()) {
         ("acks", "-1") => "all".to_owned(),
         (DEFECTS_AXIS, names) => match expression::defects(names) {
@@ -898,7 +901,7 @@ pub(super) fn normal(key: &str, value: &str) -> String {
     }
 }
 
-/// The string at `value`, for elements of arrays.
+/// Reads an element of an array as a string.
 pub(super) fn element_text(
     value: &toml_edit::Value,
     what: &str,

@@ -1,10 +1,10 @@
-//! `[expect]`: which variants, which metric, which number.
+//! Reads `[expect]`, where each line selects variants and compares metrics with numbers.
 
 use std::ops::Range;
 
 use super::catalogue::{METRICS, Metric, MetricKind, metric};
 use super::diagnostics::Diagnostics;
-use super::draft::normal;
+use super::draft::normalize;
 use super::expression::{self, Selector};
 use super::model::{Axis, Comparison, Expectation};
 use super::table::{Entry, Section, text_at, type_of};
@@ -17,7 +17,7 @@ pub(super) struct ExpectDraft {
     pub span: Range<usize>,
 }
 
-/// Reads `[expect]` against the final axes; `None` if they could not be read, so that no selector can be judged.
+/// Reads `[expect]`. `axes` is `None` if the axes could not be read, and then selectors are not checked against them.
 pub(super) fn read(root: &Section<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Vec<ExpectDraft> {
     let Some(section) = root.table("expect", "[expect]", diagnostics) else { return Vec::new() };
     let mut drafts = Vec::new();
@@ -46,7 +46,7 @@ fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, diagnostics: &
     read.into_iter().map(draft).collect()
 }
 
-/// The selector, if its axes and values exist.
+/// Reads the selector, and checks that its axes and values exist.
 fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Option<Selector> {
     let mut pins = match entry.key.read(expression::selector, diagnostics)?.value {
         Selector::Every => return Some(Selector::Every),
@@ -64,7 +64,7 @@ fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnost
             };
             return None;
         };
-        *value = normal(name, value);
+        *value = normalize(name, value);
         if !axis.values.contains(value) {
             diagnostics
                 .add(&entry.key.span, format!("no variant is meant: `{name}` is never {value}"))
@@ -127,12 +127,13 @@ fn expected(
     }
 }
 
-/// The first expectation of one variant that cannot hold together with those before it.
+/// Finds an expectation of one variant that contradicts earlier ones. Returns the first one of its metric, and that
+/// one.
 pub(super) fn contradiction<'a>(expect: &[&'a ExpectDraft]) -> Option<(&'a ExpectDraft, &'a ExpectDraft)> {
     for (i, last) in expect.iter().enumerate() {
         let same: Vec<&&ExpectDraft> =
             expect[..=i].iter().filter(|e| e.expectation.metric == last.expectation.metric).collect();
-        // Comparisons change their mind only next to their own numbers: trying those is trying all.
+        // A comparison changes its result only next to its own number, so these candidates cover all cases.
         let mut candidates = same.iter().flat_map(|e| {
             let value = e.expectation.value;
             [value.saturating_sub(1), value, value.saturating_add(1)]

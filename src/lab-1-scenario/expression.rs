@@ -1,5 +1,5 @@
-//! The small languages inside a scenario's strings: durations, targets, conditions, comparisons, selectors.
-//! Pure functions from text to value; a [`Slip`] says what is wrong and where in the text.
+//! Parsers for the strings of a scenario: durations, targets, conditions, comparisons and selectors. They are pure
+//! functions, and a [`ParseError`] says what is wrong and where.
 
 use std::fmt;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use super::diagnostics::{did_you_mean, suggestion};
 use super::model::{Comparison, Condition, Counter, Target};
 use super::vocabulary::{CONDITIONS, TARGETS, UNITS, name_of};
 
-/// A mistake inside a string; `at` counts bytes of that string.
+/// An error inside a string. `at` counts bytes of that string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ParseError {
     pub at: Range<usize>,
@@ -29,7 +29,7 @@ impl ParseError {
         self
     }
 
-    /// As one line.
+    /// Returns the message and the help as one line.
     pub(super) fn text(self) -> String {
         match self.help {
             Some(help) => format!("{}: {help}", self.message),
@@ -37,13 +37,13 @@ impl ParseError {
         }
     }
 
-    /// For a text that begins `by` bytes into another.
+    /// Moves the place of the error, for a text that begins `by` bytes into another.
     pub(super) fn shifted(self, by: usize) -> ParseError {
         ParseError { at: self.at.start + by..self.at.end + by, ..self }
     }
 }
 
-/// `2s`, `500ms`, `0.2ms`, `250us`, `1m`, `1h`. Exact: no floating point.
+/// Parses `2s`, `500ms`, `0.2ms`, `250us`, `1m` or `1h` exactly, without floating point.
 pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
     let all = 0..text.len();
     let example = "write a number and a unit: 250us, 0.5ms, 2s, 1m";
@@ -70,7 +70,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
         .ok_or_else(|| ParseError::new(all, format!("`{text}` is not a duration")).help(example))
 }
 
-/// A number of whole milliseconds forwards or, with a `-`, backwards: `-720h`, `5m`.
+/// Parses a signed duration, such as `-720h` or `5m`, into whole milliseconds.
 pub(super) fn shift_ms(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let skipped = text.len() - rest.len();
@@ -81,7 +81,7 @@ pub(super) fn shift_ms(text: &str) -> Result<i64, ParseError> {
     Ok(sign * i64::try_from(duration.as_millis()).expect("a duration in nanoseconds fits in milliseconds"))
 }
 
-/// `number` (digits with at most one point) of `unit` each, if that is a whole number.
+/// Multiplies a decimal `number` by `unit`. Returns `None` unless the product is an integer.
 pub(super) fn decimal(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     if whole.is_empty() || fraction.is_empty() || fraction.len() > 12 {
@@ -129,7 +129,7 @@ pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), ParseError> {
 }
 
 impl<'a> Term<'a> {
-    /// The one argument; `example` shows the right form.
+    /// Returns the only argument. `example` shows the right form in an error.
     fn one(&self, example: &str) -> Result<&'a str, ParseError> {
         match self.arguments.as_deref() {
             Some([only]) if !only.is_empty() => Ok(only),
@@ -159,7 +159,7 @@ impl<'a> Term<'a> {
     }
 }
 
-/// `broker(1)`, `leader(orders-0)`, `follower(orders-0, 1)`, `brokers`, …
+/// Parses a target such as `broker(1)`, `leader(orders-0)`, `follower(orders-0, 1)` or `brokers`.
 pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     if let Some(machine) = machine(text.trim()) {
         return Ok(machine);
@@ -185,7 +185,7 @@ pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     Ok(target)
 }
 
-/// A machine by the name that reports give it: `broker-1`, `producer-1`.
+/// Parses the name that reports give a machine: `broker-1`, `producer-1`.
 fn machine(text: &str) -> Option<Target> {
     let (role, number) = text.split_once('-')?;
     let number: u32 = number.parse().ok()?;
@@ -216,7 +216,7 @@ pub(super) fn nothing_after(text: &str, end: usize) -> Result<(), ParseError> {
     Err(ParseError::new(end..text.len(), format!("`{rest}` is left over")))
 }
 
-/// `acked(orders) >= 200`, `isr(orders-0) == [1]`, `isr(orders-0).size < 3`, `leader(orders-0) != 1`, `fault(2).ended`.
+/// Parses a condition such as `acked(orders) >= 200`, `isr(orders-0) == [1]` or `fault(2).ended`.
 pub(super) fn condition(text: &str) -> Result<Condition, ParseError> {
     let (term, end) = term(text)?;
     match term.name {
@@ -294,7 +294,7 @@ fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseErro
     }
 }
 
-/// An operator and a number at `from`, and nothing after them.
+/// Parses an operator and a number, from `from` to the end of the text.
 fn number_compared(text: &str, from: usize) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) = operator(text, from)?;
     let value = text[operand..].trim().parse().map_err(|_| {
@@ -303,7 +303,7 @@ fn number_compared(text: &str, from: usize) -> Result<(Comparison, u64), ParseEr
     Ok((compare, value))
 }
 
-/// The operator at `from` and the offset behind it.
+/// Parses the operator at `from`, and returns it with the offset after it.
 fn operator(text: &str, from: usize) -> Result<(Comparison, usize), ParseError> {
     let start = text.len() - text[from..].trim_start().len();
     for (sign, compare) in OPERATORS {
@@ -315,7 +315,7 @@ fn operator(text: &str, from: usize) -> Result<(Comparison, usize), ParseError> 
     Err(error.help("one of ==, !=, <, <=, >, >="))
 }
 
-/// Two-character operators first, so that none is read as its own prefix.
+/// The operators of two characters come first, so that `<=` is not read as `<`.
 const OPERATORS: &[(&str, Comparison)] = &[
     ("==", Comparison::Eq),
     ("!=", Comparison::Ne),
@@ -325,7 +325,7 @@ const OPERATORS: &[(&str, Comparison)] = &[
     (">", Comparison::Gt),
 ];
 
-/// An expected number: `> 0`, `== 3`.
+/// Parses an expected number: `> 0`, `== 3`.
 pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) =
         operator(text, 0).map_err(|error| error.help("for example \"> 0\", or the number alone"))?;
@@ -335,7 +335,7 @@ pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), ParseError> {
     Ok((compare, value))
 }
 
-/// `< 5s`, in milliseconds.
+/// Parses an expected time such as `< 5s` into milliseconds.
 pub(super) fn duration_compared(text: &str) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) = operator(text, 0).map_err(|error| error.help("for example \"< 5s\""))?;
     let blank = text[operand..].len() - text[operand..].trim_start().len();
@@ -352,7 +352,7 @@ pub(super) fn release(text: &str) -> Result<Release, ParseError> {
     })
 }
 
-/// `none`, `truncate-to-hw`, `isr-no-leso+truncate-to-hw`.
+/// Parses `none`, `truncate-to-hw` or `isr-no-leso+truncate-to-hw`.
 pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
     if text.trim() == defect::NONE {
         return Ok(Defects::NONE);
@@ -376,7 +376,7 @@ pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
     Ok(defects)
 }
 
-/// Which variants an expectation is for.
+/// The variants that an expectation applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Selector {
     /// `*`
@@ -386,7 +386,7 @@ pub(super) enum Selector {
 }
 
 impl Selector {
-    /// Whether the variant at `point` is meant.
+    /// Returns whether the variant at `point` is selected.
     pub(super) fn matches(&self, point: &[(String, String)]) -> bool {
         match self {
             Selector::Every => true,
@@ -420,7 +420,7 @@ pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
 }
 
 impl Comparison {
-    /// `actual` compared with `expected`.
+    /// Compares `actual` with `expected`.
     pub fn holds(self, actual: u64, expected: u64) -> bool {
         match self {
             Comparison::Eq => actual == expected,
@@ -440,7 +440,7 @@ impl fmt::Display for Comparison {
 }
 
 impl fmt::Display for Target {
-    /// As a scenario file writes it.
+    /// Uses the syntax of scenario files.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Target::Broker(id) => write!(f, "broker({id})"),
@@ -462,7 +462,7 @@ impl fmt::Display for Target {
 }
 
 impl fmt::Display for Condition {
-    /// As a scenario file writes it.
+    /// Uses the syntax of scenario files.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Condition::Count { what, of, compare, value } => {

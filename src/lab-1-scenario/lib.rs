@@ -1,8 +1,9 @@
-//! Scenario files: TOML in, a checked [`Scenario`] or diagnostics that point at the place out.
+//! Reads a TOML file into a checked [`Scenario`], and writes a scenario as a file. This crate runs nothing.
 //!
-//! A file is read into a draft that keeps every place (`draft`, `machines`, `faults`, `expect`, over the typed tables of
-//! `table` and the small languages of `expression` and `quantity`), then `resolve` makes one variant per point of the matrix. Every mistake
-//! is noted and reading continues, so that one look shows them all. Nothing here runs anything.
+//! `catalogue` has a row for each key. The writer (`render`), the JSON Schema and the reference are made from it. The
+//! reader is written by hand: `draft`, `machines`, `faults` and `expect` read values with their places. Then `resolve`
+//! makes one variant per point of the matrix. Reading continues after an error, so that the user sees all diagnostics
+//! at once.
 
 mod catalogue;
 mod diagnostics;
@@ -77,8 +78,8 @@ pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioErr
     })
 }
 
-/// Reads a file that has nothing but `[[fault]]`, for a cluster of so many brokers and controllers that is running already.
-/// `check` says why a fault cannot be had there.
+/// Reads a file with only `[[fault]]` tables, for a running cluster with this number of brokers and controllers.
+/// `check` returns the reason why that cluster does not support a fault.
 pub fn load_faults(
     path: &Path,
     (brokers, controllers): (u32, u32),
@@ -107,17 +108,17 @@ fn parse_toml<'a>(file: &str, text: &'a str) -> Result<Document<&'a str>, Scenar
     })
 }
 
-/// A duration as scenario files write it: `2s`, `500ms`. The error says what is wrong.
+/// Parses a duration as scenario files write it: `2s`, `500ms`. The error says what is wrong.
 pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
     expression::duration(text).map_err(|error| error.text())
 }
 
-/// A condition as `when` of a fault has it: `acked(orders) >= 9`. The error says what is wrong.
+/// Parses the `when` of a fault: `acked(orders) >= 9`. The error says what is wrong.
 pub fn parse_condition(text: &str) -> Result<Condition, String> {
     expression::condition(text).map_err(|error| error.text())
 }
 
-/// The scenario files that `paths` mean: files as they are, directories as all `*.toml` below them. Sorted, each once.
+/// Returns the given files and all `*.toml` files below the given directories, sorted and without duplicates.
 ///
 /// # Errors
 /// `NotFound` for a path that does not exist and for a directory without scenario files.

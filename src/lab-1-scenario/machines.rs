@@ -1,4 +1,4 @@
-//! What the cluster's machines and links are like before anything happens to them: racks, links, clocks.
+//! Reads the initial state of the cluster's machines and network: racks, links and clocks.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) struct LinkKeys {
     forgets_idle: Option<Duration>,
 }
 
-/// Reads them; what is wrong is noted and left out.
+/// Reads these keys. A wrong value is reported and left out.
 pub(super) fn link_keys(section: &Section<'_>, diagnostics: &mut Diagnostics) -> LinkKeys {
     let latency = section.text("latency", diagnostics).and_then(|text| text.read(quantity::latency, diagnostics));
     let jitter = section.duration("jitter", diagnostics);
@@ -39,7 +39,7 @@ pub(super) fn link_keys(section: &Section<'_>, diagnostics: &mut Diagnostics) ->
 }
 
 impl LinkKeys {
-    /// What every link is like.
+    /// Returns the model of all links, with defaults for the absent keys.
     pub(super) fn model(&self) -> LinkModel {
         let default = LinkModel::default();
         LinkModel {
@@ -52,7 +52,7 @@ impl LinkKeys {
     }
 }
 
-/// The rack of each broker.
+/// Reads the rack of each broker.
 pub(super) fn racks(section: &Section<'_>, brokers: u32, diagnostics: &mut Diagnostics) -> Vec<String> {
     let Some(values) = section.array("racks", "an array of names", diagnostics) else { return Vec::new() };
     let texts: Option<Vec<Text>> =
@@ -71,7 +71,7 @@ pub(super) fn racks(section: &Section<'_>, brokers: u32, diagnostics: &mut Diagn
     texts.into_iter().map(|text| text.value).collect()
 }
 
-/// `[[link]]` and `[[clock]]`; their targets name machines of the draft.
+/// Reads `[[link]]` and `[[clock]]`, whose targets name machines of the draft.
 pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
     let links = root.tables("link", diagnostics);
     draft.links = links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
@@ -129,7 +129,7 @@ fn clock(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) ->
     Some(ClockSetting { offset_ns: value(offset?), drift_ppm: value(drift?), target: target?.value })
 }
 
-/// A target that means the same machines from beginning to end.
+/// Reads a target that means the same machines during the whole run.
 fn machine(
     section: &Section<'_>,
     key: &str,

@@ -14,20 +14,20 @@ use super::{Action, AdminAction};
 /// One scenario file. Everything is checked: a value of this type can be run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// File stem, e.g. `acks_1_loses_with_its_leader`.
+    /// The file's stem, such as `leader-power-loss`.
     pub name: String,
     /// Path as given on the command line; empty for generated scenarios.
     pub file: String,
     /// The claim: the first comment line.
     pub title: String,
-    /// How long the workload phase lasts at most before faults stop and everything heals. Default: until the
-    /// workloads are done and the last fault's end, plus a margin.
+    /// The time at which the workloads stop and everything heals. With `None`, that happens when the workloads are done
+    /// and the last fault has ended.
     pub duration: Option<Duration>,
     pub seed: u64,
-    /// In order of declaration; the first axis varies slowest. `acks` is always an axis unless every produce workload sets it.
+    /// The axes in their order. The first one varies slowest. `acks` is an axis unless every producer sets it.
     pub matrix: Vec<Axis>,
     pub variants: Vec<Variant>,
-    /// What a reader of the file should know although it is no mistake.
+    /// Remarks for the user that are not errors.
     pub notes: Vec<String>,
 }
 
@@ -41,7 +41,7 @@ pub struct Axis {
 /// One point of the matrix, with everything resolved for it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Variant {
-    /// axis name -> value, in the order of the axes.
+    /// The name and the value of each axis, in the order of the axes.
     pub point: Vec<(String, String)>,
     pub cluster: Cluster,
     pub topics: Vec<Topic>,
@@ -52,7 +52,7 @@ pub struct Variant {
 }
 
 impl Variant {
-    /// `acks=1,min.insync.replicas=2`, or `-` for the only point of an empty matrix.
+    /// Returns a label such as `acks=1,min.insync.replicas=2`, or `-` for the only point of an empty matrix.
     pub fn label(&self) -> String {
         if self.point.is_empty() {
             return "-".to_owned();
@@ -65,7 +65,7 @@ impl Variant {
         self.workloads.iter().any(|workload| workload.transactional_id().is_some())
     }
 
-    /// Those of the producers.
+    /// Returns the `transactional.id`s of the produce workloads.
     pub fn transactional_ids(&self) -> BTreeSet<String> {
         let id = |workload: &Workload| match workload {
             Workload::Produce { config, .. } => Some(config.transactional_id.clone()).filter(|id| !id.is_empty()),
@@ -90,7 +90,7 @@ pub struct Cluster {
     pub brokers: u32,
     /// A single controller has node id 3000, several have ids from 3001.
     pub controllers: u32,
-    /// The last so many controllers are no voters at first (`kraft.version` 1).
+    /// The number of controllers, counted from the last, that do not vote at first (`kraft.version` 1).
     pub observers: u32,
     /// Controller n runs in the process of broker n (`process.roles=broker,controller`).
     pub is_combined: bool,
@@ -99,15 +99,15 @@ pub struct Cluster {
     /// Known defects that are on in every broker, controller and producer.
     pub defects: Defects,
     pub config: BrokerConfig,
-    /// What every link is like.
+    /// The model of all links.
     pub link: LinkModel,
-    /// Links that differ, in the order of the file: a later one counts.
+    /// Links that differ, in the order of the file. A later entry overrides an earlier one.
     pub links: Vec<LinkSetting>,
     /// Machines whose wall clocks are wrong from the start.
     pub clocks: Vec<ClockSetting>,
     /// Simulated time that brokers and the controller take for one event.
     pub event_cost: Duration,
-    /// The rack of each broker, in the order of their ids; empty: none.
+    /// The rack of each broker, in the order of their ids. It is empty if there are no racks.
     pub racks: Vec<String>,
     /// Whether brokers know their racks (`broker.rack`), so that replicas are spread over them.
     pub rack_aware: bool,
@@ -121,7 +121,7 @@ pub struct Links {
     pub both_ways: bool,
 }
 
-/// One `[[link]]`: what it sets of the links that it names. Its targets are no roles.
+/// One `[[link]]`, which overrides some values of its links. Its targets are fixed machines, not roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSetting {
     pub links: Links,
@@ -133,11 +133,11 @@ pub struct LinkSetting {
     pub forgets_idle: Option<Duration>,
 }
 
-/// One `[[clock]]`. Its target is no role.
+/// One `[[clock]]`. Its target means fixed machines, not a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClockSetting {
     pub target: Target,
-    /// Ahead of true time.
+    /// The clock's lead over true time.
     pub offset_ns: i64,
     pub drift_ppm: i64,
 }
@@ -147,17 +147,18 @@ pub struct Topic {
     pub name: String,
     pub partitions: i32,
     pub replication_factor: i16,
-    /// Topic-level overrides, Kafka property name -> value, checked.
+    /// The Kafka properties that the topic overrides. They are checked.
     pub config: BTreeMap<String, String>,
 }
 
 impl Topic {
-    /// Its own values where it has them, the brokers' elsewhere.
+    /// Returns the topic's own values, and the brokers' for the keys that it does not set.
     pub fn effective_config(&self, brokers: &BrokerConfig) -> EffectiveTopicConfig {
         TopicConfig::from_map(&self.config).expect("checked when the scenario was read").effective(brokers)
     }
 
-    /// What is the least that its settings promise at any moment of a run: a fault may change them (`alter-config`).
+    /// Returns the weakest guarantees that the topic has at any moment of a run, because faults may change its
+    /// settings.
     pub fn loosest_config(&self, variant: &Variant) -> EffectiveTopicConfig {
         const CHECKED: &str = "checked when the scenario was read";
         let (mut topic, mut brokers) = (self.clone(), variant.cluster.config.clone());
@@ -167,7 +168,7 @@ impl Topic {
                 Action::Admin(AdminAction::AlterConfig { topic: Some(name), config }) if *name == self.name => {
                     topic.config.extend(config.clone());
                 }
-                // Clients may create it again before anybody else does, without settings of its own.
+                // Clients may recreate the topic automatically, and then it has no settings of its own.
                 Action::Admin(AdminAction::DeleteTopic { topic: name }) if *name == self.name => {
                     topic.config = self.config.clone();
                     if brokers.auto_create_topics_enable {
@@ -191,7 +192,7 @@ impl Topic {
     }
 }
 
-/// What a client does.
+/// One client and its work.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Workload {
     /// A producer. Named `producer-<i>` (1-based, in file order).
@@ -201,44 +202,44 @@ pub enum Workload {
         name: String,
         topic: String,
         start: Duration,
-        /// With a membership `group.id`, and `group.instance.id` of a static member, are set.
+        /// A member has `group.id` set, and a static member also `group.instance.id`.
         config: ConsumerConfig,
         membership: Option<Membership>,
     },
 }
 
-/// What a producer sends.
+/// The records that a producer sends.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProduceLoad {
-    /// How many unique values.
+    /// The number of records. Each has a unique value.
     pub records: u64,
-    /// `None`: as fast as acknowledgements come back.
+    /// With `None`, the producer sends as fast as acknowledgements arrive.
     pub rate: Option<Rate>,
     /// Records come at random, independently of each other, instead of evenly.
     pub random_arrivals: bool,
     /// Size of a record's value in bytes, padded; at least 16.
     pub value_bytes: usize,
-    /// Number of distinct keys; `None`: records without key.
+    /// The number of distinct keys. With `None`, the records have no key.
     pub keys: Option<u64>,
-    /// Keys are named by this and a number from 0 on.
+    /// Each key consists of this prefix and a number from 0.
     pub key_prefix: String,
-    /// Every so manieth record of a key has no value: a tombstone.
+    /// Every nth record of a key is a tombstone.
     pub tombstones: Option<u64>,
-    /// What the records' timestamps are ahead of the producer's clock (negative: behind).
+    /// The lead of the records' timestamps over the producer's clock. It may be negative.
     pub timestamp_offset_ms: i64,
     pub format: ValueFormat,
-    /// The program ends so long after its start, without `flush()` or `close()`.
+    /// The program ends this long after its start, without `flush()` or `close()`.
     pub exits_after: Option<Duration>,
     /// Records in a transaction, if the producer has a `transactional.id`.
     pub transaction: u64,
-    /// Every so many transactions one is aborted.
+    /// Every nth transaction is aborted.
     pub aborts: Option<u64>,
-    /// Within a transaction, the application polls its own topic after every so many records.
+    /// Within a transaction, the application polls its own topic after every n records.
     pub polls: Option<usize>,
 }
 
 impl ProduceLoad {
-    /// Records without keys, evenly.
+    /// Returns a load of evenly spaced records without keys.
     pub fn plain(records: u64, rate: Option<Rate>) -> ProduceLoad {
         ProduceLoad {
             records,
@@ -258,7 +259,7 @@ impl ProduceLoad {
     }
 }
 
-/// So many records in so many seconds of simulated time.
+/// A number of records per number of seconds of simulated time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     records: u64,
@@ -270,25 +271,25 @@ impl Rate {
         Rate::new(records, 1)
     }
 
-    /// Neither is zero.
+    /// Panics if either number is zero.
     pub fn new(records: u64, seconds: u64) -> Rate {
         assert!(records > 0 && seconds > 0, "a rate is more than nothing");
         let divisor = greatest_common_divisor(records, seconds);
         Rate { records: records / divisor, seconds: seconds / divisor }
     }
 
-    /// The share of each of several producers.
+    /// Returns the rate of each of several producers that share this rate.
     pub fn shared_by(self, producers: u64) -> Rate {
         Rate::new(self.records, self.seconds.saturating_mul(producers))
     }
 
-    /// When record number `n` is due, counted from 0.
+    /// Returns the time at which record `n` (from 0) is due.
     pub fn due(self, n: u64) -> Duration {
         let nanos = u128::from(n) * u128::from(self.seconds) * 1_000_000_000 / u128::from(self.records);
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// Records per second, for what needs no more precision.
+    /// Returns the approximate number of records per second.
     pub fn records_per_second(self) -> f64 {
         self.records as f64 / self.seconds as f64
     }
@@ -298,19 +299,19 @@ fn greatest_common_divisor(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { greatest_common_divisor(b, a % b) }
 }
 
-/// Whether a client's machine is named after a program of its own: other machines have names with these beginnings.
+/// Returns whether `name` belongs to a user's program. All other machines have one of these prefixes.
 pub(super) fn is_program(name: &str) -> bool {
     const OURS: [&str; 6] = ["producer-", "consumer-", "broker-", "controller", "admin-", "final-reader"];
     !OURS.iter().any(|ours| name.starts_with(ours))
 }
 
 impl Workload {
-    /// The program that a test puts in its place (`program`).
+    /// Returns the user's program that replaces this workload in a test (`program`).
     pub fn program(&self) -> Option<&str> {
         Some(self.name().as_str()).filter(|name| is_program(name))
     }
 
-    /// Of its machine.
+    /// Returns the name of the client's machine.
     pub fn name(&self) -> &String {
         let (Workload::Produce { name, .. } | Workload::Consume { name, .. }) = self;
         name
@@ -337,14 +338,14 @@ impl Workload {
         }
     }
 
-    /// With the times of a member's deeds as they are in one run.
+    /// Draws the times at which a member ends, pauses and seeks in one run.
     pub fn draw_times(&mut self, rng: &mut Rng) {
         if let Workload::Consume { membership: Some(membership), .. } = self {
             membership.draw_times(rng);
         }
     }
 
-    /// When a consumer has begun with everything that it does at a set time, since the workloads started.
+    /// Returns when a consumer's last scheduled action begins, counted from the start of the workloads.
     pub fn last_scheduled_time(&self) -> Duration {
         let Workload::Consume { start, membership, .. } = self else { return Duration::ZERO };
         let Some(Membership { ending, pause, seek, .. }) = membership else { return *start };
@@ -375,7 +376,7 @@ impl Workload {
     }
 }
 
-/// What the value of a record is.
+/// The format of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ValueFormat {
     /// The number as text.
@@ -385,28 +386,28 @@ pub enum ValueFormat {
     Json,
 }
 
-/// How a member of a consumer group works.
+/// The behaviour of a member of a consumer group.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Membership {
     pub group: String,
     pub commit: CommitStyle,
-    /// What the application needs for a record, and up to so much more.
+    /// The least time that the application needs for a record. It may need up to `processing_spread` more.
     pub processing: Duration,
     pub processing_spread: Duration,
-    /// How many records it processes at the same time. With more than one, it commits what is behind the last that is done.
+    /// The number of records that are processed at once. With several, each worker commits past its own record.
     pub workers: usize,
     pub ending: Option<Ending>,
     pub pause: Option<Pause>,
     pub seek: Option<Seek>,
     pub poison: Option<Poison>,
-    /// It prints average and maximum of every so many records.
+    /// The member prints the average and the maximum of every n records.
     pub window: Option<usize>,
-    /// It writes a record to this topic for each one that it processes.
+    /// The member writes a record to this topic for each one that it processes.
     pub output: Option<String>,
 }
 
 impl Membership {
-    /// The `transactional.id` of the member with this name, if it writes what it makes of its records.
+    /// Returns the `transactional.id` of the member with this name, if it has an `output`.
     pub fn transactional_id(&self, member: &str) -> Option<String> {
         self.output.as_ref().map(|_| format!("{}-{member}", self.group))
     }
@@ -428,21 +429,22 @@ impl Membership {
     }
 }
 
-/// All partitions that it has are paused (`Consumer.pause`), so long after the workloads started: it polls on.
+/// The member pauses all its partitions (`Consumer.pause`) and continues to poll. `at` counts from the workloads'
+/// start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pause {
     pub at: Duration,
     pub lasts: Duration,
-    /// Up to so much more.
+    /// The random additions to `at` and `lasts`.
     pub leeway: Leeway,
 }
 
-/// All partitions that it has are sought, so long after the workloads started.
+/// The member seeks in all its partitions. `at` counts from the start of the workloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seek {
     pub at: Duration,
     pub to: SeekTo,
-    /// Up to so much later.
+    /// The largest random addition to `at`.
     pub leeway: Duration,
 }
 
@@ -464,50 +466,50 @@ pub struct Poison {
 pub enum PoisonReaction {
     /// The application dies of the exception, and is started again.
     Crash,
-    /// It continues with the next record.
+    /// The application continues with the next record.
     Skip,
 }
 
-/// When the application commits.
+/// The moment at which the application commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitStyle {
-    /// The consumer does it: inside of later polls, and on close.
+    /// The consumer commits during later polls, and on close.
     Automatic,
-    /// What a poll returned, before it is processed.
+    /// The application commits the records of a poll before it processes them.
     Before,
-    /// What a poll returned, once all of it is processed.
+    /// The application commits the records of a poll after it has processed all of them.
     After,
-    /// In the transaction that writes the outputs of a poll (KIP-447).
+    /// The application commits in the transaction that writes the outputs of a poll (KIP-447).
     Transaction,
 }
 
-/// How and when a member stops, since the workloads started.
+/// The end of a member. `at` counts from the start of the workloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ending {
     pub kind: EndingKind,
     pub at: Duration,
-    /// Starts again so long after it stopped.
+    /// The member restarts this long after it stopped.
     pub back_after: Option<Duration>,
-    /// Up to so much more: for `at`, and for `back_after`.
+    /// The random additions to `at` and `back_after`.
     pub leeway: Leeway,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndingKind {
-    /// Finishes what the last poll returned, and closes.
+    /// The member finishes the records of its last poll, and closes.
     Stop,
-    /// Leaves off in the middle of it, and closes: an exception, and `finally`.
+    /// The member stops in the middle of those records and closes, as after an exception with `finally`.
     Fail,
-    /// Is gone.
+    /// The member disappears without closing.
     Crash,
 }
 
-/// When a fault starts.
+/// The trigger of a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub enum When {
     /// Simulated time since the workloads started.
     At(Duration),
-    /// As soon as the condition holds.
+    /// The fault starts as soon as the condition holds.
     Condition(Condition),
 }
 
@@ -526,7 +528,7 @@ pub enum Condition {
     Fault { index: usize, ended: bool },
 }
 
-/// What stands for the quorum of controllers where a partition is named.
+/// The name that stands for the controller quorum in place of a partition.
 pub const CONTROLLERS: &str = "controllers";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -568,8 +570,8 @@ pub enum Target {
     Controllers,
     /// `client(producer-1)`
     Client(String),
-    /// `coordinator(billing)`: the broker that leads the group's partition of `__consumer_offsets`. For a `transactional.id`,
-    /// that of `__transaction_state`.
+    /// `coordinator(billing)`: the broker that leads the group's partition of `__consumer_offsets`. For a
+    /// `transactional.id`, that of `__transaction_state`.
     Coordinator(String),
     /// `rack(a)`: the brokers of a rack, a power domain.
     Rack(String),
@@ -580,7 +582,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// It may mean more than one machine, so that there are links from it to itself.
+    /// Returns whether the target may mean several machines, so that there are links from it to itself.
     pub fn may_be_several(&self) -> bool {
         match self {
             Target::Brokers
@@ -604,14 +606,14 @@ impl Target {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fault {
     pub when: When,
-    /// How long after `when` holds for the first time; zero for one that starts `at` a time.
+    /// The delay after `when` first holds. It is zero for a fault that starts `at` a time.
     pub after: Duration,
     pub action: Action,
-    /// For the actions that have one.
+    /// The target, if the action has one.
     pub target: Option<Target>,
-    /// How long it lasts; `None`: until healed by another fault or the end of the run.
+    /// With `None`, the fault lasts until another fault or the end of the run heals it.
     pub duration: Option<Duration>,
-    /// Up to so much more than what is said above, drawn again in each run.
+    /// The random additions to the start and the duration, which each run draws again.
     pub leeway: Leeway,
     /// The `do` and `target` as written, for reports.
     pub text: (String, String),
@@ -619,12 +621,12 @@ pub struct Fault {
     pub line: usize,
 }
 
-/// What is added to the times of a fault or a member, drawn evenly from nothing to this.
+/// The largest additions to the times of a fault or a member. Each run draws them uniformly from zero to these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Leeway {
-    /// To when it starts.
+    /// The largest addition to the start.
     pub start: Duration,
-    /// To how long it lasts.
+    /// The largest addition to the duration.
     pub duration: Duration,
 }
 
@@ -637,7 +639,7 @@ fn up_to(most: Duration, rng: &mut Rng) -> Duration {
 }
 
 impl Fault {
-    /// One that no file has. `start`: when, and how long after that.
+    /// Returns a fault that comes from no file. `start` is the trigger and the delay after it.
     pub fn generated(
         start: (When, Duration),
         action: Action,
@@ -648,7 +650,7 @@ impl Fault {
         Fault { when, after, action, target, duration, leeway: Leeway::default(), text, line: 0 }
     }
 
-    /// With its times as they are in one run.
+    /// Returns the fault with its times drawn for one run.
     #[must_use]
     pub fn drawn(&self, rng: &mut Rng) -> Fault {
         let mut fault = self.clone();
@@ -666,8 +668,7 @@ impl Fault {
 /// One line of `[expect]`: `lost-write = "> 0"`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expectation {
-    /// An anomaly or violation name of checkers.md, a count of the report (`acked`, `unknown`, `sent-and-missing`, …)
-    /// or a time (`unavailable`) in milliseconds.
+    /// The name of one of the [`METRICS`](crate::METRICS). The value of a time is in milliseconds.
     pub metric: String,
     pub compare: Comparison,
     pub value: u64,

@@ -1,4 +1,4 @@
-//! Kafka's own configuration files: `properties = "server.properties"` in a scenario takes what they say.
+//! Reads the Kafka configuration file that a scenario names with `properties = "server.properties"`.
 
 use std::path::Path;
 
@@ -8,15 +8,15 @@ use super::diagnostics::Diagnostics;
 use super::draft::{Setting, report_config};
 use super::table::{Section, Spanned, Text};
 
-/// Keys that mean another one in a larger unit, with the milliseconds of one (`KafkaConfig.getLogRetentionTimeMillis`,
-/// `logRollTimeMillis`). Of several the first one that is set counts.
+/// Keys that set another key in a larger unit, with the milliseconds of that unit. The first key that is set wins
+/// (`KafkaConfig.getLogRetentionTimeMillis`, `logRollTimeMillis`).
 const IN_OTHER_UNITS: &[(&str, &str, i64)] = &[
     ("log.retention.minutes", "log.retention.ms", 60_000),
     ("log.retention.hours", "log.retention.ms", 3_600_000),
     ("log.roll.hours", "log.roll.ms", 3_600_000),
 ];
 
-/// What the file that `properties` names sets in `scope`. Keys without influence on a run are noted, not refused.
+/// Reads the settings of `scope` from the file that `properties` names. Keys without influence on a run become notes.
 pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
     let Some(name) = section.text("properties", diagnostics) else { return Vec::new() };
     let path = diagnostics.directory.join(&name.value);
@@ -32,7 +32,7 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagno
     let (mut settings, mut ignored): (Vec<Setting>, Vec<String>) = (Vec::new(), Vec::new());
     let place = file_name(&path);
     let mut pairs: Vec<(usize, String, String)> = pairs(&text);
-    // Whatever the order in the file, the smaller unit counts.
+    // The smaller unit wins, whatever the order in the file.
     pairs.sort_by_key(|(_, key, _)| IN_OTHER_UNITS.iter().position(|(other, ..)| other == key).map_or(0, |at| at + 1));
     for (line, key, value) in pairs {
         let (key, value) = in_milliseconds(key, value);
@@ -71,10 +71,10 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagno
     settings
 }
 
-/// Of several the first one that is set counts (`KafkaConfig.logDirs`).
+/// The first key that is set wins (`KafkaConfig.logDirs`).
 const LOG_DIRS: [&str; 2] = ["log.dirs", "log.dir"];
 
-/// How many log directories the file that `properties` names gives each broker.
+/// Returns the number of log directories in the file that `properties` names.
 pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u32> {
     let name = section.text("properties", diagnostics)?;
     let text = std::fs::read_to_string(diagnostics.directory.join(&name.value)).ok()?;
@@ -83,7 +83,7 @@ pub(super) fn log_dirs(section: &Section<'_>, diagnostics: &mut Diagnostics) -> 
     set.map(|(.., value)| value.split(',').filter(|dir| !dir.trim().is_empty()).count().clamp(1, 16) as u32)
 }
 
-/// Two letters more, less or other.
+/// Returns whether the two keys differ by at most two edits.
 fn is_mistyped(key: &str, meant: &str) -> bool {
     strsim::damerau_levenshtein(key, meant) <= 2
 }
@@ -103,8 +103,8 @@ fn in_milliseconds(key: String, value: String) -> (String, String) {
     }
 }
 
-/// Keys and values with their line, as `java.util.Properties` reads them: `=`, `:` or blanks in between, `#` and `!` begin a
-/// comment, a backslash at the end continues with the next line. Of a key that is set twice the last value counts.
+/// Returns the line, key and value of each entry, as `java.util.Properties` reads them. `=`, `:` or blanks separate key
+/// and value, `#` and `!` begin a comment, and a final backslash continues the line. The last value of a key wins.
 fn pairs(text: &str) -> Vec<(usize, String, String)> {
     let mut pairs: Vec<(usize, String, String)> = Vec::new();
     let mut lines = (1..).zip(text.lines());

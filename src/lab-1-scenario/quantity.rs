@@ -1,5 +1,5 @@
-//! The quantities that a scenario writes with a unit, apart from durations: latency distributions, bandwidths, shares,
-//! and how wrong a clock is. Pure functions from text to value, exact: no floating point.
+//! Parsers for quantities with a unit: latency distributions, bandwidths, shares, and clock offsets and drifts. They
+//! are pure functions, and exact because they use no floating point.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use super::diagnostics::did_you_mean;
 use super::expression::{ParseError, decimal, duration, nothing_after, term};
 use super::vocabulary::{BANDWIDTH_UNITS, DISTRIBUTIONS, names};
 
-/// A clock is at most so wrong, either way: 20 years, so that no timestamp is before 1970.
+/// The largest offset of a clock in either direction. With 20 years, no timestamp is before 1970.
 const SHIFT_MAX: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 
 /// A clock that loses a million parts per million stands still.
 const DRIFT_PPM_MAX: i64 = 999_999;
 
-/// A slip inside `part`, as one inside `text`.
+/// Converts an error inside `part`, which is a slice of `text`, into an error inside `text`.
 fn shifted(error: ParseError, text: &str, part: &str) -> ParseError {
     error.shifted(part.as_ptr() as usize - text.as_ptr() as usize)
 }
 
-/// `0.2ms..0.5ms`, or one duration for both ends.
+/// Parses a range such as `0.2ms..0.5ms`, or one duration for both ends.
 pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> {
     let Some((low, high)) = text.split_once("..") else {
         return duration(text).map(|both| (both, both));
@@ -32,7 +32,7 @@ pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> 
     Ok((low, high))
 }
 
-/// `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)`, `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`.
+/// Parses `0.5ms`, `0.2ms..0.5ms`, `exponential(0.2ms, 1ms)` or `bimodal(0.2ms..0.5ms, 20ms..50ms, 1%)`.
 pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
     if !text.trim_start().starts_with(|c: char| c.is_ascii_alphabetic()) {
         let (min, max) = durations(text)?;
@@ -82,7 +82,7 @@ fn number_and_unit(text: &str) -> (&str, &str) {
     (number, unit.trim())
 }
 
-/// `10Mbit/s`, `1.5MB/s`: bytes per second.
+/// Parses `10Mbit/s` or `1.5MB/s` into bytes per second.
 pub(super) fn bandwidth(text: &str) -> Result<u64, ParseError> {
     let (number, unit) = number_and_unit(text);
     let wrong = |message: String| {
@@ -101,7 +101,7 @@ pub(super) fn bandwidth(text: &str) -> Result<u64, ParseError> {
     }
 }
 
-/// `1%`, `0.05%`, up to 100 %.
+/// Parses a share such as `1%` or `0.05%`, up to 100%.
 pub(super) fn share(text: &str) -> Result<Ppm, ParseError> {
     let (number, unit) = number_and_unit(text);
     let ppm = if unit == "%" { decimal(number, 10_000) } else { None };
@@ -110,7 +110,7 @@ pub(super) fn share(text: &str) -> Result<Ppm, ParseError> {
     })
 }
 
-/// A sign, `+` if there is none, and what follows it.
+/// Splits off the sign, which is positive if there is none.
 fn signed(text: &str) -> (i64, &str) {
     let text = text.trim();
     match text.strip_prefix('-') {
@@ -119,7 +119,7 @@ fn signed(text: &str) -> (i64, &str) {
     }
 }
 
-/// `10m`, `-5s`, `+250ms`: how far a clock is moved, in nanoseconds.
+/// Parses a clock offset such as `10m`, `-5s` or `+250ms` into nanoseconds.
 pub(super) fn shift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
     let magnitude = duration(rest).map_err(|error| shifted(error, text, rest))?;
@@ -134,7 +134,7 @@ pub(super) fn shift(text: &str) -> Result<i64, ParseError> {
     Ok(sign * i64::try_from(magnitude.as_nanos()).expect("20 years of nanoseconds fit"))
 }
 
-/// `200ppm`, `-50ppm`: how much a clock gains.
+/// Parses a clock drift such as `200ppm` or `-50ppm`.
 pub(super) fn drift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
     let ppm = rest.strip_suffix("ppm").and_then(|number| number.trim().parse::<i64>().ok());

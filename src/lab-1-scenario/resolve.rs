@@ -1,4 +1,4 @@
-//! From what the file says to variants: one per point of the matrix, each with its configurations typed and checked.
+//! Turns a draft into variants, one per point of the matrix, each with typed and checked configurations.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,10 +17,10 @@ use super::table::Section;
 use super::vocabulary::{DEFECTS_AXIS, RELEASE_AXIS};
 use super::{Action, ProcessAction, expression, faults};
 
-/// More runs than one file should ask for.
+/// A larger matrix should be split into several files.
 const VARIANTS_MAX: usize = 256;
 
-/// The value of one axis at one point, with its place; `None` for the default `acks` axis, which has none.
+/// The value of one axis at one point. The default `acks` axis is not in the file, so it has no `span`.
 #[derive(Clone, Debug)]
 struct AxisValue<'a> {
     name: &'a str,
@@ -31,8 +31,7 @@ struct AxisValue<'a> {
     scopes: &'a [Scope],
 }
 
-/// The axes of the scenario: those of `[matrix]`, and before them `acks` unless it is one of those or every produce
-/// workload sets it.
+/// Returns the axes of `[matrix]`. `acks` comes before them, unless it is one of them or every producer sets it.
 pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
     let declared = draft.axes.iter().map(|axis| Axis {
         name: axis.name.value.clone(),
@@ -44,7 +43,7 @@ pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
         Kind::Consume { .. } => false,
     });
     let mut axes: Vec<Axis> = Vec::new();
-    // A release has a default of its own.
+    // A release has its own default for `acks`.
     let has_release = draft.cluster.kafka.is_some() || draft.axes.iter().any(|axis| axis.key == RELEASE_AXIS);
     if needs_acks && !has_release && !draft.axes.iter().any(|axis| axis.key == "acks") {
         axes.push(Axis { name: "acks".to_owned(), values: ["0", "1", "all"].map(str::to_owned).to_vec() });
@@ -53,7 +52,7 @@ pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
     axes
 }
 
-/// Notes axes that would change nothing, or fight with a fixed value.
+/// Reports axes that change nothing, or whose key is also set elsewhere.
 pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
     for axis in &draft.axes {
         let name = &axis.name.value;
@@ -62,7 +61,7 @@ pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
                 .add(&axis.name.span, format!("`{name}` is an axis and is also set in {place}"))
                 .help("which one counts would be a guess: remove one of them");
         }
-        let is_for_clients = !axis.is_of_kafka() && !axis.scopes.contains(&Scope::Broker);
+        let is_for_clients = !axis.is_release_or_defects() && !axis.scopes.contains(&Scope::Broker);
         if is_for_clients
             && draft.workloads_are_complete
             && !draft.workloads.iter().any(|workload| axis.scopes.contains(&workload.scope()))
@@ -74,9 +73,9 @@ pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
     }
 }
 
-/// Where else the configuration of an axis is set.
+/// Returns the other place that sets the key of an axis, if there is one.
 fn fixed_elsewhere(draft: &Draft, axis: &AxisDraft) -> Option<String> {
-    if axis.is_of_kafka() {
+    if axis.is_release_or_defects() {
         let is_set = match axis.name.value.as_str() {
             DEFECTS_AXIS => draft.cluster.defects.is_some(),
             _ => draft.cluster.kafka.is_some(),
@@ -177,7 +176,7 @@ fn variant(
     variant
 }
 
-/// Those of the release, and those that are named.
+/// Returns the defects of the release together with those that the file names.
 fn defects(draft: &Draft, pins: &[AxisValue<'_>]) -> Defects {
     let named = match pins.iter().find(|pin| pin.name == DEFECTS_AXIS) {
         Some(pin) => expression::defects(pin.value).expect("checked when it was read"),
@@ -228,7 +227,7 @@ fn check_client_racks(draft: &Draft, workloads: &[Workload], pins: &[AxisValue<'
     }
 }
 
-/// Refuses faults that the variant's cluster would not let happen.
+/// Rejects faults that a variant's cluster would not allow.
 pub(super) fn check_faults(variants: &[Variant], root: &Section<'_>, diagnostics: &mut Diagnostics) {
     let sections = root.tables("fault", diagnostics);
     for variant in variants {
@@ -242,7 +241,7 @@ pub(super) fn check_faults(variants: &[Variant], root: &Section<'_>, diagnostics
     }
 }
 
-/// A configuration may contradict what else the brokers have.
+/// Rejects a `config` of `restart` that conflicts with the brokers' other settings.
 fn check_restart(
     variant: &Variant,
     config: &BTreeMap<String, String>,
@@ -259,7 +258,7 @@ fn check_restart(
     }
 }
 
-/// Sets what a checked setting says; a value that was refused before is already noted.
+/// Applies the settings. They are valid, because the draft keeps no rejected setting.
 fn apply(settings: &[Setting], mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>) {
     for setting in settings {
         set(&setting.key.value, &setting.value.value).expect("checked when it was read");
@@ -293,7 +292,7 @@ fn check_features(cluster: &ClusterDraft, config: &BrokerConfig) -> Result<(), C
     Err(ConfigError::Conflict { keys: vec![key], message: message.to_owned() })
 }
 
-/// Notes a conflict between keys at the first of them that the file sets.
+/// Reports a conflict between keys, at the first of them that the file sets.
 fn report_conflict(
     error: &ConfigError,
     scope: Scope,
@@ -310,7 +309,7 @@ fn report_conflict(
     report_config(error, &span, &span, diagnostics);
 }
 
-/// Where the value of `key` comes from: a setting or an axis.
+/// Returns the place of the setting or the axis that gives `key` its value.
 fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[AxisValue<'_>]) -> Option<Range<usize>> {
     let set = settings.iter().find(|setting| same_key(&setting.key.value, key, Some(scope)));
     let pinned = || {
@@ -329,7 +328,7 @@ fn topic(topic: &TopicDraft) -> Topic {
     }
 }
 
-/// A compacted topic refuses records without a key.
+/// Reports producers without keys for a compacted topic, which would reject their records.
 fn check_keys(draft: &Draft, broker: &BrokerConfig, diagnostics: &mut Diagnostics) {
     for workload in &draft.workloads {
         let is_without_keys = match &workload.kind {
@@ -370,7 +369,7 @@ fn workload(
             if let Some(membership) = membership {
                 config.group_id = Some(membership.group.clone());
                 config.group_instance_id = is_static.then(|| name.clone());
-                // A consumer that commits by hand has switched the other off, unless the file says otherwise.
+                // A consumer that commits by hand has automatic commits off, unless the file sets them.
                 config.enable_auto_commit &= set("enable.auto.commit") || membership.commit == CommitStyle::Automatic;
             }
             if let Err(error) = config.validate(set) {

@@ -31,7 +31,7 @@ pub(super) fn named(definition: &str) -> Value {
     json!({"$ref": format!("#/$defs/{definition}")})
 }
 
-/// The forms of strings.
+/// Returns the patterns of the strings that [`Form::Named`] refers to.
 fn definitions() -> Value {
     let pattern = |pattern: String, example: &str| json!({"type": "string", "pattern": pattern, "examples": [example]});
     let number = r"[0-9]+(\.[0-9]+)?";
@@ -40,7 +40,7 @@ fn definitions() -> Value {
     let share = format!(r"{number} *%");
     let target = |is_meant: &dyn Fn(&str) -> bool| {
         let names: Vec<&str> = TARGETS.iter().copied().filter(|name| is_meant(name)).collect();
-        // Machines by the names that reports give them.
+        // A target may also be the name that reports give a machine.
         let roles = [("broker", "broker"), ("controller", "controller"), ("client", "producer|consumer")];
         let roles: Vec<&str> = roles.into_iter().filter(|(name, _)| is_meant(name)).map(|(_, roles)| roles).collect();
         format!(r"^ *(({})(\(.*\))?|({})-[0-9]+) *$", names.join("|"), roles.join("|"))
@@ -54,9 +54,9 @@ fn definitions() -> Value {
         "shift": pattern(format!(r"^ *[+-]?{duration}$"), "-10s"),
         "drift": pattern(r"^ *[+-]?[0-9]+ *ppm$".to_owned(), "200ppm"),
         "target": pattern(target(&|_| true), "leader(orders-0)"),
-        // What is always the same machine.
+        // These targets always mean the same machines.
         "machine": pattern(target(&|name| !["leader", "follower", "isr", "coordinator", "fault"].contains(&name)), "broker(1)"),
-        // What can be stopped.
+        // These targets can be stopped.
         "server": pattern(target(&|name| !["client", "machines"].contains(&name)), "leader(orders-0)"),
         "disk": pattern(format!(r"^ *({})\(.+\) *$", DISK_TARGETS.join("|")), "disk(1)"),
         "condition": pattern(format!(r"^ *({})\(.+\).*$", CONDITIONS.join("|")), "acked(orders) >= 200"),
@@ -157,7 +157,7 @@ fn insert_dotted(properties: &mut Map<String, Value>, name: &str, schema: &Value
     }
 }
 
-/// A configuration's value: as itself, or as the string of it.
+/// Returns the schema of a Kafka property, whose value may also be written as a string.
 fn setting(kind: Kind) -> Value {
     let whole = json!({"type": ["integer", "string"], "pattern": "^-?[0-9]+$"});
     let bounded = |minimum: i64, maximum: Option<i64>| {

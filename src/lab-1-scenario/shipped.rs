@@ -1,18 +1,18 @@
-//! The shipped scenarios, which the binary contains, and how a name on the command line finds one.
+//! The scenarios that the binary contains, and their lookup by a name on the command line.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use super::{Scenario, ScenarioError, find_files, load, parse};
 
-/// How similar a name must be to be suggested (Sørensen–Dice, from 0 to 1).
+/// The least similarity of a suggested name (Sørensen–Dice, from 0 to 1).
 const SIMILARITY_MIN: f64 = 0.6;
 const SUGGESTIONS_MAX: usize = 3;
 
 /// The scenarios that the binary contains. The library does not, so that editing one does not rebuild it.
 #[derive(Clone, Copy, Debug)]
 pub struct Shipped {
-    /// In the order of folders and names.
+    /// The scenarios, sorted by folder and name.
     pub scenarios: &'static [ShippedScenario],
     /// Lines of a former name, a tab and the present name.
     pub former_names: &'static str,
@@ -22,20 +22,20 @@ pub struct Shipped {
 pub struct ShippedScenario {
     /// The subject: the folder below `scenarios/`.
     pub folder: &'static str,
-    /// Unique over all folders.
+    /// The name, which is unique over all folders.
     pub name: &'static str,
     /// The whole file.
     pub text: &'static str,
 }
 
-/// Where to read a scenario from.
+/// The place that a scenario is read from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Source {
     File(PathBuf),
     Shipped(&'static ShippedScenario),
 }
 
-/// Neither a path nor a shipped scenario.
+/// A name is neither a path nor a shipped scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnknownName {
     name: String,
@@ -43,11 +43,11 @@ pub struct UnknownName {
 }
 
 impl Shipped {
-    /// What `path` means: a path that exists, or else a shipped scenario by its present or former name. The folder and
-    /// the ending may be left out.
+    /// Resolves `path` to an existing path, or else to a shipped scenario by its present or former name. The folder and
+    /// the extension may be left out.
     ///
     /// # Errors
-    /// Names the most similar scenarios.
+    /// The error names the most similar scenarios.
     pub fn find(self, path: &Path) -> Result<Source, UnknownName> {
         if self.is_file(path) {
             return Ok(Source::File(path.to_owned()));
@@ -58,8 +58,8 @@ impl Shipped {
         })
     }
 
-    /// Every scenario that `paths` mean, also those of directories and of shipped folders (`acks`; `scenarios` for all of
-    /// them). Files come first, and each scenario once.
+    /// Returns each scenario that `paths` mean once, files first. A path may also be a directory or a shipped folder
+    /// such as `acks`, and `scenarios` means all shipped ones.
     ///
     /// # Errors
     /// An unknown name, or a directory that has no scenarios or cannot be read.
@@ -85,7 +85,8 @@ impl Shipped {
         Ok(files.chain(shipped.into_iter().map(Source::Shipped)).collect())
     }
 
-    /// Whether it is there. A directory without scenarios, such as a report's, does not hide a shipped one of its name.
+    /// Returns whether the path exists. A directory without scenarios, such as a report's, does not hide a shipped
+    /// scenario of the same name.
     fn is_file(self, path: &Path) -> bool {
         let has_scenarios = || find_files(&[path.to_owned()]).is_ok();
         path.is_file() || (path.is_dir() && (self.named(path).is_none() || has_scenarios()))
@@ -123,7 +124,7 @@ impl Shipped {
     }
 }
 
-/// `path` without `scenarios/` and what stands before it, and without its ending.
+/// Returns the part of `path` after `scenarios/`, without its extension.
 fn bare(path: &Path) -> String {
     let path = path.to_string_lossy();
     let path = path.trim_start_matches("./").trim_end_matches('/').trim_end_matches(".toml");
@@ -148,7 +149,7 @@ impl Source {
     pub fn load(&self) -> Result<Scenario, ScenarioError> {
         match self {
             Source::File(path) => load(path),
-            // Its name is also how `run` finds it again.
+            // The name also serves as the file, because `run` finds the scenario by it.
             Source::Shipped(scenario) => parse(scenario.name, scenario.name, scenario.text),
         }
     }

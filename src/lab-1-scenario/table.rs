@@ -1,4 +1,4 @@
-//! Typed access to TOML tables that notes every mistake with its place: unknown keys, wrong types, missing keys.
+//! Typed access to TOML tables. It reports unknown keys, wrong types and missing keys with their places.
 
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use super::expression::{self, ParseError};
 use super::quantity;
 use super::vocabulary::names;
 
-/// A value and where it stands in the file.
+/// A value and its place in the file.
 #[derive(Clone, Debug)]
 pub(super) struct Spanned<T> {
     pub value: T,
     pub span: Range<usize>,
 }
 
-/// A string and where its content begins, if the file spells it without escapes.
+/// A string and its place. The start of its content is known only if the file spells it without escapes.
 #[derive(Clone, Debug)]
 pub(super) struct Text {
     pub value: String,
@@ -27,12 +27,12 @@ pub(super) struct Text {
 }
 
 impl Text {
-    /// One that stands in another file, which is named at `span`.
+    /// Returns a string from another file, whose name is at `span`.
     pub(super) fn elsewhere(value: String, span: Range<usize>) -> Text {
         Text { value, span, content_at: None }
     }
 
-    /// Reads the string with one of the small languages; a slip becomes a mistake at its place.
+    /// Parses the string, and reports a parse error at its place.
     pub(super) fn read<T>(
         &self,
         parse: impl Fn(&str) -> Result<T, ParseError>,
@@ -47,7 +47,7 @@ impl Text {
         }
     }
 
-    /// Notes a slip at its place inside the string, or at the whole string if there is nothing to underline.
+    /// Reports an error at its place inside the string, or at the whole string if there is nothing to underline.
     pub(super) fn report(&self, error: ParseError, diagnostics: &mut Diagnostics) {
         let span = match self.content_at {
             Some(start) if !error.at.is_empty() => start + error.at.start..start + error.at.end,
@@ -64,7 +64,7 @@ pub(super) struct Entry<'a> {
     pub item: &'a Item,
 }
 
-/// A table of the file, known by `what` in messages (`[[topic]]`).
+/// A table of the file. Messages call it `what`, such as `[[topic]]`.
 pub(super) struct Section<'a> {
     table: &'a dyn TableLike,
     what: String,
@@ -78,7 +78,7 @@ impl<'a> Section<'a> {
         Section { table, what: what.to_owned(), span, file }
     }
 
-    /// Notes every key that is not one of `known`.
+    /// Reports every key that is not one of `known`.
     pub(super) fn allow(&self, known: &[&'static str], diagnostics: &mut Diagnostics) {
         for (name, item) in self.table.iter() {
             if !known.contains(&name) {
@@ -93,7 +93,7 @@ impl<'a> Section<'a> {
         self.table.contains_key(name)
     }
 
-    /// Where key `name` stands; the header if it is absent.
+    /// Returns the place of the key `name`, or that of the header if the key is absent.
     pub(super) fn span_of(&self, name: &str) -> Range<usize> {
         match self.table.get(name) {
             Some(item) => self.key_span(name, item),
@@ -114,7 +114,7 @@ impl<'a> Section<'a> {
         self.has(name)
     }
 
-    /// Notes that `name` is absent, with an example of what to write.
+    /// Reports that `name` is absent, with an example of what to write.
     pub(super) fn missing(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) {
         diagnostics.add(&self.span, format!("`{name}` is missing in {}", self.what)).help(format!("write `{example}`"));
     }
@@ -160,7 +160,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// A whole number within the bounds that the catalogue gives its key.
+    /// Reads an integer within the bounds that the catalogue gives its key.
     pub(super) fn whole(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<i64>> {
         match catalogue::find(name).map(|key| key.form) {
             Some(Form::Integer(min, max)) => self.integer(name, min..=max, diagnostics),
@@ -168,7 +168,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// A whole number within `bounds`.
+    /// Reads an integer within `bounds`.
     pub(super) fn integer(
         &self,
         name: &str,
@@ -245,7 +245,7 @@ impl<'a> Section<'a> {
         text_at(text, span, self.file).read(parse, diagnostics)
     }
 
-    /// The least and the most: `"2s..6s"`, or one duration for both.
+    /// Reads a range such as `"2s..6s"`, or one duration for both ends.
     pub(super) fn durations(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<(Duration, Duration)>> {
         if self.text_of(name).is_none_or(|text| !text.contains("..")) {
             return self
@@ -255,7 +255,7 @@ impl<'a> Section<'a> {
         self.text(name, diagnostics)?.read(quantity::durations, diagnostics)
     }
 
-    /// As [`Section::durations`], and longer than nothing.
+    /// Like [`Section::durations`], but rejects zero.
     pub(super) fn positive_durations(
         &self,
         name: &str,
@@ -273,12 +273,12 @@ impl<'a> Section<'a> {
         self.table.get(name)?.as_str()
     }
 
-    /// Milliseconds forwards or backwards, written as a duration with or without a `-`.
+    /// Reads a signed duration as milliseconds.
     pub(super) fn shift_ms(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<i64>> {
         self.time(name, "-720h", expression::shift_ms, diagnostics)
     }
 
-    /// A duration longer than nothing.
+    /// Reads a duration that is not zero.
     pub(super) fn positive_duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
         let duration = self.duration(name, diagnostics)?;
         if duration.value.is_zero() {
@@ -288,19 +288,19 @@ impl<'a> Section<'a> {
         Some(duration)
     }
 
-    /// A text that must be there; `example`: one that would do.
+    /// Reads a required string. `example` is a valid value for the help.
     pub(super) fn needed_text(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
         self.require(name, &format!("\"{example}\""), diagnostics);
         self.text(name, diagnostics)
     }
 
-    /// A time that must be there and longer than nothing; `example`: one that would do.
+    /// Reads a required duration that is not zero. `example` is a valid value for the help.
     pub(super) fn needed_duration(&self, name: &str, example: &str, diagnostics: &mut Diagnostics) -> Option<Duration> {
         self.require(name, &format!("\"{example}\""), diagnostics);
         self.positive_duration(name, diagnostics).map(|duration| duration.value)
     }
 
-    /// What `read` makes of a key that may be absent: `Some(None)` if it is, `None` if it is there and wrong.
+    /// Reads an optional key with `read`. Returns `Some(None)` if the key is absent, and `None` if its value is wrong.
     pub(super) fn optional<T>(
         &self,
         read: impl Fn(&Section<'a>, &str, &mut Diagnostics) -> Option<T>,
@@ -314,7 +314,7 @@ impl<'a> Section<'a> {
         self.table.get(name).is_some_and(toml_edit::Item::is_array)
     }
 
-    /// An array, element by element.
+    /// Reads the elements of an array.
     pub(super) fn array(&self, name: &str, expected: &str, diagnostics: &mut Diagnostics) -> Option<Vec<&'a Value>> {
         let (value, span) = self.value(name, expected, diagnostics)?;
         match value.as_array() {
@@ -326,7 +326,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// A table or inline table under `name`.
+    /// Reads a table or an inline table.
     pub(super) fn table(&self, name: &str, what: &str, diagnostics: &mut Diagnostics) -> Option<Section<'a>> {
         let item = self.table.get(name)?;
         let span = self.key_span(name, item);
@@ -346,7 +346,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// An array of tables under `name`: `[[topic]]`, or `topic = [{ … }]`.
+    /// Reads an array of tables: `[[topic]]`, or `topic = [{ … }]`.
     pub(super) fn tables(&self, name: &str, diagnostics: &mut Diagnostics) -> Vec<Section<'a>> {
         let what = format!("[[{name}]]");
         let Some(item) = self.table.get(name) else { return Vec::new() };
@@ -398,14 +398,14 @@ impl<'a> Section<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// Where the value stands.
+    /// Returns the place of the value.
     pub(super) fn value_span(&self) -> Range<usize> {
         self.item.span().unwrap_or_else(|| self.key.span.clone())
     }
 }
 
 pub(super) fn text_at(text: &str, span: Range<usize>, file: &str) -> Text {
-    // Plain quotes around exactly the content: offsets in the value are offsets in the file.
+    // If the file has exactly the content between plain quotes, offsets in the value map to offsets in the file.
     let content_at = file.get(span.start + 1..span.end.saturating_sub(1)).filter(|raw| *raw == text);
     let content_at = content_at.map(|_| span.start + 1);
     Text { value: text.to_owned(), span, content_at }

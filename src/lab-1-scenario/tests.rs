@@ -1,4 +1,4 @@
-//! Files that are right: what they mean, variant by variant.
+//! Tests of valid files and of the variants that they mean.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -249,7 +249,7 @@ fn each_action_and_each_target_is_accepted() {
     }
     for entry in entries() {
         let Entry { name: action, needed, optional, .. } = entry;
-        // All keys that it can have, but one of the two ends of a cycle, and of the two ways to say what rots.
+        // The fault gets all its keys, except one of each pair of alternatives: `for` or `count`, `byte` or `field`.
         let is_one_of_two = |key: &str| (key == "for" && optional.contains(&"count")) || key == "byte";
         let keys = needed.iter().chain(*optional).filter(|key| !is_one_of_two(key));
         let value = |key: &str| match key {
@@ -264,7 +264,7 @@ fn each_action_and_each_target_is_accepted() {
         };
         let rest: String = keys.map(|key| format!("{key} = {}\n", value(key))).collect();
         let fault = format!("[[fault]]\nat = \"1s\"\ndo = \"{action}\"\n{rest}");
-        // `create-topic` needs both: a topic that is deleted, and nobody else who creates it again.
+        // `create-topic` needs a deleted topic that no client creates again.
         let config =
             "[cluster]\nlog-dirs = 2\n[cluster.config]\n\"kraft.version\" = 1\n\"auto.create.topics.enable\" = false\n";
         let deletion = "[[fault]]\nat = \"1s\"\ndo = \"delete-topic\"\ntarget = \"orders\"\n";

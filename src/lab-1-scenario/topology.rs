@@ -1,4 +1,4 @@
-//! The machines of a variant: their names, and which of them a target means before anything runs.
+//! The names of a variant's machines, and the machines that a target means before the run.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use faultline_world::sim::{Load, MachineModel};
 
 use crate::{Target, Variant, Workload};
 
-/// The machines of so many controllers.
+/// Returns the machine names of `count` controllers.
 pub fn controllers(count: u32) -> Vec<String> {
     faultline_protocol::controller_nodes(count).into_iter().map(|(_, machine)| machine).collect()
 }
@@ -49,7 +49,7 @@ pub fn machines(variant: &Variant) -> BTreeMap<String, MachineModel> {
     models
 }
 
-/// The machines that a target means from beginning to end; none for a role.
+/// Returns the machines that a target means during the whole run. A role means none.
 pub fn names(target: &Target, variant: &Variant) -> Vec<String> {
     let broker = |id: u32| machine_of(BrokerId(i32::try_from(id).expect("a scenario has few brokers")));
     let brokers = || (1..=variant.cluster.brokers).map(broker);

@@ -6,30 +6,30 @@ use super::model::{CommitStyle, EndingKind, PoisonReaction, SeekTo, ValueFormat}
 
 /// Values of `kind` in `[[workload]]`.
 pub const WORKLOAD_KINDS: &[&str] = &["produce", "consume", "application"];
-/// Whether the records of a producer come at random.
+/// The values of `arrivals`, each with whether records arrive at random.
 pub const ARRIVALS: &[(&str, bool)] = &[("even", false), ("random", true)];
-/// What the value of a record is.
+/// The values of `format`.
 pub const VALUE_FORMATS: &[(&str, ValueFormat)] = &[("number", ValueFormat::Number), ("json", ValueFormat::Json)];
-/// Where a member seeks to.
+/// The values of `seek-to`.
 pub const SEEKS: &[(&str, SeekTo)] = &[("beginning", SeekTo::Beginning), ("end", SeekTo::End)];
-/// What a member does about a record that it cannot process.
+/// The values of `on-poison`.
 pub const POISON_REACTIONS: &[(&str, PoisonReaction)] =
     &[("crash", PoisonReaction::Crash), ("skip", PoisonReaction::Skip)];
-/// When a member commits.
+/// The values of `commit`.
 pub const COMMIT_STYLES: &[(&str, CommitStyle)] = &[
     ("automatic", CommitStyle::Automatic),
     ("before", CommitStyle::Before),
     ("after", CommitStyle::After),
     ("transaction", CommitStyle::Transaction),
 ];
-/// How a member stops.
+/// The values of `end`.
 pub const ENDINGS: &[(&str, EndingKind)] =
     &[("stop", EndingKind::Stop), ("fail", EndingKind::Fail), ("crash", EndingKind::Crash)];
 /// Keys that every `[[fault]]` may have.
 pub const START_KEYS: &[&str] = &["do", "at", "when", "after"];
 /// Values of `direction` in `[[fault]]`.
 pub const DIRECTIONS: &[(&str, Direction)] = &[("request", Direction::Request), ("response", Direction::Response)];
-/// What a target can be.
+/// The kinds of targets.
 pub const TARGETS: &[&str] = &[
     "broker",
     "brokers",
@@ -44,9 +44,9 @@ pub const TARGETS: &[&str] = &[
     "machines",
     "fault",
 ];
-/// What a fault of disks is aimed at.
+/// The kinds of targets of disk faults.
 pub const DISK_TARGETS: &[&str] = &["disk", "file"];
-/// What a condition can ask for.
+/// The kinds of conditions.
 pub const CONDITIONS: &[&str] = &["sent", "acked", "committed", "isr", "leader", "fault"];
 /// The axis that switches known defects on.
 pub const DEFECTS_AXIS: &str = "defects";

@@ -96,7 +96,8 @@ keys! {
         => |fault| pick!(fault.action, Network(NetworkAction::Delay { jitter, .. }) => jitter);
     /// bytes or bits per second: "1MB/s", "8Mbit/s"
     "bandwidth": Named("bandwidth"), NEEDED, like "1MB/s" => |fault| quantity::bandwidth(match fault.action {
-        Process(ProcessAction::SlowDrain { bandwidth }) | Network(NetworkAction::Throttle { bandwidth, .. }) => bandwidth,
+        Process(ProcessAction::SlowDrain { bandwidth }) => bandwidth,
+        Network(NetworkAction::Throttle { bandwidth, .. }) => bandwidth,
         Disk { what: DiskAction::Fault(DiskFault::Throttle { bytes_per_second }), .. } => bytes_per_second,
         _ => return None,
     });

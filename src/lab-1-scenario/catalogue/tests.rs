@@ -128,7 +128,8 @@ fn a_description_names_the_words_that_its_key_takes() {
     }
 }
 
-/// The rows of the tables below the heading that begins with `section`, down to the next heading of its depth, as cells.
+/// The rows of the tables below the heading that begins with `section`, down to the next heading of its depth, as
+/// cells.
 fn rows_of_the_reference(section: &str) -> Vec<Vec<String>> {
     let reference = std::fs::read_to_string(PATH).expect("the reference is shipped");
     let depth = |line: &str| line.bytes().take_while(|byte| *byte == b'#').count();

@@ -1,4 +1,4 @@
-//! What a fault does, whatever its family, and what it needs of the cluster for it.
+//! The action of a fault of any family, and the operations that it needs from a cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::model::{Links, Target};
 use crate::quantity;
 use crate::table::Section;
 
-/// What is done to the target: one of a family. Each family is a file.
+/// The action of a fault. Each family of actions has its own file.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     Process(ProcessAction),
@@ -23,19 +23,19 @@ pub enum Action {
         what: DiskAction,
         on: DiskScope,
     },
-    /// Asked of the cluster by an administrator; the fault has no target.
+    /// A request of an administrator. The fault has no target.
     Admin(AdminAction),
 }
 
-/// Whom an action says to be aimed at, in addition to the fault's own target.
+/// The links or messages that an action affects in addition to the fault's own target.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Subject<'a> {
-    /// Nobody else: machines, disks or clocks of the fault's own target, or everything.
+    /// The action affects only the fault's own target, or has none.
     Target,
-    /// The links between the fault's target and everybody else.
+    /// The links between the fault's target and all other machines.
     Surroundings,
     Links(&'a Links),
-    /// The links between them.
+    /// The links between these groups.
     Groups {
         groups: &'a [Vec<Target>],
         one_way: bool,
@@ -46,7 +46,7 @@ pub enum Subject<'a> {
 /// A directed link by the names of its machines.
 pub type Link = (String, String);
 
-/// Whom a fault strikes in a run.
+/// The machines and links that a fault hits in one run.
 #[derive(Clone, Copy, Debug)]
 pub struct Strike<'a> {
     /// The fault's place in the schedule, from 0.
@@ -55,19 +55,19 @@ pub struct Strike<'a> {
     pub links: &'a [Link],
 }
 
-/// What faults can do to a cluster. Machines go by their names.
+/// The operations that faults perform on a cluster. Machines are identified by name.
 pub trait Machines {
-    /// Kills the process if it runs. What it wrote stays in the page cache.
+    /// Kills the process if it runs. Its writes stay in the page cache.
     fn kill(&mut self, machine: &str);
-    /// What was not synced is gone, except the survivors.
+    /// Cuts the power. Unsynced data is lost, except for `survivors`.
     fn cut_power(&mut self, machine: &str, survivors: Survivors);
     /// Starts the process if it does not run.
     fn start(&mut self, machine: &str);
-    /// Brokers read these Kafka properties when they start the next time.
+    /// Sets Kafka properties that a broker reads at its next start.
     fn reconfigure(&mut self, machine: &str, config: &BTreeMap<String, String>);
-    /// Nobody responds at the machine's address any more. It has another one, which a broker tells others when it starts.
+    /// Gives the machine a new address and silences the old one. A broker advertises the new one when it starts.
     fn change_address(&mut self, machine: &str);
-    /// All addresses that the machine ever had lead to it again.
+    /// Makes all former addresses of the machine reachable again.
     fn restore_addresses(&mut self, machine: &str);
     /// Asks the process to stop (SIGTERM).
     fn shut_down(&mut self, machine: &str);
@@ -75,18 +75,18 @@ pub trait Machines {
     fn start_after_shutdown(&mut self, machine: &str);
     fn pause(&mut self, machine: &str);
     fn resume(&mut self, machine: &str);
-    /// A fault adds this load to a process, or no longer adds any.
+    /// Sets or removes the load that a fault adds to a process.
     fn set_load(&mut self, fault: usize, machine: &str, load: Option<Load>);
     fn step_clock(&mut self, machine: &str, by_ns: i64);
     fn add_clock_drift(&mut self, machine: &str, ppm: i64);
     fn freeze_clock(&mut self, machine: &str);
     fn thaw_clock(&mut self, machine: &str);
-    /// Nothing passes a link until it is mended as often as it was cut.
+    /// Cuts a link. It stays cut until it has been mended as often as it was cut.
     fn cut(&mut self, link: &Link);
     fn mend(&mut self, link: &Link);
-    /// A fault adds these conditions to its links, or no longer adds any.
+    /// Sets or removes the conditions that a fault adds to its links.
     fn set_conditions(&mut self, strike: &Strike<'_>, conditions: Option<LinkConditions>);
-    /// From now on this happens to the messages, until [`Machines::stop_aiming`].
+    /// Applies `effect` to these messages until [`Machines::stop_aiming`].
     fn aim_at(&mut self, fault: usize, messages: &Messages, effect: MessageEffect);
     fn stop_aiming(&mut self, fault: usize);
     /// Ends all faults of the network.
@@ -94,7 +94,7 @@ pub trait Machines {
 }
 
 impl Action {
-    /// As the file names it.
+    /// Returns the value of `do`.
     pub fn name(&self) -> &'static str {
         match self {
             Action::Process(action) => action.name(),
@@ -109,14 +109,14 @@ impl Action {
         if let Action::Network(action) = self { action.subject() } else { Subject::Target }
     }
 
-    /// Each target that the action names itself.
+    /// Calls `change` for each target that the action itself names.
     pub fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
         if let Action::Network(action) = self {
             action.each_target(change);
         }
     }
 
-    /// Why this cannot be done to the target, if it cannot.
+    /// Returns an error if the action cannot be applied to the target.
     pub(super) fn check_target(&self, target: &Target, controllers: u32) -> Option<WrongTarget> {
         match self {
             Action::Process(action) => action.check_target(target, controllers),
@@ -125,7 +125,7 @@ impl Action {
         }
     }
 
-    /// Begins what lasts, and does what happens at once. Disks and administrators are not in [`Machines`].
+    /// Starts the action. It does nothing for disk and admin actions, which [`Machines`] does not cover.
     pub fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         match self {
             Action::Process(action) => action.begin(strike, cluster),
@@ -145,23 +145,23 @@ impl Action {
         }
     }
 
-    /// Whether it leaves a state behind that its end, a later fault or the end of the run undoes.
+    /// Returns whether the action leaves a state that its end, a later fault or the end of the run must undo.
     pub fn lasts(&self) -> bool {
         let may_last = entry(self.name()).is_some_and(|entry| entry.optional.contains(&"for"));
         may_last && !matches!(self, Action::Clock(ClockAction::Step { .. }))
     }
 
-    /// What `heal` ends.
+    /// Returns whether `heal` ends the action.
     pub fn is_of_network(&self) -> bool {
         matches!(self, Action::Network(action) if *action != NetworkAction::Heal)
     }
 
-    /// Makes a wall clock wrong.
+    /// Returns whether the action makes a wall clock wrong.
     pub fn is_of_clocks(&self) -> bool {
         matches!(self, Action::Clock(_))
     }
 
-    /// The rhythm of an action that switches on and off: it begins and ends in each period.
+    /// Returns the cycle of an action that begins and ends once in each period.
     pub fn cycle(&self) -> Option<Cycle> {
         match self {
             Action::Process(action) => action.cycle(),
@@ -171,7 +171,7 @@ impl Action {
         }
     }
 
-    /// Smaller actions of which one may do as much harm, for the same target.
+    /// Returns smaller actions for the shrinker to try on the same target.
     pub fn simpler(&self) -> Vec<Action> {
         match self {
             Action::Process(action) => action.simpler().into_iter().map(Action::Process).collect(),
@@ -184,7 +184,7 @@ impl Action {
         }
     }
 
-    /// The time that says how bad it is, if it has one.
+    /// Returns the duration that determines how severe the action is, if there is one.
     pub fn severity(&mut self) -> Option<&mut Duration> {
         match self {
             Action::Process(action) => action.severity(),
@@ -213,23 +213,23 @@ impl From<NetworkAction> for Action {
     }
 }
 
-/// On for the first part of each period, off for the rest.
+/// The timing of a fault that is on for the first part of each period, and off for the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cycle {
     pub period: Duration,
-    /// How much of a period it is on.
+    /// The share of a period during which the fault is on.
     pub duty: Ppm,
-    /// How many periods; `None`: until the fault's end.
+    /// The number of periods. With `None`, they repeat until the fault ends.
     pub count: Option<u32>,
 }
 
 impl Cycle {
-    /// How long it is on.
+    /// Returns how long the fault is on in each period.
     pub fn on(&self) -> Duration {
         self.duty.of(self.period)
     }
 
-    /// `period`, `duty` and `count`, with the text that a report shows.
+    /// Reads `period`, `duty` and `count`. Also returns their text for reports.
     pub(super) fn read(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Cycle, String)> {
         let period = section.needed_duration("period", "2s", diagnostics);
         let duty = section.needed_text("duty", "25%", diagnostics);

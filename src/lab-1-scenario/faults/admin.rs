@@ -1,6 +1,5 @@
-//! What an administrator does to a running cluster, at a moment that a scenario chooses. This file has
-//! their keys, and reads, writes and simplifies them. The runner sends them. To add one, add a variant of
-//! [`AdminAction`], and follow the compiler.
+//! Requests of an administrator to a running cluster. This file reads and simplifies them, and the runner sends them.
+//! To add one, add a variant of [`AdminAction`] and a row of `actions!`, and follow the compiler.
 
 use std::collections::BTreeMap;
 
@@ -16,35 +15,35 @@ use crate::expression;
 use crate::model::{Fault, Target, Topic, Variant};
 use crate::table::{Section, Text};
 
-/// Asked of the cluster by a client of its own. Their `target` is what the request is about.
+/// A request that an admin client sends. The `target` in the file is the subject of the request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AdminAction {
     /// Moves leadership of every partition of a topic (or of one partition) to its preferred replica.
     ElectPreferred { of: String },
-    /// CreatePartitions (KIP-195): the topic gets so many.
+    /// CreatePartitions (KIP-195) raises the topic's number of partitions to `count`.
     CreatePartitions { topic: String, count: i32 },
-    /// DeleteRecords (KIP-107) for every partition of a topic, or for one: what lies before the offset goes; without one,
-    /// what lies before the high watermark.
+    /// DeleteRecords (KIP-107) deletes the records of a topic or partition below `before`, or below the high watermark.
     DeleteRecords { of: String, before: Option<u64> },
-    /// DeleteTopics, and with it all of its records and what groups have committed.
+    /// DeleteTopics deletes the topic with its records and committed offsets.
     DeleteTopic { topic: String },
-    /// CreateTopics of a topic that was deleted: as the scenario has it, except for what is given.
+    /// CreateTopics creates a deleted topic again. These values override those of its `[[topic]]`.
     CreateTopic { topic: String, partitions: Option<i32>, replication_factor: Option<i16> },
     /// AlterPartitionReassignments (KIP-455): a partition, or every partition of a topic, moves to these brokers.
     Reassign { of: String, replicas: Vec<u32> },
-    /// The same request without replicas: what moves goes back to where it was.
+    /// AlterPartitionReassignments without replicas cancels a reassignment.
     CancelReassignment { of: String },
-    /// IncrementalAlterConfigs (KIP-339) of a topic, or without one of all brokers: Kafka's names and values.
+    /// IncrementalAlterConfigs (KIP-339) changes Kafka properties of a topic, or of all brokers if `topic` is `None`.
     AlterConfig { topic: Option<String>, config: BTreeMap<String, String> },
-    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the log directory with this number.
+    /// AlterReplicaLogDirs (KIP-113): a broker moves its replicas of a topic or partition to the log directory with
+    /// this number.
     MoveReplica { of: String, broker: u32, log_dir: u32 },
-    /// UnregisterBroker
+    /// UnregisterBroker removes the broker with this id.
     UnregisterBroker(u32),
-    /// AddRaftVoter (KIP-853) of the controller with this number, and the disk that it has now.
+    /// AddRaftVoter (KIP-853) adds the controller with this number, with its current disk.
     AddController(u32),
-    /// RemoveRaftVoter
+    /// RemoveRaftVoter removes the controller with this number.
     RemoveController(u32),
-    /// UpdateFeatures (KIP-584): names and levels.
+    /// UpdateFeatures (KIP-584) sets these features to these levels.
     Upgrade(BTreeMap<String, String>),
 }
 
@@ -232,7 +231,7 @@ fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Admi
     (diagnostics.len() == before).then_some((AdminAction::Upgrade(levels), text))
 }
 
-/// What can be said only when the topics' configurations are known.
+/// Runs the checks that need the resolved configuration of a variant.
 pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'_>, diagnostics: &mut Diagnostics) {
     match action {
         // A broker deletes no records of topics that are only compacted (`Partition.deleteRecordsOnLeader`).
@@ -247,7 +246,7 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
                 found.help("a broker refuses it unless the topic's `cleanup.policy` includes `delete`");
             }
         }
-        // A controller takes no partitions away (`ReplicationControlManager.createPartitions`).
+        // The controller never removes partitions (`ReplicationControlManager.createPartitions`).
         AdminAction::CreatePartitions { topic: name, count } => {
             let topic = variant.topics.iter().find(|topic| topic.name == *name);
             if let Some(topic) = topic.filter(|topic| topic.partitions >= *count) {
@@ -325,7 +324,7 @@ impl AdminAction {
         }
     }
 
-    /// Smaller actions of which one may do as much harm.
+    /// Returns smaller actions for the shrinker to try.
     pub fn simpler(&self) -> Vec<AdminAction> {
         match self {
             AdminAction::AlterConfig { topic, config } if config.len() > 1 => {
@@ -346,7 +345,7 @@ impl AdminAction {
     }
 }
 
-/// The ids of `replicas`, in the order that they are to have.
+/// Reads the broker ids of `replicas`, in their order.
 fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Vec<u32>> {
     const EXPECTED: &str = "a list of broker ids";
     if !section.require("replicas", "[2, 3, 4]", diagnostics) {
@@ -382,7 +381,7 @@ fn list(ids: &[u32]) -> String {
     ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The `target` of an action on a whole topic.
+/// Reads the `target` of an action on a whole topic.
 fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<String> {
     let topic = topic_or_partition(section, what, names, diagnostics)?;
     if names.draft.topics.iter().any(|known| known.name == topic) {
@@ -406,7 +405,7 @@ fn topic_or_partition(
             .help("for example `target = \"orders\"` or `target = \"orders-0\"`");
         return None;
     }
-    // The first member of a group creates this topic. It has to move too before its brokers can go.
+    // The first member of a group creates this topic. It must also move before its brokers can be removed.
     if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
         return Some(of.value);
     }

@@ -1,5 +1,5 @@
-//! Faults of wall clocks. Everything about them is here. To add one, add a variant of [`ClockAction`] and a row of
-//! `ENTRIES`, and follow the compiler.
+//! Faults of wall clocks. To add one, add a variant of [`ClockAction`] and a row of `actions!`, and follow the
+//! compiler.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::table::{Section, Text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClockAction {
-    /// Move the wall clock. With a duration: moved back after it.
+    /// The wall clock jumps. It jumps back when the fault ends.
     Step { by_ns: i64 },
-    /// The wall clock gains so much. What it has gained stays.
+    /// The wall clock drifts. The difference remains when the fault ends.
     Drift { drift_ppm: i64 },
-    /// Move the wall clock to and fro: moved for the first part of each cycle.
+    /// The wall clock jumps, and jumps back after the first part of each cycle.
     Strobe { by_ns: i64, cycle: Cycle },
     /// The wall clock stands still, and is right again when that ends.
     Freeze,
@@ -32,7 +32,7 @@ actions! {
     Self::Freeze => "clock-freeze", ["target"], ["for"];
 }
 
-/// The action, and what a report says about it after the target.
+/// Reads the action. Also returns the text that a report shows after the target.
 pub(super) fn read(section: &Section<'_>, what: &Text, diagnostics: &mut Diagnostics) -> Option<(ClockAction, String)> {
     let shift = |diagnostics: &mut Diagnostics| {
         let text = section.needed_text("by", "-10s", diagnostics)?;
@@ -61,7 +61,7 @@ pub(super) fn read(section: &Section<'_>, what: &Text, diagnostics: &mut Diagnos
 }
 
 impl ClockAction {
-    /// Does it, or begins it.
+    /// Starts the action.
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
@@ -72,7 +72,7 @@ impl ClockAction {
         }
     }
 
-    /// Undoes it.
+    /// Undoes the action.
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {

@@ -1,5 +1,5 @@
-//! Faults of disks. Everything about them is here. To add one that lasts, add it to [`DiskFault`], where the simulated disk
-//! obeys it, and a row to `ENTRIES`, and follow the compiler.
+//! Faults of disks. To add one that lasts, implement it as a [`DiskFault`] of the simulated disk. Then add a row of
+//! `actions!`, and follow the compiler.
 
 use std::fmt;
 
@@ -14,27 +14,26 @@ use crate::model::Target;
 use crate::table::{Section, Text};
 use crate::vocabulary::{DISK_TARGETS, name_of};
 
-/// What is done to the disks that [`DiskScope`] names on the machines of [`Fault::target`](crate::Fault::target).
+/// An action on the disks that [`DiskScope`] selects, on the machines of [`Fault::target`](crate::Fault::target).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskAction {
-    /// Lasts: something goes wrong with what is done on the disk.
+    /// Disk operations fail or slow down while the fault lasts.
     Fault(DiskFault),
     /// One byte of each file changes.
     BitRot(BitRot),
     /// The page cache forgets its clean pages.
     DropCache,
-    /// The machine loses power and finds an empty disk, or an empty log directory. With a duration: power returns
-    /// after it.
+    /// The machine loses power and gets an empty disk or log directory. Power returns when the fault ends.
     Replace,
 }
 
-/// Which byte of a file rots.
+/// The bit of a file that flips.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BitRot {
-    /// Of the files that match: the last by name, or the first if there are others behind it. `None`: all of them.
+    /// Selects one of the matching files: the last by name, or the first if there are several. `None` selects all.
     pub segment: Option<SegmentChoice>,
     pub place: RotPlace,
-    /// 0 to 7, from the lowest.
+    /// The bit, from 0 (lowest) to 7.
     pub bit: u8,
 }
 
@@ -46,9 +45,9 @@ pub enum SegmentChoice {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RotPlace {
-    /// From the beginning of the file, or, negative, from its end: -1 is the last.
+    /// A position in the file. A negative one counts from the end, so -1 is the last byte.
     Byte(i64),
-    /// The last byte of a field of a record batch: its lowest in a number.
+    /// The last byte of a field of a record batch, which is the lowest byte of a number.
     Field(BatchChoice, BatchField),
 }
 
@@ -59,7 +58,7 @@ pub enum BatchChoice {
     Last,
 }
 
-/// Fields of a record batch. The CRC covers what comes behind it: not the first four.
+/// The fields of a record batch. The CRC covers only the fields after it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BatchField {
     BaseOffset,
@@ -74,7 +73,7 @@ pub enum BatchField {
 }
 
 impl BatchField {
-    /// As scenario files name them.
+    /// The values of `field`.
     pub const NAMES: &[(&str, BatchField)] = &[
         ("base-offset", BatchField::BaseOffset),
         ("batch-length", BatchField::BatchLength),
@@ -101,7 +100,7 @@ impl BatchField {
     }
 }
 
-/// As scenario files name them, apart from lists of numbers.
+/// The words that `pages` and `entries` accept in addition to lists of numbers.
 pub const SURVIVALS: &[(&str, Survival)] = &[
     ("nothing", Survival::Nothing),
     ("prefix", Survival::Prefix),
@@ -114,7 +113,7 @@ pub const SEGMENTS: &[(&str, SegmentChoice)] = &[("active", SegmentChoice::Activ
 pub const BATCHES: &[(&str, BatchChoice)] =
     &[("first", BatchChoice::First), ("middle", BatchChoice::Middle), ("last", BatchChoice::Last)];
 
-/// Where a disk fault strikes, as scenario files write it: `disk(1)`, `file(leader(orders-0), "orders-0/*.log")`.
+/// Formats the target of a disk fault: `disk(1)`, `file(leader(orders-0), "orders-0/*.log")`.
 pub struct DiskTarget<'a> {
     pub machines: &'a Target,
     pub scope: &'a DiskScope,
@@ -136,7 +135,7 @@ fn inner_target(machines: &Target) -> String {
     if let Target::Broker(id) = machines { id.to_string() } else { machines.to_string() }
 }
 
-/// The word for it, or the list of numbers.
+/// Returns the word for `survival`, or its list of numbers.
 pub fn survival_text(survival: Survival) -> String {
     match survival {
         Survival::Chosen(numbers) => format!("{:?}", numbers.iter().collect::<Vec<_>>()),
@@ -146,7 +145,7 @@ pub fn survival_text(survival: Survival) -> String {
     }
 }
 
-/// What a power loss leaves, for reports: empty if it leaves nothing.
+/// Describes the survivors of a power loss for reports. The text is empty if nothing survives.
 pub fn survivors_text(survivors: Survivors) -> String {
     if survivors == Survivors::NOTHING {
         return String::new();
@@ -235,7 +234,7 @@ pub(super) fn read(
     Some((Action::Disk { what: action, on: scope }, Some(machines), text))
 }
 
-/// Actions that a whole disk or a whole machine suffers, and one that needs files.
+/// Rejects a scope that does not fit the action: some actions need a whole disk, and bit rot needs files.
 fn check_scope(
     section: &Section<'_>,
     what: &Text,
@@ -293,7 +292,7 @@ fn bit_rot(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BitRo
     Some(BitRot { segment, place, bit })
 }
 
-/// Keys of a power loss: what it leaves of the pending changes.
+/// Reads which unsynced changes survive a power loss. Also returns their text for reports.
 pub(super) fn survivors(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Survivors, String)> {
     let pages = survival(section, "pages", diagnostics);
     let entries = survival(section, "entries", diagnostics);
@@ -301,7 +300,7 @@ pub(super) fn survivors(section: &Section<'_>, diagnostics: &mut Diagnostics) ->
     Some((survivors, survivors_text(survivors)))
 }
 
-/// One of the words, or a list of numbers; nothing if the key is not there.
+/// Reads a word or a list of numbers. Nothing survives if the key is absent.
 fn survival(section: &Section<'_>, key: &str, diagnostics: &mut Diagnostics) -> Option<Survival> {
     if !section.is_array(key) {
         return section.word(key, SURVIVALS, diagnostics).map(Option::unwrap_or_default);
@@ -322,7 +321,7 @@ fn survival(section: &Section<'_>, key: &str, diagnostics: &mut Diagnostics) -> 
         }
         valid
     });
-    // All of them are looked at, so that every mistake is reported.
+    // Collecting first checks every number, so that every error is reported.
     let read: Vec<Option<u32>> = read.collect();
     read.into_iter().collect::<Option<Numbers>>().map(Survival::Chosen)
 }
@@ -340,7 +339,7 @@ fn disk_target(
     }
     let text = section.text("target", diagnostics)?;
     if !DISK_TARGETS.iter().any(|kind| text.value.trim_start().starts_with(&format!("{kind}("))) {
-        // What is no target at all gets the message for that.
+        // This call reports text that is not a target at all.
         let target = target(section, "target", what, names, diagnostics)?;
         let inner = inner_target(&target.value);
         diagnostics
@@ -370,7 +369,7 @@ fn disk_target(
     Some((machines, scope))
 }
 
-/// `disk(1)`, `disk(leader(orders-0), data-2)`, `file(1, "orders-0/*.timeindex")`.
+/// Parses `disk(1)`, `disk(leader(orders-0), data-2)` or `file(1, "orders-0/*.timeindex")`.
 fn disk_or_file(text: &str) -> Result<(Target, DiskScope), ParseError> {
     let start = text.len() - text.trim_start().len();
     let open = text.find('(').expect("the caller saw it");

@@ -1,4 +1,4 @@
-//! Which links and messages a fault means.
+//! Resolves the targets of a fault into links and message rules.
 
 use faultline_world::sim::{MessageEffect, MessageRule};
 
@@ -9,7 +9,7 @@ use crate::model::{Fault, Links, Target};
 type Resolve<'a> = &'a dyn Fn(&Target) -> Vec<String>;
 
 impl Messages {
-    /// What the network is to do with them.
+    /// Returns the rule that the network applies to these messages.
     pub fn rule(&self, effect: MessageEffect, resolve: Resolve<'_>) -> MessageRule {
         let (from, to) = (self.from.as_ref().map(resolve), self.to.as_ref().map(resolve));
         MessageRule { kind: self.request.1, direction: self.direction, from, to, effect, count: self.count }
@@ -17,7 +17,7 @@ impl Messages {
 }
 
 impl Fault {
-    /// The links that it strikes, and the machines that it names. `targets`: the machines of its own target.
+    /// Returns the links that the fault hits and the machines that it names. `targets` are those of its own target.
     pub fn links(&self, targets: &[String], resolve: Resolve<'_>) -> (Vec<Link>, Vec<String>) {
         match self.action.subject() {
             Subject::Links(links) => links_of(resolve, links),
@@ -42,7 +42,7 @@ fn links_around(resolve: Resolve<'_>, targets: &[String]) -> Vec<Link> {
     links
 }
 
-/// With the machines at their ends.
+/// Returns the links between the groups, and the machines at their ends.
 fn links_between(resolve: Resolve<'_>, groups: &[Vec<Target>], one_way: bool) -> (Vec<Link>, Vec<String>) {
     let groups: Vec<Vec<String>> = groups.iter().map(|group| group.iter().flat_map(resolve).collect()).collect();
     let mut links = Vec::new();
@@ -59,7 +59,7 @@ fn links_between(resolve: Resolve<'_>, groups: &[Vec<Target>], one_way: bool) ->
     (links, groups.concat())
 }
 
-/// Each link once, with the machines at their ends.
+/// Returns each link once, and the machines at their ends.
 fn links_of(resolve: Resolve<'_>, links: &Links) -> (Vec<Link>, Vec<String>) {
     let (from, to) = (resolve(&links.from), resolve(&links.to));
     let mut directed = Vec::new();

@@ -1,5 +1,5 @@
-//! The fault schedule: reads `[[fault]]` and refuses faults that are aimed at nothing or could never start. What
-//! belongs to one kind of fault is in a file of its kind.
+//! Reads `[[fault]]`, and rejects faults that have no target or could never start. Each family of faults has its own
+//! file.
 
 /// Declares the `ENTRIES` of a family and the `name` of its actions.
 /// A row is `pattern => "name", [required keys], [optional keys];` below its description.
@@ -66,7 +66,7 @@ pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnost
     Vec::new()
 }
 
-/// One fault of the language: its name, the keys that it needs, and those that it may have in addition to [`START_KEYS`].
+/// One value of `do`, with its required keys and its optional keys. Every action also takes [`START_KEYS`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub name: &'static str,
@@ -77,7 +77,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// It may be aimed at a topic or a partition instead of a machine.
+    /// Returns whether this is an admin request, whose target may be a topic or a partition.
     pub(super) fn is_of_admin(&self) -> bool {
         admin::ENTRIES.iter().any(|entry| entry.name == self.name)
     }
@@ -87,7 +87,7 @@ impl Entry {
     }
 }
 
-/// What people call a fault, and its name here.
+/// Other common names of faults, each with the name that Faultline uses.
 const SYNONYMS: &[(&[&str], &str)] = &[
     (&["kill", "sigkill", "kill-9", "terminate", "process-crash"], "crash"),
     (&["stop", "shutdown", "sigterm", "graceful-shutdown", "clean-shutdown"], "controlled-shutdown"),
@@ -126,7 +126,7 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Entry> {
     FAMILIES.into_iter().flat_map(|(_, entries)| entries)
 }
 
-/// Keys of `[[fault]]`, whatever it does.
+/// Returns the keys of `[[fault]]` for all actions together.
 pub(super) fn keys() -> Vec<&'static str> {
     let of_entries = entries().flat_map(|entry| entry.needed.iter().chain(entry.optional));
     let mut keys = START_KEYS.to_vec();
@@ -142,7 +142,7 @@ pub(super) fn entry(name: &str) -> Option<&'static Entry> {
     entries().find(|entry| entry.name == name)
 }
 
-/// What a target or a condition may refer to.
+/// The things that a target or a condition may refer to.
 pub(super) struct Names<'a> {
     draft: &'a Draft,
     faults: usize,
@@ -150,7 +150,7 @@ pub(super) struct Names<'a> {
     own: usize,
 }
 
-/// Why a reference is wrong, and what to do about it.
+/// The message and the help for a reference to something that does not exist.
 pub(super) type BadReference = (String, Option<String>);
 
 impl<'a> Names<'a> {
@@ -206,7 +206,7 @@ impl<'a> Names<'a> {
         })
     }
 
-    /// A topic or one of its partitions.
+    /// Checks that `text` names a topic or a partition.
     fn topic_or_partition(&self, text: &str) -> Result<(), BadReference> {
         if !self.draft.topics_are_complete {
             return Ok(());
@@ -354,7 +354,7 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// A count that the workloads cannot reach would never start the fault.
+    /// Rejects a count that the workloads cannot reach, because the fault would never start.
     fn reachable(&self, what: Counter, of: &str, compare: Comparison, value: u64) -> Result<(), BadReference> {
         let least = match (what, compare) {
             (Counter::Committed, _) => return Ok(()),
@@ -362,7 +362,7 @@ impl<'a> Names<'a> {
             (_, Comparison::Ge | Comparison::Eq) => value,
             (_, Comparison::Lt | Comparison::Le | Comparison::Ne) => return Ok(()),
         };
-        // Nobody knows what a program sends.
+        // The number of records that a user's program sends is unknown.
         if !self.draft.workloads_are_complete || self.draft.workloads.iter().any(|workload| is_program(&workload.name))
         {
             return Ok(());
@@ -414,7 +414,7 @@ fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics
     })
 }
 
-/// Notes an action that does not exist, and whether its target does not exist either.
+/// Reports an unknown action, and also its target if that is wrong too.
 fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) {
     let found = diagnostics.add(&what.span, format!("unknown action `{}`", what.value));
     let here = SYNONYMS.iter().find(|(names, _)| names.contains(&what.value.to_lowercase().as_str()));
@@ -436,7 +436,7 @@ fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, 
     }
 }
 
-/// Notes keys that exist but not for this action; says whether there were any.
+/// Reports keys that belong to other actions, and returns whether there were any.
 fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &mut Diagnostics) -> bool {
     let mut is_foreign = false;
     for key in self::keys().into_iter().filter(|key| !START_KEYS.contains(key) && !keys.contains(key)) {
@@ -454,8 +454,8 @@ fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &
     is_foreign
 }
 
-/// When the fault starts: exactly one of `at` and `when`, and `after` only with `when`. The last is how much later it may
-/// start than it says.
+/// Reads either `at`, or `when` with an optional `after`. Returns the trigger, the delay after it, and the width of the
+/// range from which the start is drawn.
 fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(When, Duration, Duration)> {
     let after = section.durations("after", diagnostics);
     match (section.has("at"), section.has("when")) {
@@ -508,7 +508,7 @@ fn at(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -
 
 type ReadAction = (Action, Option<Target>, String);
 
-/// Why an action cannot be done to a target, and what can.
+/// The message and the help for a target that does not fit the action.
 type WrongTarget = (&'static str, &'static str);
 
 fn action(
@@ -567,7 +567,7 @@ fn checked_target(text: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics)
     Some(target)
 }
 
-/// Faults that refer to one another: the other must have machines, and must be able to start first.
+/// Checks references between faults. The other fault must have a target, and must be able to start first.
 fn check_references(faults: &[Fault], spans: &[Range<usize>], diagnostics: &mut Diagnostics) {
     for (i, fault) in faults.iter().enumerate() {
         for index in same_as(fault) {
@@ -584,7 +584,7 @@ fn check_references(faults: &[Fault], spans: &[Range<usize>], diagnostics: &mut 
     }
 }
 
-/// The faults (1-based) whose machines this one is aimed at.
+/// Returns the faults (from 1) whose machines this fault targets.
 fn same_as(fault: &Fault) -> Vec<usize> {
     let in_action: Vec<&Target> = match fault.action.subject() {
         Subject::Groups { groups, one_way: _ } => groups.iter().flatten().collect(),
@@ -609,7 +609,7 @@ fn waits_for(fault: &Fault) -> Vec<usize> {
     awaited
 }
 
-/// The next fault in a circle of waiting that `start` (1-based) is part of.
+/// Returns the next fault in a cycle of waiting faults that contains `start` (from 1).
 fn waits_forever(faults: &[Fault], start: usize) -> Option<usize> {
     let leads_back = |from: usize| {
         let mut open = vec![from];

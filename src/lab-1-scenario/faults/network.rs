@@ -1,5 +1,5 @@
-//! Faults of links and of messages on them. Everything about them is here. To add one, add a variant of
-//! [`NetworkAction`] and a row of `ENTRIES`, and follow the compiler.
+//! Faults of links and of the messages on them. To add one, add a variant of [`NetworkAction`] and a row of `actions!`,
+//! and follow the compiler.
 
 use std::time::Duration;
 
@@ -18,8 +18,7 @@ use crate::vocabulary::{DIRECTIONS, names};
 pub enum NetworkAction {
     /// Cut the target off from every other machine, both ways.
     Isolate,
-    /// Cut the links between groups: every member of one group from every member of the others.
-    /// One way: only frames from the first group to the second are cut.
+    /// Cut the links between the groups. With `one_way`, cut only those from the first group to the second.
     Partition { groups: Vec<Vec<Target>>, one_way: bool },
     /// Add latency to links, and up to `jitter` more.
     Delay { links: Links, by: Duration, jitter: Duration },
@@ -39,17 +38,17 @@ pub enum NetworkAction {
     Heal,
 }
 
-/// Which messages a fault is aimed at.
+/// The messages that a fault hits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Messages {
     /// Kafka's name of the request, and its key.
     pub request: (String, i16),
     pub direction: Direction,
-    /// Who sends them; `None`: anyone.
+    /// The sender. `None` means any.
     pub from: Option<Target>,
-    /// Who they are sent to; `None`: anyone.
+    /// The receiver. `None` means any.
     pub to: Option<Target>,
-    /// How many; `None`: all until the fault's end.
+    /// The number of messages. `None` means all until the fault ends.
     pub count: Option<u32>,
 }
 
@@ -77,7 +76,7 @@ actions! {
     Self::Heal => "heal", [], [];
 }
 
-/// The action, and what a report says about it: after the target if the fault has one.
+/// Reads the action. Also returns the text that a report shows, after the target if the fault has one.
 pub(super) fn read(
     section: &Section<'_>,
     what: &Text,
@@ -174,13 +173,13 @@ impl NetworkAction {
         }
     }
 
-    /// Why this cannot be done to the target, if it cannot.
+    /// Returns an error if the action cannot be applied to the target.
     pub(super) fn check_target(&self, target: &Target) -> Option<WrongTarget> {
         (*self == NetworkAction::Isolate && *target == Target::Machines)
             .then_some(("nobody would be left to be cut off from", "write the machines that stay together"))
     }
 
-    /// The messages that it is aimed at and what it does to them, if it is aimed at any.
+    /// Returns the messages that the action hits and its effect on them, if it hits single messages.
     pub fn on_messages(&self) -> Option<(&Messages, MessageEffect)> {
         match self {
             NetworkAction::DelayMessage { messages, by } => Some((messages, MessageEffect::Delay(*by))),
@@ -189,7 +188,7 @@ impl NetworkAction {
         }
     }
 
-    /// Does it, or begins it.
+    /// Starts the action.
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         let none = LinkConditions::default();
         match self {
@@ -216,7 +215,7 @@ impl NetworkAction {
         }
     }
 
-    /// Undoes it.
+    /// Undoes the action.
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         match self {
             NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
@@ -251,7 +250,7 @@ impl NetworkAction {
         }
     }
 
-    /// Smaller actions of which one may do as much harm.
+    /// Returns smaller actions for the shrinker to try.
     pub(super) fn simpler(&self) -> Vec<NetworkAction> {
         let mut simpler = Vec::new();
         let one_way = |links: &Links| Links { both_ways: false, ..links.clone() };
@@ -308,7 +307,7 @@ impl NetworkAction {
 }
 
 impl Messages {
-    /// Fewer words for which messages are meant.
+    /// Returns the same selection without its sender, and without its receiver.
     fn without_one_end(&self) -> impl Iterator<Item = Messages> {
         let from = self.from.is_some().then(|| Messages { from: None, ..self.clone() });
         let to = self.to.is_some().then(|| Messages { to: None, ..self.clone() });
@@ -316,7 +315,7 @@ impl Messages {
     }
 }
 
-/// More would be a cut link.
+/// A link that loses more is in effect cut.
 const LOSS_MAX: Ppm = Ppm(900_000);
 
 /// Kafka's names of requests, in the order of their keys.
@@ -324,7 +323,7 @@ pub(crate) fn requests() -> Vec<(String, i16)> {
     ApiKey::iter().map(|key| (format!("{key:?}"), key as i16)).collect()
 }
 
-/// `from`, `to` and `both-ways`, with the text that a report shows.
+/// Reads `from`, `to` and `both-ways`. Also returns their text for reports.
 fn links(
     section: &Section<'_>,
     what: &Text,
@@ -344,14 +343,14 @@ fn links(
     Some((Links { from: from.value, to: to.value, both_ways }, text))
 }
 
-/// `bandwidth`, and how it is written.
+/// Reads `bandwidth`. Also returns its text in the file.
 pub(super) fn needed_bandwidth(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(u64, String)> {
     let text = section.needed_text("bandwidth", "1Mbit/s", diagnostics)?;
     let bandwidth = text.read(quantity::bandwidth, diagnostics)?.value;
     Some((bandwidth, text.value))
 }
 
-/// A share of segments that can be lost without cutting the link.
+/// Reads a share of lost segments, which must not exceed [`LOSS_MAX`].
 pub(crate) fn loss(text: &Text, diagnostics: &mut Diagnostics) -> Option<Spanned<Ppm>> {
     let loss = text.read(quantity::share, diagnostics)?;
     if loss.value > LOSS_MAX {
@@ -362,7 +361,7 @@ pub(crate) fn loss(text: &Text, diagnostics: &mut Diagnostics) -> Option<Spanned
     Some(loss)
 }
 
-/// Which messages, with the text that a report shows: `Fetch request broker(2) -> broker(1) x1`.
+/// Reads the selection of messages. Also returns its text for reports: `Fetch request broker(2) -> broker(1) x1`.
 fn messages(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Messages, String)> {
     let request = request(section, diagnostics);
     let direction = direction(section, diagnostics);
@@ -457,7 +456,7 @@ fn partition(
     Some((NetworkAction::Partition { groups, one_way }, text))
 }
 
-/// A machine cannot be on two sides.
+/// Rejects a machine that is on two sides of a partition.
 fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], diagnostics: &mut Diagnostics) -> Option<()> {
     for (i, group) in groups.iter().enumerate() {
         for member in group {
@@ -476,7 +475,7 @@ fn check_overlap(groups: &[Vec<Spanned<Target>>], racks: &[String], diagnostics:
     Some(())
 }
 
-/// Whether two targets surely share a machine.
+/// Returns whether two targets certainly share a machine.
 fn overlaps(one: &Target, other: &Target, racks: &[String]) -> bool {
     let is_broker = |target: &Target| {
         matches!(

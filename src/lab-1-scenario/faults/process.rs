@@ -1,5 +1,5 @@
-//! Faults of processes: they die, stop, hang or are slow. Everything about them is here. To add one, add a variant of
-//! [`ProcessAction`] and a row of `ENTRIES`, and follow the compiler.
+//! Faults of processes, which die, stop, hang or slow down. To add one, add a variant of [`ProcessAction`] and a row of
+//! `actions!`, and follow the compiler.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,30 +16,28 @@ use crate::table::{Section, Text};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum ProcessAction {
-    /// Kill the process, page cache survives. With a duration: restarted after it.
+    /// Kill the process. The page cache survives, and the process restarts when the fault ends.
     Crash,
-    /// Power loss: what was not synced is gone, except what survives by chance. With a duration: power comes back
-    /// after it.
+    /// Cut the power. Unsynced data is lost, except for the survivors. Power returns when the fault ends.
     PowerLoss(Survivors),
     /// Start a stopped process or machine; kill one that runs and start it again.
     Restart {
-        /// Broker configuration from then on, Kafka property name -> value, checked; the rest stays as it is.
+        /// Checked Kafka properties that the broker has from then on, in addition to its own.
         config: BTreeMap<String, String>,
     },
-    /// Kill the process, again and again: down for the first part of each cycle.
+    /// Kill the process repeatedly. It is down for the first part of each cycle.
     CrashLoop {
         cycle: Cycle,
     },
-    /// Start the process again, killing it if it runs, under another address, as a pod that was deployed again. With a
-    /// duration: after it, the old address leads to the machine again.
+    /// Restart the process under another address, like a redeployed pod. The old address works again when the fault
+    /// ends.
     ChangeAddress,
-    /// Orderly stop (SIGTERM): leadership moves first, logs are flushed. With a duration: started again after it.
+    /// Stop the process cleanly (SIGTERM), so leadership moves and logs are flushed. It restarts when the fault ends.
     ControlledShutdown,
     /// Stop scheduling the process (SIGSTOP, long GC); `resume` or the duration ends it.
     Pause,
     Resume,
-    /// Pause the process, again and again: it stands still for the first part of each cycle, as a JVM that is short of
-    /// memory.
+    /// Pause the process for the first part of each cycle, like a JVM that is short of memory.
     PauseLoop {
         cycle: Cycle,
     },
@@ -47,7 +45,7 @@ pub enum ProcessAction {
     SlowDrain {
         bandwidth: u64,
     },
-    /// The process takes so much longer for each event.
+    /// The process takes `by` longer for each event.
     SlowCpu {
         by: Duration,
     },
@@ -81,11 +79,11 @@ actions! {
     Self::SlowCpu { .. } => "slow-cpu", ["target", "by"], ["for"];
 }
 
-/// Those that stop a process, which clients do not survive.
+/// The actions that stop a process. Our own clients cannot be their target.
 pub(crate) const STOPS: &[&str] =
     &["crash", "power-loss", "restart", "crash-loop", "change-address", "controlled-shutdown"];
 
-/// The action, and what a report says about it after the target.
+/// Reads the action. Also returns the text that a report shows after the target.
 pub(super) fn read(
     section: &Section<'_>,
     what: &Text,
@@ -133,7 +131,7 @@ pub(super) fn read(
 }
 
 impl ProcessAction {
-    /// Why this cannot be done to the target, if it cannot.
+    /// Returns an error if the action cannot be applied to the target.
     pub(super) fn check_target(&self, target: &Target, controllers: u32) -> Option<WrongTarget> {
         if !STOPS.contains(&self.name()) {
             return None;
@@ -174,7 +172,7 @@ impl ProcessAction {
         }
     }
 
-    /// Does it, or begins it.
+    /// Starts the action.
     pub(super) fn begin(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
@@ -200,7 +198,7 @@ impl ProcessAction {
         }
     }
 
-    /// Undoes it.
+    /// Undoes the action.
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         for machine in strike.machines {
             match self {
@@ -235,7 +233,7 @@ impl ProcessAction {
         }
     }
 
-    /// Smaller actions of which one may do as much harm.
+    /// Returns smaller actions for the shrinker to try.
     pub(super) fn simpler(&self) -> Vec<ProcessAction> {
         match self {
             ProcessAction::PowerLoss(Survivors::NOTHING) | ProcessAction::CrashLoop { .. } => {

@@ -81,7 +81,7 @@ fn with_named_defects(cluster: &Cluster, scenario: &Scenario) -> Cluster {
     Cluster { defects: cluster.defects.iter().filter(is_named).collect(), ..cluster.clone() }
 }
 
-/// What `[cluster.config]` sets.
+/// Returns the settings of `[cluster.config]`.
 fn broker_settings(scenario: &Scenario) -> Entries {
     let of: Vec<Entries> = scenario.variants.iter().map(|variant| variant.cluster.config.entries()).collect();
     settings(Scope::Broker, &BrokerConfig::default().entries(), &of, &scenario.matrix)
@@ -112,8 +112,7 @@ fn client(scenario: &Scenario, index: usize) -> Client {
     Client { workload, acks: config.remove("acks"), config }
 }
 
-/// The keys that every variant has at one value other than the default. What differs between variants follows from an
-/// axis.
+/// Returns the keys that have the same value in every variant, other than the default. Axes set the other keys.
 fn settings(scope: Scope, defaults: &Entries, of_variants: &[Entries], axes: &[Axis]) -> Entries {
     let on_axes: BTreeSet<&str> = axes.iter().map(|axis| canonical_name(scope, &axis.name)).collect();
     let first = &of_variants[0];
@@ -125,7 +124,7 @@ fn settings(scope: Scope, defaults: &Entries, of_variants: &[Entries], axes: &[A
     first.iter().filter(is_set).map(|(key, value)| (*key, value.clone())).collect()
 }
 
-/// `[expect]`: one line for all variants if they expect the same, one for each otherwise.
+/// Returns the body of `[expect]`: one selector if all variants expect the same, and otherwise one for each variant.
 fn expect(variants: &[Variant]) -> String {
     if variants.iter().all(|variant| variant.expect == variants[0].expect) {
         return expectations("*", &variants[0].expect);
@@ -133,8 +132,8 @@ fn expect(variants: &[Variant]) -> String {
     variants.iter().map(|variant| expectations(&variant.label(), &variant.expect)).collect()
 }
 
-/// A table names a metric once: a metric's second expectation begins a second table. Blanks around a selector mean
-/// nothing and make its key another one.
+/// A table can name a metric only once, so a second expectation of a metric begins a second table. That table's
+/// selector gets a trailing blank, which makes it another TOML key with the same meaning.
 fn expectations(selector: &str, all: &[Expectation]) -> String {
     let mut tables: Vec<Vec<&Expectation>> = Vec::new();
     for expectation in all {

@@ -1,10 +1,10 @@
-//! Quantities as a scenario file writes them: what `scenario::quantity` and `expression` read, the other way round.
+//! Formats quantities so that `quantity` and `expression` can parse them again.
 
 use std::time::Duration;
 
 use faultline_world::sim::{Latency, Ppm};
 
-/// `2s`, `1500ms`, `250us`, `0.25us`: exact, in the largest unit that needs no fraction.
+/// Formats a duration exactly, in the largest unit that needs no fraction: `2s`, `1500ms`, `250us`, `0.250us`.
 pub fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
     match nanos {
@@ -41,12 +41,12 @@ pub(crate) fn latency(latency: Latency) -> String {
     }
 }
 
-/// Whole bytes: exact.
+/// Uses bytes as the unit, so that the value is exact.
 pub(crate) fn bandwidth(bytes_per_second: u64) -> String {
     format!("{bytes_per_second}B/s")
 }
 
-/// `5%`, `0.05%`.
+/// Formats a share as `5%` or `0.0500%`.
 pub(crate) fn share(Ppm(ppm): Ppm) -> String {
     match (ppm / 10_000, ppm % 10_000) {
         (whole, 0) => format!("{whole}%"),
@@ -54,7 +54,7 @@ pub(crate) fn share(Ppm(ppm): Ppm) -> String {
     }
 }
 
-/// How far a clock is moved.
+/// Formats a clock offset with its sign.
 pub(crate) fn shift(by_ns: i64) -> String {
     let sign = if by_ns < 0 { "-" } else { "" };
     format!("{sign}{}", format_duration(Duration::from_nanos(by_ns.unsigned_abs())))
