@@ -39,7 +39,7 @@ keys! {
 }
 
 const UNTIL_DONE: &str = "until the producers are done, the last fault is over, and every consumer has started, \
-                          ended, paused or moved as text";
+                          ended, paused or moved as written";
 
 keys! {
     CLUSTER of Cluster:
