@@ -288,15 +288,10 @@ fn a_saved_run_is_exported_for_other_programs() {
     let dir = dir.path();
     write(dir, "a.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
-    let formats = [
-        ("csv", "partition,record,"),
-        ("markdown", "### a\n"),
-        ("perfetto", "{\"displayTimeUnit\""),
-        ("shiviz", "0.000000 "),
-        ("svg", "<svg "),
-    ];
+    let formats =
+        [("csv", "partition,record,"), ("markdown", "### a\n"), ("perfetto", "{\"displayTimeUnit\""), ("svg", "<svg ")];
     for (format, begins) in formats {
-        let output = faultline(&["export", "reports/a", "--as", format], dir);
+        let output = faultline(&["export", "reports/a", "--format", format], dir);
         assert_eq!(code(&output), 0, "{format}: {}", text(&output.stderr));
         assert!(text(&output.stdout).starts_with(begins), "{format}: {:.80}", text(&output.stdout));
     }
@@ -329,6 +324,51 @@ fn a_scenario_differs_from_itself_by_nothing_and_from_another_by_what_it_loses()
     let line = |name: &str| text(&other.stdout).lines().find(|line| line.starts_with(name)).map(str::to_owned);
     let lost = line("lost").expect("the crash keeps the page cache");
     assert_eq!(lost.split_whitespace().skip(1).take(2).collect::<Vec<_>>(), ["2", "0"], "in how many runs: {lost}");
+    let other = faultline(
+        &["compare", "a.toml", "b.toml", "--seed", "7", "--seeds", "1", "--format", "json", "--out", "out"],
+        dir,
+    );
+    assert_eq!((code(&other), &fs::read(dir.join("out/report.json")).expect("it was written")), (1, &other.stdout));
+    let json: Value = serde_json::from_slice(&other.stdout).expect("JSON and nothing else");
+    let lost = &json["variants"][0]["differences"][0];
+    assert_eq!((&lost["figure"], &lost["runs_with_any"]), (&"lost".into(), &serde_json::json!([1, 0])), "{json}");
+    let run = faultline(&["run", "a.toml", "--seed", "7", "--format", "json"], dir);
+    let run: Value = serde_json::from_slice(&run.stdout).expect("JSON and nothing else");
+    assert_eq!(lost["medians"][0]["value"], run["runs"][0]["counts"]["lost"]);
+}
+
+#[test]
+fn a_shrunk_scenario_is_written_below_reports() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    write(dir.path(), "a.toml", &scenario("lost-write = 0"));
+    let output = faultline(&["shrink", "a.toml", "--time", "1s"], dir.path());
+    assert_eq!(code(&output), 1, "{}", text(&output.stderr));
+    assert!(text(&output.stdout).ends_with("faultline run reports/shrunk/a.toml\n"), "{}", text(&output.stdout));
+    assert_eq!(code(&faultline(&["run", "reports/shrunk/a.toml"], dir.path())), 0);
+}
+
+#[test]
+fn former_flags_still_work_and_removed_commands_name_their_replacement() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
+    let cases = [
+        // These get as far as reading their file.
+        ("assess --runs 1 --scenario missing.toml", "missing.toml"),
+        ("fuzz --cluster missing.toml", "error: missing.toml: "),
+        ("export missing.json --as csv", "error: missing.json: "),
+        ("cluster --bootstrap-server localhost:9092 quorum", "Kafka's own tools"),
+        ("transactions list", "kafka-transactions.sh"),
+        ("site public", "cargo xtask site"),
+        ("bench", "cargo xtask bench"),
+        ("fuzz --defects-table=defects.md", "cargo xtask defects"),
+        ("export reports/a --as shiviz", "--format perfetto"),
+    ];
+    for (index, (line, said)) in cases.into_iter().enumerate() {
+        let (output, is_removed) = (run(line), index >= 3);
+        let error = text(&output.stderr);
+        assert_eq!(code(&output), 2, "{line}: {error}");
+        assert!(error.contains(said) && (!is_removed || error.lines().count() == 1), "{line}: {error}");
+    }
 }
 
 #[test]
@@ -338,7 +378,7 @@ fn an_assessment_writes_a_page_and_scenarios_that_repeat_its_runs() {
     write(dir, "own.toml", &scenario("lost-write = 0"));
     write(dir, "server.properties", "num.io.threads=8\n");
     let args =
-        ["assess", "--scenario", "own.toml", "--properties", "server.properties", "--runs", "1", "--format", "json"];
+        ["assess", "--scenario", "own.toml", "--properties", "server.properties", "--seeds", "1", "--format", "json"];
     let output = faultline(&args, dir);
     assert_eq!(code(&output), 0, "{}", text(&output.stderr));
     let json: Value = serde_json::from_slice(&output.stdout).expect("JSON alone is on stdout");
@@ -465,7 +505,7 @@ fn the_shards_of_an_assessment_add_up_to_that_of_one_machine() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |line: &str| faultline(&line.split(' ').collect::<Vec<_>>(), dir.path());
     let cluster = |rate: &str| write(dir.path(), "ours.toml", &scenario("lost = 0").replace("rate = 100", rate));
-    let assess = "assess --scenario ours.toml --runs 2 --out out";
+    let assess = "assess --scenario ours.toml --seeds 2 --out out";
     cluster("rate = 5");
     assert_eq!(code(&run(&format!("{assess} --shard 1/2"))), 0);
     assert!(text(&run("merge out").stderr).contains("--shard 2/2"));

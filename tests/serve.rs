@@ -9,18 +9,25 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use faultline_protocol::wire;
+use faultline_client::{Admin, AdminRequestId, describe_quorum_request};
+use faultline_config::features::parse_level;
+use faultline_protocol::{BrokerId, ErrorCode, TopicPartition, wire};
+use faultline_world::real::{RealEndpoint, RealWorld};
+use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{
-    AddPartitionsToTxnRequest, CreateTopicsRequest, DescribeConfigsRequest, FetchRequest, FindCoordinatorRequest,
-    InitProducerIdRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest, ProduceRequest, ProduceResponse,
-    TopicName,
+    AddPartitionsToTxnRequest, ApiVersionsRequest, CreateTopicsRequest, DescribeConfigsRequest, DescribeLogDirsRequest,
+    DescribeProducersRequest, DescribeTransactionsRequest, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    ProduceRequest, ProduceResponse, TopicName, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
@@ -323,43 +330,94 @@ fn three_controllers_survive_the_loss_of_the_active_one_and_of_the_whole_server(
     assert!(quorum(&server).1 > next_epoch);
 }
 
-/// `faultline cluster`: the JSON that it prints, or its error.
-fn cluster(server: &Server, words: &str) -> Result<Value, String> {
-    let mut command = Command::new(FAULTLINE);
-    command.args(["cluster", "--format", "json", "--bootstrap-server", &server.brokers.join(",")]);
-    let Output { status, stdout, stderr } = command.args(words.split(' ')).output().unwrap();
-    if status.success() {
-        Ok(serde_json::from_slice(&stdout).unwrap())
-    } else {
-        Err(String::from_utf8(stderr).unwrap())
+/// Makes one call of the admin client. The error says why the cluster rejected it.
+fn admin(server: &Server, call: impl Fn(&mut Admin, Time, &mut Endpoint) -> AdminRequestId) -> Result<(), String> {
+    struct OneCall<F>(Admin, Time, F);
+    impl<F: Fn(&mut Admin, Time, &mut Endpoint) -> AdminRequestId> Process for OneCall<F> {
+        fn start(&mut self, net: &mut Endpoint) {
+            self.2(&mut self.0, self.1, net);
+        }
+        fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
+            self.0.on_event(&mut event, net);
+        }
+        fn on_timer(&mut self, net: &mut Endpoint) {
+            self.0.on_timer(net);
+        }
+        fn deadline(&self) -> Option<Time> {
+            self.0.deadline()
+        }
+        fn is_finished(&self) -> bool {
+            self.0.pending() == 0
+        }
     }
+    let world = World::Real(RealWorld::new(std::env::temp_dir()).unwrap());
+    let brokers = server.brokers.iter().map(|address| host_port(address)).collect();
+    let mut process = OneCall(Admin::new(&world, "test", brokers), world.now(), call);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async { faultline_world::run(&mut process, &mut Endpoint::Real(RealEndpoint::new())).await });
+    let result = process.0.take_results().next().unwrap();
+    result.outcome.unwrap().check()
+}
+
+fn host_port(address: &str) -> HostPort {
+    let (host, port) = address.rsplit_once(':').unwrap();
+    HostPort::new(host.to_owned(), port.parse().unwrap())
+}
+
+/// Sets `KEY=VALUE KEY=VALUE…` for a topic, or for all brokers.
+fn alter_configs(server: &Server, topic: Option<&'static str>, settings: &str) -> Result<(), String> {
+    let settings = settings.split(' ').filter_map(|setting| setting.split_once('='));
+    let settings = settings.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).collect();
+    let topic = topic.map(|name| TopicName(name.into()));
+    admin(server, |admin, now, net| admin.alter_configs(now, topic.as_ref(), &settings, net))
+}
+
+/// Returns the log directories of a broker, by its index, and whether each of them holds a log of `orders`.
+fn log_dirs(server: &Server, broker: usize) -> Vec<(String, bool)> {
+    let response = server.ask(broker, &DescribeLogDirsRequest::default().with_topics(None), 4);
+    assert_eq!(response.error_code, 0);
+    let dirs = response.results.iter();
+    dirs.map(|dir| (dir.log_dir.to_string(), dir.topics.iter().any(|topic| topic.name.as_str() == "orders"))).collect()
+}
+
+/// Returns the node id and the log end of each voter, and the node id of their leader.
+fn voters(server: &Server) -> (Vec<(i32, i64)>, i32) {
+    let response = server.ask(0, &describe_quorum_request(), 2);
+    let quorum = &response.topics[0].partitions[0];
+    assert_eq!(quorum.error_code, 0);
+    (quorum.current_voters.iter().map(|voter| (voter.replica_id.0, voter.log_end_offset)).collect(), quorum.leader_id.0)
 }
 
 #[test]
 fn a_single_controller_is_upgraded_and_then_replaced_by_another() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), 1);
-    assert!(cluster(&server, "remove-controller 3000").unwrap_err().contains("kraft.version is 0"));
-    cluster(&server, "upgrade kraft.version=1").unwrap();
-    assert!(cluster(&server, "downgrade metadata.version=3.9").unwrap_err().contains("might delete metadata"));
+    let remove_first =
+        |server: &Server| admin(server, |admin, now, net| admin.change_voter(now, BrokerId(3000), None, net));
+    assert!(remove_first(&server).unwrap_err().contains("kraft.version is 0"));
+    let update = |feature: &str, level: &str, is_downgrade: bool| {
+        let levels = [(feature.to_owned(), parse_level(feature, level).unwrap())];
+        admin(&server, |admin, now, net| admin.update_features(now, &levels, is_downgrade, net))
+    };
+    update("kraft.version", "1", false).unwrap();
+    assert!(update("metadata.version", "3.9", true).unwrap_err().contains("might delete metadata"));
     server.kill();
 
     let port = std::net::TcpListener::bind("127.0.0.2:0").unwrap().local_addr().unwrap().port();
     let mut command = serve(dir.path(), 1);
     command.args(["--controllers", "2", "--controller-listen", &format!("127.0.0.2:{}", port - 1)]);
     let server = Server::run(command, 1);
-    cluster(&server, &format!("add-controller 3002 127.0.0.2:{port}")).unwrap();
-    cluster(&server, "remove-controller 3000").unwrap();
+    let second = HostPort::new("127.0.0.2".to_owned(), port);
+    admin(&server, |admin, now, net| admin.change_voter(now, BrokerId(3002), Some(second.clone()), net)).unwrap();
+    remove_first(&server).unwrap();
     assert_eq!(node(dir.path(), "crash", "controller-3000").0, 0);
-    let first = &cluster(&server, "quorum").unwrap()[0];
-    assert_eq!((&first["node"], &first["status"]), (&json!(3002), &json!("leader")));
-    assert!(
-        cluster(&server, "features")
-            .unwrap()
-            .as_array()
-            .unwrap()
-            .contains(&json!({"feature": "kraft.version", "level": "1", "min": "0", "max": "1"}))
-    );
+    let (voters, leader) = voters(&server);
+    assert_eq!((voters[0].0, leader), (3002, 3002));
+    let request = ApiVersionsRequest::default().with_client_software_name("test".into());
+    let versions = server.ask(0, &request.with_client_software_version("1".into()), 4);
+    let supported = versions.supported_features.iter().find(|feature| &*feature.name == "kraft.version").unwrap();
+    let finalized = versions.finalized_features.iter().find(|feature| &*feature.name == "kraft.version").unwrap();
+    assert_eq!((supported.min_version, supported.max_version, finalized.max_version_level), (0, 1, 1));
 }
 
 #[test]
@@ -370,23 +428,22 @@ fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
     let server = Server::run(command, 3);
     (0..3).for_each(|broker| drop(server.metadata(broker)));
     assert!([0, 36].contains(&server.create_topic("orders", 1)));
-    cluster(&server, "reassign orders-0 --replicas 1").unwrap();
+    let orders = [TopicPartition::new("orders", 0)];
+    let move_to = |id| admin(&server, |admin, now, net| admin.reassign(now, &orders, Some(&[BrokerId(id)]), net));
+    move_to(1).unwrap();
     assert_eq!(broker(dir.path(), "crash", 3).0, 0);
-    cluster(&server, "reassign orders-0 --replicas 3").unwrap();
-    assert_eq!(cluster(&server, "reassignments").unwrap()[0]["adding"], json!([3]));
-    let replicas = cluster(&server, "quorum").unwrap();
-    assert!(replicas[2]["log_end"].as_i64() < replicas[0]["log_end"].as_i64(), "{replicas}");
+    move_to(3).unwrap();
+    let moves = server.ask(0, &ListPartitionReassignmentsRequest::default().with_topics(None), 0);
+    assert_eq!(moves.topics[0].partitions[0].adding_replicas, [3]);
+    let (voters, _) = voters(&server);
+    assert!(voters[2].1 < voters[0].1, "{voters:?}");
     server.kill();
 
     // The directories say that the nodes are combined.
     let server = Server::start(dir.path(), 3);
     assert!((1..=3).contains(&quorum(&server).0));
-    let holders = || {
-        let logs = cluster(&server, "log-dirs").unwrap();
-        let logs = logs.as_array().unwrap().iter().filter(|log| log["partition"] == "orders-0");
-        logs.map(|log| log["broker"].clone()).collect::<Value>()
-    };
-    assert_eq!(settled(holders, |holders| i16::from(*holders != json!([3]))), json!([3]));
+    let holders = || [0, 1, 2].map(|broker| log_dirs(&server, broker).iter().any(|(_, has_orders)| *has_orders));
+    settled(holders, |holders| i16::from(*holders != [false, false, true]));
 }
 
 /// Nobody can take over the partitions of a broker while there is no controller. Its stop waits for one, and others are
@@ -399,10 +456,9 @@ fn a_replica_moves_to_another_log_directory_and_stays_there() {
     let server = Server::run(command, 1);
     assert_eq!(server.create_topic("orders", 1), 0);
     settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
-    let logs = cluster(&server, "log-dirs").unwrap();
-    let empty = logs.as_array().unwrap().iter().find(|log| log["partition"].is_null()).unwrap();
-    let empty = empty["log_dir"].as_str().unwrap();
-    cluster(&server, &format!("move-replica orders-0 --broker 1 --log-dir {empty}")).unwrap();
+    let (empty, _) = &log_dirs(&server, 0).into_iter().find(|(_, has_orders)| !has_orders).unwrap();
+    let (to, orders) = ((host_port(&server.brokers[0]), empty.clone()), [TopicPartition::new("orders", 0)]);
+    admin(&server, |admin, now, net| admin.move_replicas(now, to.clone(), &orders, net)).unwrap();
     // The old log goes last. As in Kafka, a broker that dies before that finds two logs and does not start.
     let holders =
         || ["broker-1", "broker-1-disk-2"].into_iter().filter(|name| dir.path().join(name).join("orders-0").exists());
@@ -423,10 +479,10 @@ fn small_segments_stay_out_of_the_metadata_log() {
     command.args(["--config", "log.segment.bytes=1000"]);
     let server = Server::run(command, 1);
     assert_eq!(server.create_topic("orders", 1), 0);
-    for key in ["--topic orders segment.bytes", "log.segment.bytes"] {
-        let rejected = cluster(&server, &format!("alter-config {key}=1048575")).unwrap_err();
+    for (topic, key) in [(Some("orders"), "segment.bytes"), (None, "log.segment.bytes")] {
+        let rejected = alter_configs(&server, topic, &format!("{key}=1048575")).unwrap_err();
         assert!(rejected.contains("INVALID_"), "{rejected}");
-        cluster(&server, &format!("alter-config {key}=1048576")).unwrap();
+        alter_configs(&server, topic, &format!("{key}=1048576")).unwrap();
     }
     let internal = serve(dir.path(), 1).args(["--config", "offsets.topic.segment.bytes=1000"]).output().unwrap();
     assert!(String::from_utf8(internal.stderr).unwrap().contains("at least 1048576"));
@@ -442,7 +498,7 @@ fn a_running_broker_stops_verifying_transactions_and_reports_unknown_keys() {
     let late = produce(0, batch(Some(4242))).with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
     assert_ne!(produce_error(&server.ask(0, &late, 11)), 0);
     let keys = "transaction.partition.verification.enable=false listener.name.plaintext.max.connections=5 my.plugin=1";
-    cluster(&server, &format!("alter-config {keys}")).unwrap();
+    alter_configs(&server, None, keys).unwrap();
     settled(|| server.ask(0, &late, 11), produce_error);
 
     let all_brokers = DescribeConfigsResource::default().with_resource_type(4).with_configuration_keys(None);
@@ -609,20 +665,6 @@ fn a_full_or_failing_disk_stops_its_broker_and_not_the_server() {
     }
 }
 
-/// `faultline transactions VERB …`: its exit code, and what it printed.
-fn transactions(server: &Server, verb: &str, arguments: &[&str]) -> (i32, String) {
-    let mut command = Command::new(FAULTLINE);
-    command.args(["transactions", verb, "--bootstrap-server", &server.brokers[0]]).args(arguments);
-    let Output { status, stdout, stderr } = command.output().unwrap();
-    (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
-}
-
-fn transactions_json(server: &Server, verb: &str, arguments: &[&str]) -> Value {
-    let (code, printed) = transactions(server, verb, &[arguments, &["--format", "json"]].concat());
-    assert_eq!(code, 0, "{printed}");
-    serde_json::from_str(&printed).unwrap()
-}
-
 /// Asks until there is no error: a broker hears of a new topic, and gets its producer ids, a little later.
 fn settled<T>(ask: impl Fn() -> T, error_code: impl Fn(&T) -> i16) -> T {
     let begin = Instant::now();
@@ -776,18 +818,22 @@ fn a_hanging_transaction_is_found_and_aborted() {
     let request = request.with_transactional_id(Some(StrBytes::from_static_str("job-1").into()));
     settled(|| server.ask(0, &request, 11), produce_error);
 
-    let find = || transactions_json(&server, "find-hanging", &["--topic", "orders"])["hanging"].clone();
-    let hanging = find();
-    assert_eq!(hanging.as_array().map(Vec::len), Some(1), "{hanging}");
-    assert_eq!((&hanging[0]["partition"], &hanging[0]["producer-id"]), (&json!(1), &json!(4242)));
-    let of_partition = ["--topic", "orders", "--partition", "1"];
-    let abort = |offset| transactions(&server, "abort", &[&of_partition[..], &["--start-offset", offset]].concat());
-    let nothing = "error: no open transaction of orders-1 begins at offset 7\n".to_owned();
-    assert_eq!(abort("7"), (1, nothing));
-    assert_eq!(abort("0"), (0, "Aborted the transaction of producer 4242 in orders-1.\n".to_owned()));
-    assert_eq!(find(), json!([]));
-    let producers = transactions_json(&server, "describe-producers", &of_partition);
-    assert_eq!(producers["producers"][0]["transaction-start-offset"], Value::Null);
+    // These are the requests of `kafka-transactions find-hanging` and `abort` (KIP-664).
+    let producers = |partition| {
+        let topic =
+            TopicRequest::default().with_name(TopicName("orders".into())).with_partition_indexes(vec![partition]);
+        let response = server.ask(0, &DescribeProducersRequest::default().with_topics(vec![topic]), 0);
+        let producers = response.topics[0].partitions[0].active_producers.iter();
+        producers.map(|of| (of.producer_id.0, of.last_timestamp, of.current_txn_start_offset)).collect::<Vec<_>>()
+    };
+    assert_eq!((producers(0), producers(1)), (vec![], vec![(4242, 1, 0)]));
+    let list = ListTransactionsRequest::default().with_producer_id_filters(vec![4242.into()]);
+    assert!(settled(|| server.ask(0, &list, 0), |response| response.error_code).transaction_states.is_empty());
+    let topic = WritableTxnMarkerTopic::default().with_name(TopicName("orders".into())).with_partition_indexes(vec![1]);
+    let abort = WritableTxnMarker::default().with_producer_id(4242.into()).with_transaction_result(false);
+    let request = WriteTxnMarkersRequest::default().with_markers(vec![abort.with_topics(vec![topic])]);
+    assert_eq!(server.ask(0, &request, 1).markers[0].topics[0].partitions[0].error_code, 0);
+    assert!(matches!(producers(1)[..], [(4242, _, -1)]), "no transaction is open");
 }
 
 #[test]
@@ -795,12 +841,15 @@ fn a_transactional_id_is_listed_described_and_terminated() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), 1);
     assert_eq!(server.create_topic("orders", 2), 0);
-    let described = transactions(&server, "describe", &["--transactional-id", "job-1"]);
-    assert_eq!(described, (1, "error: there is no transactional id `job-1`\n".to_owned()));
     let id = || StrBytes::from_static_str("job-1");
+    let find = FindCoordinatorRequest::default().with_key(id()).with_key_type(1);
+    assert_eq!(settled(|| server.ask(0, &find, 3), |response| response.error_code).node_id, 1);
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id().into()]);
+    let describe = || server.ask(0, &request, 0).transaction_states.remove(0);
+    settled(describe, |state| state.error_code - ErrorCode::TransactionalIdNotFound.code());
     let request = InitProducerIdRequest::default().with_transactional_id(Some(id().into()));
-    let request = request.with_transaction_timeout_ms(60_000);
-    let begun = settled(|| server.ask(0, &request, 4), |response| response.error_code);
+    let init = request.with_transaction_timeout_ms(60_000);
+    let begun = settled(|| server.ask(0, &init, 4), |response| response.error_code);
     let topic = AddPartitionsToTxnTopic::default().with_name(TopicName(StrBytes::from_static_str("orders")));
     let request = AddPartitionsToTxnRequest::default()
         .with_v3_and_below_transactional_id(id().into())
@@ -809,18 +858,18 @@ fn a_transactional_id_is_listed_described_and_terminated() {
         .with_v3_and_below_topics(vec![topic.with_partitions(vec![0, 1])]);
     server.ask(0, &request, 3);
 
-    let describe =
-        || transactions_json(&server, "describe", &["--transactional-id", "job-1"])["transactions"][0].clone();
     let open = describe();
-    assert_eq!((&open["state"], &open["partitions"]), (&json!("Ongoing"), &json!(["orders-0", "orders-1"])));
-    let (code, table) = transactions(&server, "list", &[]);
-    let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-    let lines: Vec<Vec<String>> = table.lines().map(columns).collect();
-    assert_eq!(code, 0);
-    assert_eq!(lines[0], ["TransactionalId", "Coordinator", "ProducerId", "TransactionState"]);
-    assert_eq!(lines[1..], [["job-1", "1", &begun.producer_id.0.to_string(), "Ongoing"].map(str::to_owned)]);
-    assert_eq!(transactions(&server, "forceTerminateTransaction", &["--transactionalId", "job-1"]).0, 0);
+    assert_eq!((&*open.transaction_state, open.topics.len()), ("Ongoing", 1));
+    assert_eq!((open.topics[0].topic.as_str(), &open.topics[0].partitions[..]), ("orders", &[0, 1][..]));
+    let listed = settled(|| server.ask(0, &ListTransactionsRequest::default(), 0), |response| response.error_code);
+    let [one] = &listed.transaction_states[..] else { panic!("{listed:?}") };
+    assert_eq!(
+        (&one.transactional_id.0, one.producer_id, &*one.transaction_state),
+        (&id(), begun.producer_id, "Ongoing")
+    );
+    // `kafka-transactions forceTerminateTransaction` starts another producer with the same id.
+    settled(|| server.ask(0, &init, 4), |response| response.error_code);
     let ended = describe();
-    assert_eq!((&ended["state"], &ended["partitions"]), (&json!("Empty"), &json!([])));
-    assert!(ended["producer-epoch"].as_i64() > open["producer-epoch"].as_i64(), "the producer is fenced");
+    assert_eq!((&*ended.transaction_state, ended.topics.len()), ("Empty", 0));
+    assert!(ended.producer_epoch > open.producer_epoch, "the producer is fenced");
 }

@@ -1,4 +1,4 @@
-//! `faultline site`: every document has a page, and every link leads to one.
+//! `cargo xtask site`: every document has a page, and every link leads to one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 fn site(directory: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_faultline"));
-    command.arg("site").arg(directory).args(arguments).output().expect("the binary was built")
+    let mut command = Command::new(env!("CARGO_BIN_EXE_xtask"));
+    command.args(["site", "--out"]).arg(directory).args(arguments).output().expect("the binary was built")
 }
 
 fn directory(name: &str) -> PathBuf {
@@ -44,9 +44,10 @@ fn every_link_leads_to_a_page() {
 
     let mut found = BTreeSet::new();
     files(&www, &www, &mut found);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     for folder in ["docs", "reports/gallery"] {
         let mut documents = BTreeSet::new();
-        files(Path::new(""), Path::new(folder), &mut documents);
+        files(&root, &root.join(folder), &mut documents);
         for path in documents {
             let page = if path.extension().is_some_and(|end| end == "md") { path.with_extension("html") } else { path };
             assert!(found.contains(&page), "{} is missing", page.display());
@@ -89,7 +90,7 @@ fn without_a_module_it_says_how_to_build_one() {
     assert_eq!(output.status.code(), Some(2), "{said}");
     assert!(said.contains("cargo rustc") && said.contains("--no-playground"), "{said}");
 
-    let output = site(&directory.join("www"), &["--module", env!("CARGO_BIN_EXE_faultline")]);
+    let output = site(&directory.join("www"), &["--module", env!("CARGO_BIN_EXE_xtask")]);
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&output.stderr).contains("is not Faultline's WebAssembly module"));
 

@@ -10,6 +10,7 @@ pub mod ghost;
 pub mod groups;
 mod member;
 pub mod nemesis;
+pub mod pool;
 #[cfg(feature = "programs")]
 pub mod programs;
 #[cfg(not(target_family = "wasm"))]

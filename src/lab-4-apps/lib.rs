@@ -4,7 +4,5 @@
 pub mod assess;
 pub mod lesson;
 pub mod playground;
-#[cfg(not(target_family = "wasm"))]
-pub mod site;
 #[cfg(target_family = "wasm")]
 mod web;

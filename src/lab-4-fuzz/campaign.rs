@@ -7,12 +7,13 @@
 //! and ignores failures that also occur without the defects.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use faultline_judge::{Failure, examine};
 use faultline_protocol::defect::Defects;
+use faultline_runner::pool::{self, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, ScenarioError};
 use serde::{Deserialize, Serialize};
@@ -70,7 +71,7 @@ impl Plan for Campaign {
     fn command(&self) -> String {
         let defects: String = self.defects.iter().map(|defect| format!(" --defect {defect}")).collect();
         let Campaign { profile, first_seed, seeds, .. } = self;
-        let own = self.own.as_ref().map_or_else(String::new, |own| format!(" --cluster {}", own.file));
+        let own = self.own.as_ref().map_or_else(String::new, |own| format!(" --scenario {}", own.file));
         let steering = self.steering.as_ref().map_or_else(String::new, |by| format!(" --coverage {}", by.file));
         format!(
             "faultline fuzz{own}{steering} --profile {}{defects} --seed {first_seed} --seeds {seeds}",
@@ -365,33 +366,18 @@ fn run_with(
             || work.tally.found.len() >= part.failures_max;
         if is_over { None } else { work.take(campaign, part.shard) }
     };
-    std::thread::scope(|scope| {
-        for _ in 0..part.jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(task) = next() {
-                    let attempt = attempt(task.seed);
-                    let mut work = lock(&work);
-                    let block = work.done(task, attempt);
-                    work.tally.wall = clock.elapsed();
-                    progress(&work.tally);
-                    block.into_iter().for_each(&complete);
-                }
-            });
-        }
+    pool::for_each(part.jobs, next, |task| {
+        let attempt = attempt(task.seed);
+        let mut work = lock(&work);
+        let block = work.done(task, attempt);
+        work.tally.wall = clock.elapsed();
+        progress(&work.tally);
+        block.into_iter().for_each(&complete);
     });
-    let mut tally = work.into_inner().unwrap_or_else(PoisonError::into_inner).tally;
+    let mut tally = std::mem::take(&mut lock(&work).tally);
     tally.wall = clock.elapsed();
     tally.sort();
     tally
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Runs `runs` seeds of a profile on one thread, to measure runs per second.
-pub fn speed(profile: Profile, runs: u64) -> Tally {
-    run(&Campaign::plain(profile, runs), &Part::whole(1), &AtomicBool::new(false), |_| (), |_| ())
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ pub mod hunt;
 pub mod report;
 pub mod shard;
 pub mod shrink;
-pub mod table;
 
 use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};

@@ -69,8 +69,9 @@ struct Options {
     #[arg(long, value_name = "NAME=TIMES", value_delimiter = ',')]
     incidents: Vec<String>,
     /// Runs of each incident and setting, at most. Fewer are made where they are enough.
-    #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    runs: u64,
+    #[arg(long, alias = "runs", value_name = "N", default_value_t = 40)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    seeds: u64,
 }
 
 /// An assessment that machines share. A block is one incident under one set of settings.
@@ -247,7 +248,7 @@ fn write_scenarios(directory: &Path, plan: &Plan) -> anyhow::Result<()> {
 fn run_all(plan: &Plan, cells: &[Cell], args: &AssessArgs, stop: &AtomicBool) -> Vec<CellRuns> {
     // In the order of the seeds; what did not finish is an inner `None`.
     type Done = Vec<Option<Option<Run>>>;
-    let done: Vec<Mutex<Done>> = cells.iter().map(|_| Mutex::new(vec![None; args.options.runs as usize])).collect();
+    let done: Vec<Mutex<Done>> = cells.iter().map(|_| Mutex::new(vec![None; args.options.seeds as usize])).collect();
     // Without holes, so that it does not matter which run ends first.
     let first = |done: &Done| -> Vec<Run> { done.iter().map_while(|run| *run).flatten().collect() };
     let is_needed = |task: &Task| {
@@ -255,7 +256,7 @@ fn run_all(plan: &Plan, cells: &[Cell], args: &AssessArgs, stop: &AtomicBool) ->
         // Latencies of ordinary days hardly differ.
         !incident.is_quiet() || task.seed <= RUNS_MIN as u64
     };
-    let tasks: Vec<Task> = (1..=args.options.runs)
+    let tasks: Vec<Task> = (1..=args.options.seeds)
         .flat_map(|seed| (0..cells.len()).map(move |scenario| Task { scenario, variant: 0, seed }))
         .filter(is_needed)
         .collect();
@@ -315,7 +316,7 @@ fn command(args: &Options) -> String {
     add("--producer", path(&args.producer));
     add("--scenario", path(&args.scenario));
     add("--incidents", (!args.incidents.is_empty()).then(|| args.incidents.join(",")));
-    add("--runs", Some(args.runs.to_string()));
+    add("--seeds", Some(args.seeds.to_string()));
     command
 }
 

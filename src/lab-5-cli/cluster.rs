@@ -1,6 +1,5 @@
 //! A running cluster that a command asks something, one request after another.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
@@ -106,10 +105,6 @@ impl Cluster {
         Ok(Cluster { runtime, world, bootstrap, timeout, give_up_at, format: to.format })
     }
 
-    pub fn wall_clock_ms(&self) -> i64 {
-        self.world.wall_clock_ms()
-    }
-
     /// Prints what was found, as text or as JSON.
     pub fn print(&self, human: impl FnOnce() -> String, json: &Value) -> Result<(), Trouble> {
         let text = match self.format {
@@ -182,24 +177,6 @@ impl Cluster {
             }
         }
     }
-
-    /// Repeats what failed because the cluster was not ready, until the time is up.
-    pub fn until<T>(&self, mut attempt: impl FnMut() -> Result<T, Trouble>) -> Result<T, Trouble> {
-        loop {
-            match attempt() {
-                Err(Trouble::NotReady(_)) if self.world.now() + RETRY_BACKOFF < self.give_up_at => {
-                    self.runtime.block_on(async { tokio::time::sleep(RETRY_BACKOFF).await });
-                }
-                result => return result,
-            }
-        }
-    }
-}
-
-/// Where the brokers of a cluster are.
-pub(super) fn addresses(metadata: &MetadataResponse) -> BTreeMap<i32, HostPort> {
-    let address = |host: &StrBytes, port: i32| HostPort::new(host.to_string(), port as u16);
-    metadata.brokers.iter().map(|broker| (broker.node_id.0, address(&broker.host, broker.port))).collect()
 }
 
 /// `localhost:9092,localhost:9093`

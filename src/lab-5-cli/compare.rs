@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use faultline_apps::assess;
-use faultline_report::{Column, Look, RunReport, Verdict, median};
+use faultline_report::{Column, Look, RunReport, SCHEMA, Verdict, median};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped};
+use serde::Serialize;
 
 use super::pool::{self, Task};
-use super::{Exit, print, stdout_look, tell_mistakes, tell_new_name};
+use super::{Exit, HumanOrJson, print, stdout_look, tell_mistakes, tell_new_name};
 
 /// Run two scenarios with the same seeds, and say what differs.
 ///
@@ -35,12 +36,46 @@ pub struct CompareArgs {
     /// Another one with as many variants.
     #[arg(value_name = "B")]
     other: PathBuf,
-    /// Runs of each variant.
+    /// The first seed.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    seed: u64,
+    /// Run every variant under this many consecutive seeds.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     seeds: u64,
     /// Runs at the same time [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+    /// Also write the comparison to report.json in this directory.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+/// One variant of both scenarios. Each pair of values holds that of A and then that of B.
+#[derive(Serialize)]
+struct Comparison {
+    labels: [String; 2],
+    differences: Vec<Difference>,
+}
+
+/// A figure that differs under at least one seed.
+#[derive(Serialize)]
+struct Difference {
+    figure: &'static str,
+    /// The number of runs in which the figure is not 0. Only outcomes, such as lost records, have it.
+    runs_with_any: Option<[usize; 2]>,
+    medians: [Amount; 2],
+    /// The median of B minus A, over the pairs of runs with the same seed.
+    change: Amount,
+}
+
+#[derive(Serialize)]
+struct Amount {
+    value: i64,
+    /// The value with its unit.
+    text: String,
 }
 
 pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
@@ -65,9 +100,9 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         );
     }
     let places = (0..variants).flat_map(|variant| [(0, variant), (1, variant)]);
-    let tasks: Vec<Task> = places
-        .flat_map(|(scenario, variant)| (1..=args.seeds).map(move |seed| Task { scenario, variant, seed }))
-        .collect();
+    let seeds = || (0..args.seeds).map(|number| args.seed.wrapping_add(number));
+    let tasks: Vec<Task> =
+        places.flat_map(|(scenario, variant)| seeds().map(move |seed| Task { scenario, variant, seed })).collect();
     let figures = figures();
     let runs = pool::run_all(&tasks, args.jobs, |_, task| {
         let scenario = &scenarios[task.scenario];
@@ -76,18 +111,28 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         is_complete.then(|| figures.iter().map(|figure| (figure.of)(&report)).collect::<Run>())
     });
     let Some(runs) = runs.into_iter().collect::<Option<Vec<Run>>>() else { return Ok(Exit::Broken) };
-    let (mut text, mut differs) = (String::new(), false);
+    let mut comparisons = Vec::new();
     for (variant, runs) in runs.chunks(2 * args.seeds as usize).enumerate() {
         let (own, other) = runs.split_at(args.seeds as usize);
         let label = |scenario: &Scenario| match scenario.variants[variant].label() {
             label if label == "-" => scenario.name.clone(),
             label => format!("{} {label}", scenario.name),
         };
-        let _ = writeln!(text, "A: {}\nB: {}", label(&scenarios[0]), label(&scenarios[1]));
-        differs |= own != other;
-        write_differences(&mut text, &figures, (own, other), stdout_look()).context("cannot write to a text")?;
+        let labels = [&scenarios[0], &scenarios[1]].map(label);
+        comparisons.push(Comparison { labels, differences: differences(&figures, own, other) });
     }
-    print(&text)?;
+    let differs = comparisons.iter().any(|comparison| !comparison.differences.is_empty());
+    let json = serde_json::to_string_pretty(&serde_json::json!({
+        "schema": SCHEMA, "seed": args.seed, "seeds": args.seeds, "differs": differs, "variants": comparisons,
+    }))? + "\n";
+    if let Some(out) = &args.out {
+        let written = std::fs::create_dir_all(out).and_then(|()| std::fs::write(out.join("report.json"), &json));
+        written.with_context(|| format!("cannot write the report to {}", out.display()))?;
+    }
+    print(&match args.format {
+        HumanOrJson::Human => comparisons.iter().map(|one| human(one, args.seeds, stdout_look())).collect(),
+        HumanOrJson::Json => json,
+    })?;
     Ok(if differs { Exit::Unexpected } else { Exit::AsExpected })
 }
 
@@ -120,47 +165,43 @@ fn micros(ms: Option<f64>) -> u64 {
     ms.map_or(0, |ms| (ms * 1_000.0).round() as u64)
 }
 
-/// Only what differs: in how many runs it happened, the medians, and the median difference between runs with one seed.
-fn write_differences(
-    text: &mut String,
-    figures: &[Figure],
-    (own, other): (&[Run], &[Run]),
-    look: Look,
-) -> std::fmt::Result {
-    let count = own.len();
-    if own == other {
-        return writeln!(text, "No difference in {count} runs.\n");
+fn differences(figures: &[Figure], own: &[Run], other: &[Run]) -> Vec<Difference> {
+    let difference = |(index, figure): (usize, &Figure)| {
+        let both = [own, other].map(|runs| runs.iter().map(|run| run[index].cast_signed()).collect::<Vec<i64>>());
+        let amount =
+            |sign: &str, value: i64| Amount { value, text: sign.to_owned() + &(figure.text)(value.unsigned_abs()) };
+        let with_any = both.each_ref().map(|values| values.iter().filter(|value| **value > 0).count());
+        (both[0] != both[1]).then(|| Difference {
+            figure: figure.name,
+            runs_with_any: figure.is_outcome.then_some(with_any),
+            medians: both.each_ref().map(|values| amount("", median(values.iter().copied()).unwrap_or(0))),
+            change: match median(both[0].iter().zip(&both[1]).map(|(own, other)| other - own)).unwrap_or(0) {
+                0 => Amount { value: 0, text: "=".to_owned() },
+                change => amount(if change > 0 { "+" } else { "-" }, change),
+            },
+        })
+    };
+    figures.iter().enumerate().filter_map(difference).collect()
+}
+
+fn human(Comparison { labels: [a, b], differences }: &Comparison, runs: u64, look: Look) -> String {
+    let mut text = format!("A: {a}\nB: {b}\n");
+    if differences.is_empty() {
+        return text + &format!("No difference in {runs} runs.\n\n");
     }
-    // One run says nothing about how often.
-    let row = |name: &str, happened: [String; 2], [a, b, change]: [String; 3]| {
-        let happened = if count > 1 { format!("{:>9}{:>9}", happened[0], happened[1]) } else { String::new() };
+    // One run does not show how often something happens.
+    let row = |name: &str, happened: [String; 2], [a, b, change]: [&str; 3]| {
+        let happened = if runs > 1 { format!("{:>9}{:>9}", happened[0], happened[1]) } else { String::new() };
         format!("{name:<18}{happened}{a:>13}{b:>13}{change:>13}")
     };
-    if count > 1 {
-        let over = format!("{:<18}{:>18}{:>39}", "", "runs with any", format!("median of {count} runs"));
-        writeln!(text, "{}", look.bold(&over))?;
+    if runs > 1 {
+        let over = format!("{:<18}{:>18}{:>39}", "", "runs with any", format!("median of {runs} runs"));
+        let _ = writeln!(text, "{}", look.bold(&over));
     }
-    let names = ["A", "B"].map(str::to_owned);
-    writeln!(text, "{}", look.bold(&row("", names, ["A", "B", "difference"].map(str::to_owned))))?;
-    for (index, figure) in figures.iter().enumerate() {
-        let of = |runs: &[Run]| runs.iter().map(|run| run[index]).collect::<Vec<u64>>();
-        let (own, other) = (of(own), of(other));
-        if own == other {
-            continue;
-        }
-        let happened = [&own, &other].map(|all| match figure.is_outcome {
-            true => all.iter().filter(|figure| **figure > 0).count().to_string(),
-            false => String::new(),
-        });
-        let change =
-            median(own.iter().zip(&other).map(|(own, other)| other.cast_signed() - own.cast_signed())).unwrap_or(0);
-        let change = match change {
-            0 => "=".to_owned(),
-            1.. => format!("+{}", (figure.text)(change.unsigned_abs())),
-            _ => format!("-{}", (figure.text)(change.unsigned_abs())),
-        };
-        let [a, b] = [own, other].map(|all| (figure.text)(median(all.into_iter()).unwrap_or(0)));
-        writeln!(text, "{}", row(figure.name, happened, [a, b, change]))?;
+    let _ = writeln!(text, "{}", look.bold(&row("", ["A", "B"].map(str::to_owned), ["A", "B", "difference"])));
+    for Difference { figure, runs_with_any, medians: [a, b], change } in differences {
+        let happened = runs_with_any.map(|counts| counts.map(|count| count.to_string())).unwrap_or_default();
+        let _ = writeln!(text, "{}", row(figure, happened, [&a.text, &b.text, &change.text]));
     }
-    writeln!(text)
+    text + "\n"
 }

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
-use faultline_report::export::{perfetto, records, shiviz};
+use faultline_report::export::{perfetto, records};
 use faultline_report::player::picture;
 use faultline_report::{RunReport, markdown, tab};
 use faultline_scenario::{Shipped, parse_duration};
-use faultline_world::Time;
 
 use super::explain::{run_again, select};
 use super::saved::{self, SavedReport};
@@ -21,16 +20,16 @@ use super::{Exit, print};
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  faultline export reports/leader-power-loss --as markdown                          for a pull request
-  faultline export reports/leader-power-loss --variant acks=1 --as svg > lost.svg   the moment that decided
-  faultline export reports/a --as perfetto > run.json                               open it at ui.perfetto.dev
-  faultline export reports/a --as shiviz --from 1.5s --to 2s > run.log              who told whom
-  faultline export reports/a --as csv > records.csv                                 a row for each record")]
+  faultline export reports/a --format markdown                         for a pull request
+  faultline export reports/a --variant acks=1 --format svg > lost.svg  the decisive moment
+  faultline export reports/a --format perfetto > run.json              open it at ui.perfetto.dev
+  faultline export reports/a --format csv > records.csv                a row for each record")]
 pub struct ExportArgs {
     /// A report.json that `faultline run` wrote, or the directory that it lies in.
     #[arg(value_name = "REPORT")]
     report: PathBuf,
-    #[arg(long = "as", value_enum)]
+    /// What to print on stdout.
+    #[arg(long, alias = "as", value_enum)]
     format: Format,
     /// Only the variants that agree with these axes.
     #[arg(long, value_name = "K=V,…")]
@@ -41,20 +40,12 @@ pub struct ExportArgs {
     /// For svg: the moment to show, since the workloads began [default: the one that decided]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     at: Option<std::time::Duration>,
-    /// For shiviz: only events from this time on, since the workloads began
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    from: Option<std::time::Duration>,
-    /// For shiviz: only events before this time
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    to: Option<std::time::Duration>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Format {
     /// Events and spans, as JSON for Perfetto or Chrome.
     Perfetto,
-    /// Events with vector clocks.
-    Shiviz,
     /// A row for each record.
     Csv,
     /// A picture of one moment.
@@ -81,11 +72,6 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             Format::Markdown => {}
             Format::Perfetto => print(&perfetto(&outcome, &faults.collect::<Vec<_>>()))?,
             Format::Csv => print(&records(&outcome))?,
-            Format::Shiviz => {
-                let from = args.from.map_or(Time::ZERO, |from| outcome.started_at + from);
-                let to = args.to.map_or(outcome.ended_at, |to| outcome.started_at + to);
-                print(&shiviz(&outcome, &(from..to)))?;
-            }
             Format::Svg => {
                 let Some(tab) = tab(&report, &outcome, None) else { bail!("the run has no topic") };
                 let decisive = tab.stops.get(tab.opens).map_or(tab.scene.end, |stop| stop.at);

@@ -13,7 +13,7 @@ use faultline_fuzz::coverage::Store;
 use faultline_fuzz::hunt::BLOCK;
 use faultline_fuzz::report::{FailureReport, Report, as_drawn};
 use faultline_fuzz::shard::Shard;
-use faultline_fuzz::{Profile, found, table};
+use faultline_fuzz::{Profile, found};
 use faultline_protocol::defect::Defect;
 use faultline_scenario::{ScenarioError, parse_duration};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -35,8 +35,7 @@ Examples:
   faultline fuzz --profile storage --seeds 10000
   faultline fuzz --defect hw-from-leader-log-end     see it find a known defect
   faultline fuzz --seed 4711 --seeds 1               one seed again
-  faultline fuzz --cluster my.toml                   my cluster and clients, under faults that are made up
-  faultline fuzz --defects-table reports/defects.md  how long it takes to find each known defect
+  faultline fuzz --scenario my.toml                  my cluster and clients, under faults that are made up
   faultline fuzz --seeds 1000000 --shard 3/8 --out campaign   one of eight machines; see `faultline merge`
 
 Ctrl-C ends a campaign early; it still reports.
@@ -52,14 +51,14 @@ pub struct FuzzArgs {
     time: Option<Duration>,
     /// Keep the cluster, topics and clients of this scenario, and draw faults only. A run fails if it breaks what the
     /// scenario expects, or shows a bug.
-    #[arg(long, value_name = "SCENARIO", conflicts_with = "defects_table")]
-    cluster: Option<PathBuf>,
+    #[arg(long, alias = "cluster", value_name = "FILE")]
+    scenario: Option<PathBuf>,
     /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds each campaign to it.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "defects_table"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
     coverage: Option<PathBuf>,
-    /// What to look at [default: all; with --defects-table the profile that each defect belongs to]
-    #[arg(long, value_enum)]
-    profile: Option<ProfileArg>,
+    /// The subject of the generated scenarios.
+    #[arg(long, value_enum, default_value_t = ProfileArg::All)]
+    profile: ProfileArg,
     /// Switch on a known defect; may be given several times. See `faultline defects`.
     #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
     defects: Vec<Defect>,
@@ -75,7 +74,7 @@ pub struct FuzzArgs {
     /// Do not shrink failures. Their scenarios are written as they were drawn, and only if --out is given.
     #[arg(long)]
     no_shrink: bool,
-    /// Where the scenario files of failures go [default: scenarios/found], or the results of a shard.
+    /// Where the scenario files of failures go [default: reports/found], or the results of a shard.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight. Its results go to a
@@ -85,11 +84,6 @@ pub struct FuzzArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
-    /// Instead: look for each known defect (or those of --defect) in five campaigns of at most 20,000 seeds (or
-    /// --seeds), and write a table of what it took to this file. Each campaign is kept next to it (`.jsonl`): a search
-    /// that was ended continues there. Delete that file to start again.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "failures", "no_shrink", "shard"])]
-    defects_table: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -126,10 +120,7 @@ fn parse_defect(name: &str) -> Result<Defect, String> {
 }
 
 pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
-    if let Some(file) = &args.defects_table {
-        return defects_table(args, file);
-    }
-    let own = match args.cluster.as_deref().map(own_cluster).transpose()? {
+    let own = match args.scenario.as_deref().map(own_cluster).transpose()? {
         None => None,
         Some(Ok(own)) => Some(own),
         Some(Err(error)) => {
@@ -137,7 +128,7 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
             return Ok(Exit::Usage);
         }
     };
-    let profile = args.profile.unwrap_or(ProfileArg::All).profile();
+    let profile = args.profile.profile();
     let campaign = Campaign {
         profile,
         steering: args.coverage.as_deref().map(|path| steering(path, profile, args.shard.is_some())).transpose()?,
@@ -195,7 +186,7 @@ fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Resu
     Ok(Steering { file, store })
 }
 
-/// Reads the scenario of `--cluster`, and finds its mistakes.
+/// Reads the scenario of `--scenario`, and finds its mistakes.
 fn own_cluster(path: &Path) -> anyhow::Result<Result<Own, ScenarioError>> {
     let file = path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
@@ -242,7 +233,7 @@ fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result
     }
     let _ = writeln!(io::stderr(), "shrinking seed {}: {}", found.seed(), found.failure.signature);
     let (mut report, file) = FailureReport::shrunk(found, campaign);
-    let directory = args.out.as_deref().unwrap_or(Path::new("scenarios/found"));
+    let directory = args.out.as_deref().unwrap_or(Path::new("reports/found"));
     report.scenario = Some(save(directory, &file)?.display().to_string());
     Ok(report)
 }
@@ -265,63 +256,6 @@ fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
     unreachable!("some number is free")
 }
 
-fn defects_table(args: &FuzzArgs, file: &Path) -> anyhow::Result<Exit> {
-    let defects = if args.defects.is_empty() { Defect::ALL.to_vec() } else { args.defects.clone() };
-    let stop = stop_on_signal();
-    let search = table::Search {
-        profile: args.profile.map(ProfileArg::profile),
-        first_seed: args.seed,
-        seeds: args.seeds.unwrap_or(table::SEEDS_MAX),
-        jobs: args.jobs.map_or_else(cores, usize::from),
-        shrinking: table::SHRINKING,
-    };
-    if let Some(directory) = file.parent() {
-        std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
-    }
-    let path = file.with_extension("jsonl");
-    let kept = what_is_kept(&path, &search)?;
-    let bar = spinner(None, "{spinner} {pos} seeds tried, {msg}");
-    let kept = table::search(&defects, &search, kept, stop, |kept, ended| {
-        bar.suspend(|| {
-            for record in ended {
-                let _ = writeln!(io::stderr(), "{}", record.line());
-            }
-        });
-        bar.set_position(kept.tried());
-        bar.set_message(format!("{} of {} campaigns are over", kept.ended(), defects.len() as u64 * table::CAMPAIGNS));
-        if let Err(error) = std::fs::write(&path, kept.to_text()) {
-            let _ = writeln!(io::stderr(), "{}: {error}", path.display());
-        }
-    });
-    bar.finish_and_clear();
-    let text = table::markdown(&defects, &kept, &search, cores());
-    std::fs::write(file, &text).with_context(|| file.display().to_string())?;
-    print(&text)?;
-    Ok(if table::all_found(&defects, &kept) { Exit::AsExpected } else { Exit::Unexpected })
-}
-
-/// What an earlier search has left behind.
-fn what_is_kept(path: &Path, search: &table::Search) -> anyhow::Result<table::Kept> {
-    let text = match std::fs::read_to_string(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        text => text.with_context(|| path.display().to_string())?,
-    };
-    table::Kept::parse(&text, search).map_err(|(line, error)| {
-        let place = format!("{}, line {line} (delete the file to start over)", path.display());
-        anyhow::Error::new(error).context(place)
-    })
-}
-
-/// A line on stderr if that is a terminal.
-fn spinner(length: Option<u64>, template: &str) -> ProgressBar {
-    let bar = match io::stderr().is_terminal() {
-        true => ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()),
-        false => ProgressBar::hidden(),
-    };
-    bar.set_style(ProgressStyle::with_template(template).expect("templates are constant and valid"));
-    bar
-}
-
 /// The progress of a campaign: a line that changes if stderr is a terminal, else one now and then; and every new failure.
 struct Progress {
     bar: ProgressBar,
@@ -342,7 +276,12 @@ const WRITTEN_EVERY: Duration = Duration::from_secs(60);
 impl Progress {
     /// `length`: how many runs there will be, if that is known.
     fn new(length: Option<u64>) -> Progress {
-        Progress { bar: spinner(length, "{spinner} {pos} runs, {msg}"), shown: Mutex::default() }
+        let bar = match io::stderr().is_terminal() {
+            true => ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()),
+            false => ProgressBar::hidden(),
+        };
+        bar.set_style(ProgressStyle::with_template("{spinner} {pos} runs, {msg}").expect("the template is valid"));
+        Progress { bar, shown: Mutex::default() }
     }
 
     fn show(&self, tally: &Tally) {

@@ -1,5 +1,6 @@
 //! `faultline help`: what a command does, or what a term of Kafka means.
 
+use std::ffi::OsString;
 use std::fmt::Write as _;
 
 use anyhow::bail;
@@ -8,6 +9,15 @@ use faultline_config::nearest;
 use faultline_report::{glossary, wrap};
 
 use super::{Cli, Exit, print, stdout_look};
+
+/// The headings of `faultline --help`, with their commands. The last heading also gets every command that is not named.
+const SECTIONS: [(&str, &[&str]); 5] = [
+    ("Start here", &["run", "scenarios", "explain", "compare", "assess", "learn", "play", "help"]),
+    ("Test real clients against a running server", &["serve", "node", "topics", "check"]),
+    ("Search for bugs", &["fuzz", "shrink", "merge", "defects"]),
+    ("Work with saved runs", &["replay", "export"]),
+    ("Other", &["schema", "completions", "man"]),
+];
 
 /// Explain a command, or a term such as isr.
 #[derive(Args, Debug)]
@@ -23,7 +33,7 @@ pub struct HelpArgs {
 }
 
 pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
-    let mut cli = Cli::command();
+    let mut cli = cli();
     cli.build();
     let wanted = args.words.join(" ");
     let text = match args.words.first() {
@@ -43,6 +53,43 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
     };
     print(&text)?;
     Ok(Exit::AsExpected)
+}
+
+/// Returns the command line, whose help lists the commands under headings. clap itself only has a flat list.
+pub fn cli() -> clap::Command {
+    let cli = Cli::command();
+    let place = |command: &clap::Command| {
+        let position = |names: &[&str]| names.iter().position(|name| *name == command.get_name());
+        let found = SECTIONS.iter().enumerate().find_map(|(section, (_, names))| Some((section, position(names)?)));
+        found.unwrap_or((SECTIONS.len() - 1, usize::MAX))
+    };
+    let mut commands: Vec<&clap::Command> = cli.get_subcommands().filter(|command| !command.is_hide_set()).collect();
+    commands.sort_by_key(|command| place(command));
+    let header = cli.get_styles().get_header();
+    let mut list = String::new();
+    for section in commands.chunk_by(|one, next| place(one).0 == place(next).0) {
+        let _ = writeln!(list, "\n{header}{}:{header:#}", SECTIONS[place(section[0]).0].0);
+        for command in section {
+            let _ = writeln!(list, "  {:<13}{}", command.get_name(), command.get_about().cloned().unwrap_or_default());
+        }
+    }
+    let options = format!("{header}Options:{header:#}\n{{options}}");
+    cli.help_template(format!("{{about}}\n\n{{usage-heading}} {{usage}}\n{list}\n{options}{{after-help}}"))
+}
+
+/// Says what to use now, if the arguments ask for something that was removed. The first argument is the program.
+pub fn replacement(mut arguments: impl Iterator<Item = OsString>) -> Option<&'static str> {
+    let command = arguments.nth(1)?;
+    let mut has = |word: &str| arguments.any(|argument| argument.to_string_lossy().split('=').any(|part| part == word));
+    Some(match command.to_str()? {
+        "cluster" => "`faultline cluster` was removed: use Kafka's own tools, which docs/administration.md lists",
+        "transactions" => "`faultline transactions` was removed: use Kafka's kafka-transactions.sh",
+        "site" => "`faultline site` is now `cargo xtask site`, in Faultline's repository",
+        "bench" => "`faultline bench` is now `cargo xtask bench`, in Faultline's repository",
+        "fuzz" if has("--defects-table") => "--defects-table is now `cargo xtask defects`, in Faultline's repository",
+        "export" if has("shiviz") => "the export for ShiViz was removed: use --format perfetto, or the report's page",
+        _ => return None,
+    })
 }
 
 fn list() -> String {
@@ -70,4 +117,27 @@ fn term(wanted: &str) -> anyhow::Result<String> {
         let _ = writeln!(text, "\nTo see it: faultline run {scenario}");
     }
     Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_help_lists_every_visible_command_once_and_the_first_eight_first() {
+        let mut cli = cli();
+        let help = cli.render_help().to_string();
+        let (list, _) = help.split_once("Options:").expect("the options follow the commands");
+        let mut listed: Vec<&str> =
+            list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+        assert_eq!(listed[..8], *SECTIONS[0].1);
+        let visible = cli.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut visible: Vec<&str> = visible.map(clap::Command::get_name).collect();
+        listed.sort_unstable();
+        visible.sort_unstable();
+        assert_eq!(listed, visible);
+        for name in SECTIONS.iter().flat_map(|(_, names)| *names) {
+            assert!(cli.find_subcommand(name).is_some(), "there is no command {name}");
+        }
+    }
 }

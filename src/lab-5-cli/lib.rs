@@ -2,7 +2,6 @@
 //!
 //! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 
-mod admin;
 mod assess;
 mod check;
 mod cluster;
@@ -26,16 +25,14 @@ mod serve;
 mod shard;
 mod shell;
 mod shrink;
-mod site;
 mod topics;
-mod transactions;
 
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{self, ExitCode, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
 use faultline_fuzz::shard::Shard;
 use faultline_report::{Look, RunReport, Verdict, files};
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
@@ -59,7 +56,8 @@ Examples:
 /// A deterministic simulation testbed for a Kafka-style log: what is lost, duplicated, reordered or
 /// unavailable when things break, and why.
 #[derive(Parser, Debug)]
-#[command(name = "faultline", version, disable_help_subcommand = true, after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
+#[command(name = "faultline", version, disable_help_subcommand = true)]
+#[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -73,7 +71,6 @@ enum Command {
     Scenarios(scenarios::ScenariosArgs),
     Learn(learn::LearnArgs),
     Play(play::PlayArgs),
-    Site(site::SiteArgs),
     Replay(ReplayArgs),
     Fuzz(fuzz::FuzzArgs),
     Merge(merge::MergeArgs),
@@ -86,9 +83,7 @@ enum Command {
     Node(serve::NodeArgs),
     #[command(hide = true)]
     ServeNode(serve::ServeNodeArgs),
-    Cluster(admin::ClusterArgs),
     Topics(topics::TopicsArgs),
-    Transactions(transactions::TransactionsArgs),
     Schema(SchemaArgs),
     Completions(shell::CompletionsArgs),
     Man(shell::ManArgs),
@@ -344,7 +339,14 @@ pub const SHIPPED: Shipped = Shipped {
 /// Parses the arguments and does what they say.
 pub fn main(keep_memory: fn()) -> ExitCode {
     let shipped = SHIPPED;
-    let command = Cli::parse().command;
+    let command = match help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
+        Ok(cli) => cli.command,
+        Err(error) => {
+            let Some(replacement) = help::replacement(std::env::args_os()) else { error.exit() };
+            complain(replacement);
+            return ExitCode::from(Exit::Usage as u8);
+        }
+    };
     // A server gives back what it does not need.
     if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
         keep_memory();
@@ -356,7 +358,6 @@ pub fn main(keep_memory: fn()) -> ExitCode {
         Command::Scenarios(args) => scenarios::scenarios(&args, shipped),
         Command::Learn(args) => learn::learn(&args, shipped),
         Command::Play(args) => play::play(&args, shipped),
-        Command::Site(args) => site::site(&args, shipped),
         Command::Replay(args) => replay::replay(args, shipped),
         Command::Fuzz(args) => fuzz::fuzz(&args),
         Command::Merge(args) => merge::merge(&args),
@@ -368,9 +369,7 @@ pub fn main(keep_memory: fn()) -> ExitCode {
         Command::Serve(args) => serve::serve(&args),
         Command::Node(args) => serve::node(&args),
         Command::ServeNode(args) => serve::serve_node(&args),
-        Command::Cluster(args) => admin::cluster(&args),
         Command::Topics(args) => topics::topics(&args),
-        Command::Transactions(args) => transactions::transactions(&args),
         Command::Schema(SchemaArgs {}) => schema::run(),
         Command::Completions(args) => shell::completions(&args),
         Command::Man(shell::ManArgs {}) => shell::man(),

@@ -1,14 +1,14 @@
-//! Worker threads over (scenario, variant, seed): every core runs, results come out in the order of the
-//! tasks.
+//! Runs a list of tasks on worker threads, with a progress bar.
 
 use std::io::{self, IsTerminal};
-use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use faultline_runner::pool::for_each;
+pub use faultline_runner::pool::{cores, lock};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// One run to do: indexes into the scenarios and their variants.
+/// One run. `scenario` and `variant` are indexes into the scenarios and their variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Task {
     pub scenario: usize,
@@ -16,52 +16,29 @@ pub struct Task {
     pub seed: u64,
 }
 
-/// Does all `tasks`, `jobs` at a time, and returns the results in their order.
+/// Runs all `tasks`, `jobs` at a time, and returns the results in the order of the tasks.
 pub fn run_all<R: Send>(tasks: &[Task], jobs: Option<u16>, work: impl Fn(usize, Task) -> R + Sync) -> Vec<R> {
     let results: Mutex<Vec<Option<R>>> = Mutex::new(tasks.iter().map(|_| None).collect());
     run_until(tasks, jobs, &AtomicBool::new(false), |index, task| {
         let result = work(index, task);
         lock(&results)[index] = Some(result);
     });
-    let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    results.into_iter().map(|result| result.expect("every task was done, or the scope has panicked")).collect()
+    lock(&results).drain(..).map(|result| result.expect("every task was done, or the pool has panicked")).collect()
 }
 
-/// Does `tasks` in their order, `jobs` at a time. None begins once `stop` is set.
+/// Starts `tasks` in their order, `jobs` at a time. No task starts after `stop` is set.
 pub fn run_until(tasks: &[Task], jobs: Option<u16>, stop: &AtomicBool, work: impl Fn(usize, Task) + Sync) {
-    let jobs = jobs.map_or_else(cores, usize::from).min(tasks.len()).max(1);
-    let next = AtomicUsize::new(0);
+    let waiting = Mutex::new(tasks.iter().copied().enumerate());
+    let next = || lock(&waiting).next().filter(|_| !stop.load(Ordering::Relaxed));
     let progress = progress_bar(tasks.len());
-    std::thread::scope(|scope| {
-        for _ in 0..jobs {
-            scope.spawn(|| {
-                while !stop.load(Ordering::Relaxed)
-                    && let Some(task) = tasks.get(next.fetch_add(1, Ordering::Relaxed))
-                {
-                    work(index_of(tasks, task), *task);
-                    progress.inc(1);
-                }
-            });
-        }
+    for_each(jobs.map_or_else(cores, usize::from).min(tasks.len()), next, |(index, task)| {
+        work(index, task);
+        progress.inc(1);
     });
     progress.finish_and_clear();
 }
 
-fn index_of(tasks: &[Task], task: &Task) -> usize {
-    tasks.element_offset(task).expect("the task is an element of the slice")
-}
-
-/// A lock whose data is whole even if a holder panicked: it is only ever replaced in one step.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Worker threads without `--jobs`: one per core.
-pub fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, NonZeroUsize::get)
-}
-
-/// A bar on stderr if that is a terminal and there is something to wait for.
+/// Shows a bar on stderr if stderr is a terminal and there are several tasks.
 fn progress_bar(tasks: usize) -> ProgressBar {
     if tasks < 2 || !io::stderr().is_terminal() {
         return ProgressBar::hidden();

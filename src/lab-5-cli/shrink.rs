@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use clap::Args;
 use faultline_fuzz::found::{self, Origin};
 use faultline_fuzz::shrink::{self, Budget, Shrunk};
@@ -26,7 +26,7 @@ use super::{Exit, HumanOrJson, print, tell_mistakes, tell_new_name};
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
-  faultline shrink failing.toml                      the result on stdout
+  faultline shrink failing.toml                      writes reports/shrunk/failing.toml
   faultline shrink failing.toml --seed 42 --out small.toml
 
 {}", super::EXIT_CODES))]
@@ -37,13 +37,13 @@ pub struct ShrinkArgs {
     /// The seed that fails [default: the scenario's]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// The file to write; without it the result goes to stdout.
+    /// The file to write [default: reports/shrunk/NAME.toml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// How long to continue.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
     time: Duration,
-    /// What to print on stdout; json needs --out.
+    /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
     format: HumanOrJson,
 }
@@ -62,9 +62,6 @@ struct Report {
 }
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    if args.format == HumanOrJson::Json && args.out.is_none() {
-        bail!("--format json needs --out: the scenario has to go somewhere");
-    }
     tell_new_name(&args.scenario, shipped);
     let mut scenario = match shipped.find(&args.scenario)?.load() {
         Ok(scenario) => scenario,
@@ -81,21 +78,17 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let _ = writeln!(io::stderr(), "shrinking: {}", failure.signature);
     let shrunk = shrink::shrink(&single, failure, oracle, Budget { time: args.time, ..Budget::default() });
     let file = found::file(&shrunk, Origin::File(&args.scenario.display().to_string()));
-    let text = match &args.out {
-        None => file.text,
-        Some(out) => {
-            std::fs::write(out, &file.text).with_context(|| out.display().to_string())?;
-            tell(args.format, &shrunk, &out.display().to_string())?
-        }
-    };
-    print(&text)?;
+    let out = args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
+    let created = out.parent().map_or(Ok(()), std::fs::create_dir_all);
+    created.and_then(|()| std::fs::write(&out, &file.text)).with_context(|| out.display().to_string())?;
+    print(&summary(args.format, &shrunk, &out.display().to_string())?)?;
     Ok(match file.verdict {
         Verdict::AsExpected | Verdict::Unexpected => Exit::Unexpected,
         Verdict::Unfinished | Verdict::Panicked => Exit::Broken,
     })
 }
 
-fn tell(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<String> {
+fn summary(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<String> {
     let report = Report {
         schema: SCHEMA,
         signature: shrunk.failure.signature.to_string(),

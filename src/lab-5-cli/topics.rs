@@ -110,7 +110,7 @@ enum Verb {
     },
 }
 
-pub(super) fn property(text: &str) -> Result<(String, String), String> {
+fn property(text: &str) -> Result<(String, String), String> {
     let wrong = || format!("expected KEY=VALUE, for example retention.ms=60000, not `{text}`");
     let (key, value) = text.split_once('=').ok_or_else(wrong)?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))

@@ -1,1 +1,81 @@
-fn main() {}
+//! `cargo xtask`: the chores of Faultline's maintainers, which users of the program do not need.
+//!
+//! The exit code is 0 for success, 1 if a check fails, and 2 for wrong usage or any other error.
+
+mod bench;
+mod defects;
+mod gallery;
+// Benchmarks must use the allocator of the program.
+#[path = "../lab-5-cli/memory.rs"]
+mod memory;
+mod site;
+mod suites;
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Parser;
+use faultline_scenario::{Shipped, ShippedScenario, find_files};
+
+/// Chores of Faultline's maintainers.
+#[derive(Parser, Debug)]
+#[command(bin_name = "cargo xtask")]
+enum Command {
+    Test(suites::TestArgs),
+    Bench(bench::BenchArgs),
+    /// Count the instructions and cache misses that one record costs, with valgrind.
+    Cost,
+    Defects(defects::DefectsArgs),
+    Gallery(gallery::GalleryArgs),
+    Site(site::SiteArgs),
+}
+
+fn main() -> ExitCode {
+    memory::keep_memory();
+    let has_passed = match Command::parse() {
+        Command::Test(args) => suites::test(&args),
+        Command::Bench(args) => bench::bench(&args).map(|()| true),
+        Command::Cost => suites::COST.run(),
+        Command::Defects(args) => defects::defects(&args),
+        Command::Gallery(args) => gallery::gallery(&args),
+        Command::Site(args) => site::site(&args).map(|()| true),
+    };
+    match has_passed {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+/// Returns the top of the repository.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is src/xtask")
+}
+
+/// Reads the scenarios that the program contains: all of `scenarios/`, except the fuzzer's regression tests.
+fn shipped() -> anyhow::Result<Shipped> {
+    let leak =
+        |part: Option<&OsStr>| -> &'static str { part.unwrap_or_default().to_string_lossy().into_owned().leak() };
+    let read = |file: PathBuf| {
+        let text = std::fs::read_to_string(&file)?.leak();
+        Ok(ShippedScenario {
+            folder: leak(file.parent().and_then(Path::file_name)),
+            name: leak(file.file_stem()),
+            text,
+        })
+    };
+    let files = find_files(&[root().join("scenarios")])?;
+    let mut scenarios = files.into_iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
+    scenarios.retain(|scenario| scenario.folder != "found");
+    Ok(Shipped { scenarios: scenarios.leak(), former_names: "" })
+}
+
+/// Starts a measurement in real time.
+#[allow(clippy::disallowed_types, reason = "benchmarks and test suites take real time")]
+fn stopwatch() -> std::time::Instant {
+    std::time::Instant::now()
+}

@@ -6,10 +6,8 @@ use std::collections::BTreeMap;
 use faultline_protocol::TopicPartition;
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
 use faultline_trace::outcome::RunOutcome;
-use faultline_trace::{TraceEvent, TraceKind};
+use faultline_trace::{Line, TraceEvent, TraceKind};
 use serde_json::{Value, json};
-
-use super::what;
 
 /// The JSON. `faults`: what each fault of the schedule does.
 pub fn perfetto(outcome: &RunOutcome, faults: &[String]) -> String {
@@ -124,8 +122,15 @@ impl File<'_> {
             | TraceKind::Process { .. } => {}
             _ => {
                 let pid = self.pid(machine);
-                self.events.push(json!({"name": what(event), "ph": "i", "s": "p", "pid": pid, "tid": 0, "ts": at}));
+                self.events
+                    .push(json!({"name": description(event), "ph": "i", "s": "p", "pid": pid, "tid": 0, "ts": at}));
             }
         }
     }
+}
+
+/// Describes an event without its time and machine.
+fn description(event: &TraceEvent) -> String {
+    let line = Line(event).to_string();
+    line.splitn(3, ' ').nth(2).unwrap_or_default().to_owned()
 }

@@ -2,7 +2,6 @@ use std::collections::BTreeMap;
 
 use faultline_runner::run::run_one;
 use faultline_trace::outcome::RunOutcome;
-use faultline_world::Time;
 
 use super::*;
 
@@ -39,22 +38,4 @@ fn perfetto_gets_spans_that_do_not_overlap() {
         spans.sort_by(|a, b| a.0.total_cmp(&b.0));
         assert!(spans.is_sorted_by(|a, b| a.1 <= b.0 + 0.001), "{spans:?}");
     }
-}
-
-/// The receiver of a message knows at least what its sender knew.
-#[test]
-fn vector_clocks_follow_a_record_to_the_followers_and_back() {
-    let outcome = outcome();
-    let log = shiviz(&outcome, &(Time::ZERO..outcome.ended_at));
-    let lines: Vec<&str> = log.lines().collect();
-    let clock_of = |host: &str, what: &str| {
-        let at = lines.chunks(2).find(|pair| pair[0].contains(what) && pair[1].starts_with(host));
-        let (_, clock) =
-            at.unwrap_or_else(|| panic!("{host} {what}: {log}"))[1].split_once(' ').expect("host and clock");
-        serde_json::from_str::<BTreeMap<String, u64>>(clock).expect("a clock")
-    };
-    let sent = clock_of("producer_1", "asked broker-");
-    let acknowledged = clock_of("producer_1", "acknowledged at");
-    assert_eq!(sent.len(), 1);
-    assert!(acknowledged.len() >= 4, "all brokers took part: {acknowledged:?}");
 }

@@ -8,7 +8,7 @@ use std::{fs, io};
 use faultline_world::sim::{DiskFault, DiskScope, FaultId, Survival, Survivors};
 use rustix::fs::{XattrFlags, getxattr, setxattr};
 
-const SOURCE: &str = include_str!("../../../tests/kafka/powerloss/durable.c");
+const SOURCE: &str = include_str!("durable.c");
 
 /// The extended attribute with the length that is durable, as text.
 const NOTE: &str = "user.durable";

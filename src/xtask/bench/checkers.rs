@@ -1,9 +1,11 @@
 //! The checkers' rows of the benchmark ledger.
 
-use super::{Options, analyze_with};
+use faultline_judge::check::{self, Options, analyze_with};
 use faultline_trace::history::{self, EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Records, Value};
-use faultline_runner::bench::{Ledger, Row, stopwatch};
 use faultline_world::name::Name;
+
+use super::{Ledger, Row};
+use crate::stopwatch;
 
 const OPERATIONS: u64 = 1_000_000;
 const PRODUCERS: u64 = 8;
@@ -18,7 +20,7 @@ const MEASUREMENTS: &str = "measurements of a history";
 const READ: &str = "history read from JSON Lines";
 
 /// How fast a history of a million operations is judged.
-pub fn measure(ledger: &mut Ledger<'_>) {
+pub fn measure(ledger: &mut Ledger) {
     ledger.measure(&[PLAIN, WRITE_WRITE, MEASUREMENTS, READ], rows);
 }
 
@@ -39,7 +41,7 @@ fn rows() -> Vec<Row> {
         row(WRITE_WRITE, &mut || {
             assert!(analyze_with(&history, Options { ww_deps: true }).is_empty(), "single sends do not interleave");
         }),
-        row(MEASUREMENTS, &mut || assert!(super::measure(&history).realtime_lag_ms.is_some(), "polls lag")),
+        row(MEASUREMENTS, &mut || assert!(check::measure(&history).realtime_lag_ms.is_some(), "polls lag")),
         row(READ, &mut || {
             let (_, events) = history::read(lines.as_slice()).expect("our own history");
             assert_eq!(events.len(), history.len());

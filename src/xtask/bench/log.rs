@@ -7,14 +7,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use super::bench::{Row, stopwatch};
-use faultline_protocol::defect::Defects;
 use faultline_log::batch::{self, HEADER_BYTES, Header};
 use faultline_log::{Log, LogConfig, LogDirectory};
+use faultline_protocol::defect::Defects;
 use faultline_protocol::{LeaderEpoch, Offset, TopicPartition};
 use faultline_world::Disk;
 use faultline_world::sim::{SimConfig, Simulation};
+
+use super::Row;
+use crate::stopwatch;
 
 const BATCH_BYTES: usize = 1024;
 /// How many batches the ledger's rows are made of.

@@ -1,55 +1,84 @@
-//! `faultline bench`: the benchmark ledger.
+//! `cargo xtask bench`: measures the figures of docs/performance.md.
+
+mod checkers;
+mod log;
+mod simulation;
+
+use std::sync::atomic::AtomicBool;
 
 use clap::Args;
+use faultline_fuzz::Profile;
+use faultline_fuzz::campaign::{self, Campaign, Part};
+use serde::Serialize;
 
-use super::{Exit, HumanOrJson};
-use faultline_judge::check;
-use faultline_fuzz::{Profile, campaign};
-use faultline_runner::bench::{self, Ledger, Row};
-
-/// Measure how fast simulation and checkers are on this machine.
+/// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
 ///
-/// Takes about half a minute. Figures are wall time of one run on one core; nothing else should run.
+/// This takes about half a minute. The figures are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Only rows whose names contain one of these: `records/s`, `log:`, `checkers`, `fuzz`.
     #[arg(value_name = "NAME")]
     only: Vec<String>,
-
     /// What to print on stdout.
-    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
-    format: HumanOrJson,
+    #[arg(long, value_parser = ["human", "json"], default_value = "human")]
+    format: String,
 }
 
-pub fn bench(args: &BenchArgs) -> anyhow::Result<Exit> {
-    let announce = |name: &str| eprintln!("measuring {name}");
-    let mut ledger = Ledger::new(&args.only, &announce);
-    bench::measure(&mut ledger);
-    check::bench::measure(&mut ledger);
+/// One measured figure.
+#[derive(Clone, Debug, Serialize)]
+struct Row {
+    name: &'static str,
+    value: f64,
+    unit: &'static str,
+    /// The workload, so that a reader can judge the figure.
+    detail: String,
+}
+
+/// Collects the rows that the user asked for.
+struct Ledger {
+    rows: Vec<Row>,
+    /// Parts of the names of the wanted rows. All rows are wanted if this is empty.
+    only: Vec<String>,
+}
+
+impl Ledger {
+    /// Calls `work`, which measures the rows with these names, if one of them is wanted.
+    fn measure(&mut self, names: &[&'static str], work: impl FnOnce() -> Vec<Row>) {
+        let is_wanted = |name: &str| self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()));
+        if names.iter().any(|name| is_wanted(name)) {
+            eprintln!("measuring {}", names[0]);
+            self.rows.extend(work().into_iter().filter(|row| is_wanted(row.name)));
+        }
+    }
+}
+
+pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
+    let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
+    simulation::measure(&mut ledger);
+    ledger.measure(&log::NAMES, || log::rows(log::BATCHES));
+    checkers::measure(&mut ledger);
     measure_fuzz(&mut ledger);
-    let rows = ledger.rows();
-    anyhow::ensure!(!rows.is_empty(), "no row of the ledger has a name that contains {}", args.only.join(" or "));
-    let text = match args.format {
-        HumanOrJson::Human => bench::render(&rows),
-        HumanOrJson::Json => serde_json::to_string_pretty(&serde_json::json!({ "schema": 1, "rows": rows }))? + "\n",
-    };
-    super::print(&text)?;
-    Ok(Exit::AsExpected)
+    let rows = ledger.rows;
+    anyhow::ensure!(!rows.is_empty(), "no row has a name that contains {}", args.only.join(" or "));
+    if args.format == "json" {
+        println!("{:#}", serde_json::json!({ "schema": 1, "rows": rows }));
+        return Ok(());
+    }
+    for Row { name, value, unit, detail } in rows {
+        let digits = if value < 100.0 { 2 } else { 0 };
+        println!("{name:<40} {value:>10.digits$} {unit:<16} {detail}");
+    }
+    Ok(())
 }
 
-/// What a seed of each fuzz profile costs, from drawing the scenario to judging the run.
-fn measure_fuzz(ledger: &mut Ledger<'_>) {
+/// Measures the cost of a seed of each fuzz profile, from generating the scenario to judging the run.
+fn measure_fuzz(ledger: &mut Ledger) {
     const RUNS: u64 = 300;
     for profile in Profile::ALL {
-        let name = match profile {
-            Profile::Replication => "fuzz, profile replication",
-            Profile::Storage => "fuzz, profile storage",
-            Profile::Groups => "fuzz, profile groups",
-            Profile::Transactions => "fuzz, profile transactions",
-            Profile::All => "fuzz, profile all",
-        };
+        let name: &str = format!("fuzz, profile {}", profile.name()).leak();
         ledger.measure(&[name], || {
-            let tally = campaign::speed(profile, RUNS);
+            let (campaign, stop) = (Campaign::plain(profile, RUNS), AtomicBool::new(false));
+            let tally = campaign::run(&campaign, &Part::whole(1), &stop, |_| (), |_| ());
             let detail = format!("{RUNS} seeds on one core, 30 simulated s and about 500 records each");
             vec![Row { name, value: tally.runs_per_second(), unit: "runs / s", detail }]
         });

@@ -1,53 +1,15 @@
-//! The benchmark ledger: how fast the simulation is, measured in one process. `faultline bench` and `cargo bench` print it.
+//! Measures how fast clusters are simulated.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
-use serde::Serialize;
-
-use super::outcome::{End, RunOutcome};
-use super::run::run_one;
+use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, parse};
+use faultline_trace::outcome::{End, RunOutcome};
 
-/// One line of the ledger.
-#[derive(Clone, Debug, Serialize)]
-pub struct Row {
-    pub name: &'static str,
-    pub value: f64,
-    pub unit: &'static str,
-    /// What was run, so that the figure can be judged.
-    pub detail: String,
-}
+use super::{Ledger, Row};
+use crate::stopwatch;
 
-/// Collects rows: measures what is asked for, and says what is being measured.
-pub struct Ledger<'a> {
-    rows: Vec<Row>,
-    only: &'a [String],
-    announce: &'a dyn Fn(&str),
-}
-
-impl<'a> Ledger<'a> {
-    /// `only`: parts of the names of the rows that are wanted; none means all.
-    pub fn new(only: &'a [String], announce: &'a dyn Fn(&str)) -> Ledger<'a> {
-        Ledger { rows: Vec::new(), only, announce }
-    }
-
-    /// Measures what gives the rows of these names, if one of them is wanted.
-    pub fn measure(&mut self, names: &[&'static str], work: impl FnOnce() -> Vec<Row>) {
-        let is_wanted = |name: &str| self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()));
-        if names.iter().any(|name| is_wanted(name)) {
-            (self.announce)(names[0]);
-            self.rows.extend(work().into_iter().filter(|row| is_wanted(row.name)));
-        }
-    }
-
-    pub fn rows(self) -> Vec<Row> {
-        self.rows
-    }
-}
-
-/// How fast clusters are simulated, and their logs.
-pub fn measure(ledger: &mut Ledger<'_>) {
+pub fn measure(ledger: &mut Ledger) {
     ledger.measure(&[IDLE, FRAME_IDLE], || {
         let idle = timed(&cluster_scenario(1, 1, 2_000));
         vec![speed(IDLE, &idle), per_frame(FRAME_IDLE, &idle)]
@@ -63,7 +25,6 @@ pub fn measure(ledger: &mut Ledger<'_>) {
         vec![speed(TWICE_AS_LARGE, &timed(&large_scenario(&["orders", "payments", "invoices", "refunds"])))]
     });
     ledger.measure(&[SMALLEST], || vec![smallest_scenario()]);
-    ledger.measure(&super::bench_log::NAMES, || super::bench_log::rows(super::bench_log::BATCHES));
 }
 
 const IDLE: &str = "idle 3-broker cluster";
@@ -76,28 +37,11 @@ const LARGE: &str = "50 brokers with 2,000 partitions";
 const TWICE_AS_LARGE: &str = "100 brokers with 4,000 partitions";
 const SMALLEST: &str = "smallest scenario";
 
-/// The ledger as a table of text.
-pub fn render(rows: &[Row]) -> String {
-    let mut text = String::new();
-    for row in rows {
-        let digits = if row.value < 100.0 { 2 } else { 0 };
-        let value = format!("{:.digits$}", row.value);
-        writeln!(text, "{:<40} {value:>10} {:<16} {}", row.name, row.unit, row.detail).expect("a String takes it");
-    }
-    text
-}
-
 struct Measured {
     wall: Duration,
     simulated_s: f64,
     frames: u64,
     events: u64,
-}
-
-/// The real clock.
-#[allow(clippy::disallowed_types, reason = "a benchmark reads the real clock")]
-pub(crate) fn stopwatch() -> std::time::Instant {
-    std::time::Instant::now()
 }
 
 /// The quickest of three runs: other work of the machine only ever adds to one. Nothing is kept of a run, so that the next

@@ -12,20 +12,20 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use faultline_fuzz::Profile;
+use faultline_fuzz::generate::fingerprint;
+use faultline_fuzz::hunt::{self, Trial};
+use faultline_fuzz::shrink::{self, Budget};
 use faultline_judge::Failure;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::median;
+use faultline_runner::pool::{self, lock};
 use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};
-
-use super::Profile;
-use super::generate::fingerprint;
-use super::hunt::{self, Trial};
-use super::shrink::{self, Budget};
 
 /// Campaigns per defect: medians are of these.
 pub const CAMPAIGNS: u64 = 5;
@@ -300,32 +300,22 @@ pub fn search(
         }
     }
     let (sweeps, kept) = (Mutex::new(sweeps), Mutex::new(kept));
-    let next = || lock(&sweeps).pop_front();
-    std::thread::scope(|scope| {
-        for _ in 0..search.jobs.max(1) {
-            scope.spawn(|| {
-                while let Some(mut sweep) = next().filter(|_| !stop.load(Ordering::Relaxed)) {
-                    let records = sweep.go_on(search, stop);
-                    {
-                        let mut kept = lock(&kept);
-                        kept.note(&sweep, &records);
-                        done(&kept, &records);
-                    }
-                    match sweep.open.is_empty() {
-                        true => {}
-                        // What is hard is gone through to its end.
-                        false if sweep.tried < hunt::EASY => lock(&sweeps).push_back(sweep),
-                        false => lock(&sweeps).push_front(sweep),
-                    }
-                }
-            });
+    let next = || lock(&sweeps).pop_front().filter(|_| !stop.load(Ordering::Relaxed));
+    pool::for_each(search.jobs, next, |mut sweep| {
+        let records = sweep.take_turn(search, stop);
+        {
+            let mut kept = lock(&kept);
+            kept.note(&sweep, &records);
+            done(&kept, &records);
+        }
+        match sweep.open.is_empty() {
+            true => {}
+            false if sweep.tried < hunt::EASY => lock(&sweeps).push_back(sweep),
+            // Only hard defects are left, so this sweep continues until it ends.
+            false => lock(&sweeps).push_front(sweep),
         }
     });
-    kept.into_inner().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    std::mem::take(&mut lock(&kept))
 }
 
 impl Sweep {
@@ -358,11 +348,10 @@ impl Sweep {
     }
 
     /// One turn, a block of seeds and the variations that follow from it: the campaigns that are over with it.
-    #[allow(clippy::disallowed_types, reason = "what a search takes is real time")]
-    fn go_on(&mut self, search: &Search, stop: &AtomicBool) -> Vec<CampaignResult> {
+    fn take_turn(&mut self, search: &Search, stop: &AtomicBool) -> Vec<CampaignResult> {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
         let first_seed = search.first_seed + self.campaign * SEEDS_APART;
-        let clock = std::time::Instant::now();
+        let clock = crate::stopwatch();
         let mut records = Vec::new();
         // A search that was ended may have stopped with all seeds of a block tried, and none of its variations.
         let end = (self.tried + u64::from(!self.has_variations())).next_multiple_of(hunt::BLOCK);
@@ -508,7 +497,7 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
     let wall_ms: u64 = sweeps.iter().map(|sweep| sweep.wall_ms).sum();
     let _ = writeln!(
         text,
-        "`faultline fuzz --defects-table reports/defects.md{profile} --seed {} --jobs {}`, on {cores} cores; one core alone would \
+        "`cargo xtask defects{profile} --seed {} --jobs {}`, on {cores} cores; one core alone would \
          have taken {:.0} minutes. The figures are medians of {CAMPAIGNS} campaigns of at most {} seeds each. A campaign that \
          found nothing counts as the longest.\n\n\
          - Each defect is searched for in the profile of its subject.\n\

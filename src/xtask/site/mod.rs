@@ -1,21 +1,23 @@
-//! The files of `faultline site`: a start page, the playground, the lessons, and the documents with the gallery.
+//! The files of `cargo xtask site`: a start page, the playground, the lessons, and the documents with the gallery.
 //!
 //! Documents keep their places: `docs/concepts.md` is `docs/concepts.html`, so links between them only change their ending.
 //! Every address is relative, so that the site works below any path.
 
+mod command;
 mod markdown;
 
 use std::io::{self, Write as _};
 
 use anyhow::Context as _;
+use faultline_apps::lesson::{self, Lesson};
+use faultline_apps::playground::{self, PLAYGROUND, PlayRequest};
 use faultline_scenario::{Shipped, ShippedScenario};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use minijinja::{Environment, context};
 
+pub use self::command::{BUILD_MODULE, MODULE, SiteArgs, site};
 use self::markdown::Html;
-use crate::lesson::{self, Lesson};
-use crate::playground::{self, PLAYGROUND, PlayRequest};
 
 /// A document, or a picture in one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,7 +40,7 @@ pub struct Site<'a> {
 pub type File = (String, Vec<u8>);
 
 /// Its name says nothing about gzip, because some servers would then have the browser unpack it, and others not.
-const MODULE: &str = "simulator.bin";
+const PACKED_MODULE: &str = "simulator.bin";
 const GALLERY: &str = "reports/gallery/README.md";
 
 impl Site<'_> {
@@ -48,7 +50,7 @@ impl Site<'_> {
         let mut files = vec![self.start()?];
         if let Some(module) = self.module {
             files.push(self.playground()?);
-            files.push((MODULE.to_owned(), packed(module)?));
+            files.push((PACKED_MODULE.to_owned(), packed(module)?));
         }
         let lessons = lesson::shipped(self.shipped).map(|of| Ok((of, Lesson::parse(of.name, of.text)?)));
         let lessons: Vec<(&ShippedScenario, Lesson)> = lessons.collect::<anyhow::Result<_>>()?;
@@ -90,7 +92,7 @@ impl Site<'_> {
 
     fn playground(&self) -> anyhow::Result<File> {
         let request = PlayRequest { text: PLAYGROUND.to_owned(), edit: None, at: None };
-        let site = playground::Site { module: MODULE, navigation: self.navigation("", "playground")? };
+        let site = playground::Site { module: PACKED_MODULE, navigation: self.navigation("", "playground")? };
         let page = playground::page("playground", playground::respond("playground", "", &request), Some(&site))?;
         Ok(("playground.html".to_owned(), page.into_bytes()))
     }
