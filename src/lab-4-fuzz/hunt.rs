@@ -1,9 +1,9 @@
-//! Looking for a known defect: which runs can show it, which failures are its doing, and where else to look.
+//! The search for a known defect: it selects the runs that can show the defect, and the failures that the defect
+//! causes.
 //!
-//! A run in which no decision reaches a defect is the same without it, byte for byte ([`RunOutcome::asked`]). A failure
-//! there says nothing of the defect, and neither does one that also occurs without it. Where decisions reach it is where it
-//! may show; seeds that do are rare for what is hard to find, and each of them is gone round by variations
-//! ([`generate::variation`]), the more the rarer they are.
+//! A run that never reaches a defect is the same without it, byte for byte ([`RunOutcome::asked`]). Its failures do not
+//! count, and neither do failures that also occur without the defect. Few seeds reach a defect that is hard to find, so
+//! each of them gets variations ([`generate::variation`]). The fewer seeds there are, the more variations each gets.
 //!
 //! [`RunOutcome::asked`]: faultline_trace::outcome::RunOutcome::asked
 
@@ -18,19 +18,20 @@ use super::coverage::{self, Points};
 use super::shrink::{Oracle, unexcused};
 use super::{Profile, campaign, generate};
 
-/// Seeds after which variations are tried of those among them that came to the defect: as many as these.
+/// The number of seeds in a block. After a block, up to as many variations of the seeds that reached the defect are
+/// tried.
 pub const BLOCK: u64 = 250;
-/// What has not shown within so many seeds is hard: only then there are variations.
+/// A defect that has not shown within this many seeds is hard to find. Only then are variations tried.
 pub const EASY: u64 = 2 * BLOCK;
 
-/// One run, judged.
+/// One run with its verdict.
 pub struct Trial {
     pub scenario: Scenario,
-    /// The defects that its decisions came to.
+    /// The defects that the run reached.
     pub asked: Asked,
     pub points: Points,
     pub failure: Option<Failure>,
-    /// A run has a thread of its own: of that and of this one.
+    /// The processor time of the run's own thread and of the calling thread.
     pub cpu_us: u64,
 }
 
@@ -56,12 +57,12 @@ impl Trial {
     }
 }
 
-/// Where else to look after a block of seeds that ends before seed number `end` of a campaign, of which those in `came`
-/// came to the defect: as many variations as a block has seeds, evenly of each.
-pub fn variations(came: &[u64], end: u64) -> impl Iterator<Item = u64> {
-    let of_each = if end > EASY { BLOCK / (came.len() as u64).max(1) } else { 0 };
+/// Returns the variations to try after the block that ends before seed number `end` of a campaign. `reached` holds the
+/// seeds that reached the defect. They share one block's worth of variations evenly.
+pub fn variations(reached: &[u64], end: u64) -> impl Iterator<Item = u64> {
+    let of_each = if end > EASY { BLOCK / (reached.len() as u64).max(1) } else { 0 };
     let numbers = 1..=u16::try_from(of_each).expect("blocks are small");
-    numbers.flat_map(|number| came.iter().map(move |seed| generate::variation(*seed, number)))
+    numbers.flat_map(|number| reached.iter().map(move |seed| generate::variation(*seed, number)))
 }
 
 #[cfg(test)]
@@ -69,16 +70,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_rare_is_gone_round_more_often() {
-        let count = |came: &[u64]| variations(came, 3 * BLOCK).count() as u64;
+    fn rarer_seeds_get_more_variations() {
+        let count = |reached: &[u64]| variations(reached, 3 * BLOCK).count() as u64;
         assert_eq!(count(&[]), 0);
         assert_eq!(count(&[7]), BLOCK);
         assert_eq!(count(&[7, 8, 9]), BLOCK / 3 * 3);
-        assert_eq!(count(&(0..BLOCK).collect::<Vec<_>>()), BLOCK, "one of each where all come to it");
+        assert_eq!(count(&(0..BLOCK).collect::<Vec<_>>()), BLOCK, "one of each if all seeds reach the defect");
     }
 
     #[test]
-    fn what_is_easy_is_not_gone_round() {
+    fn an_easy_defect_gets_no_variations() {
         assert_eq!(variations(&[7], EASY).count(), 0);
     }
 }

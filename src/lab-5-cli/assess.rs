@@ -23,11 +23,12 @@ use super::{Exit, HumanOrJson, open_page, print, stdout_look, stop_on_signal, te
 /// Length of a step of the rolling restart, in seconds.
 const STEP_S: u64 = 5;
 
-/// Say how often your cluster loses records, what to change, and what that costs.
+/// Say how often your cluster loses records, and what to change.
 ///
-/// Eleven incidents hit your cluster, from a rolling restart to a power cut of all machines, each at another moment in every
-/// run. The same runs are made with safer settings, and with acks=1. Without options, the cluster has three brokers and
-/// Kafka's defaults, and a topic with three replicas. That takes about two minutes on two cores.
+/// Eleven incidents hit your cluster, from a rolling restart to a power cut of all machines, at a different moment in
+/// every run. The runs are repeated with safer settings and with acks=1, to show what safety costs. Without options,
+/// the cluster has three brokers, Kafka's defaults, and a topic with three replicas. That takes about two minutes on
+/// two cores.
 #[derive(Args, Debug)]
 #[command(after_help = after_help())]
 pub struct AssessArgs {
@@ -50,7 +51,7 @@ pub struct AssessArgs {
     open: bool,
 }
 
-// All that decides the result. A doc comment here would replace the command's help.
+// These options decide the result. A doc comment here would replace the command's help.
 #[derive(Args, Clone, PartialEq, Debug, Serialize, Deserialize)]
 struct Options {
     /// The release of Apache Kafka, with its defaults and known defects [default: 4.4, or what the scenario says]
@@ -68,7 +69,7 @@ struct Options {
     /// How often incidents happen in a year: rolling-restart=50,power-lost=0.5
     #[arg(long, value_name = "NAME=TIMES", value_delimiter = ',')]
     incidents: Vec<String>,
-    /// Runs of each incident and setting, at most. Fewer are made where they are enough.
+    /// The most seeds for each incident and setting. Fewer are used where they are enough.
     #[arg(long, alias = "runs", value_name = "N", default_value_t = 40)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     seeds: u64,
@@ -78,11 +79,11 @@ struct Options {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Cells {
     options: Options,
-    /// Hashes of their scenarios.
+    /// The hash of each cell's scenario.
     cells: Vec<String>,
 }
 
-/// The runs of one cell that count.
+/// The runs of one cell that enter the result.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CellRuns {
     runs: Vec<Run>,
@@ -114,7 +115,7 @@ impl Cells {
         Cells { options: options.clone(), cells: plan.cells.iter().map(hash).collect() }
     }
 
-    /// Writes and prints what one machine would have. The user's files must still be there.
+    /// Writes and prints the same result as a single machine. The user's files must still exist.
     pub fn merge(
         &self,
         done: Vec<CellRuns>,
@@ -150,7 +151,7 @@ Incidents, and how often they happen in a year without --incidents:
 }
 
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
-    // A mistake is reported before the runs.
+    // A wrong --incidents is reported before the runs start.
     let _ = frequencies(&args.options.incidents)?;
     let Some(plan) = plan(&args.options) else { return Ok(Exit::Usage) };
     let stop = stop_on_signal();
@@ -171,7 +172,7 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     log.finish(|blocks| format!("{} runs", blocks.iter().map(|block| block.result.runs.len()).sum::<usize>()))
 }
 
-/// `None`: the user's files have mistakes, which were printed.
+/// Returns `None` after printing the errors in the user's files.
 fn plan(args: &Options) -> Option<Plan> {
     let cluster = Cluster {
         kafka: args.kafka.as_deref(),
@@ -224,7 +225,7 @@ fn conclude(args: &AssessArgs, plan: &Plan, done: Vec<CellRuns>, is_interrupted:
     Ok(if is_whole { Exit::AsExpected } else { Exit::Broken })
 }
 
-/// How often each incident happens in a year.
+/// Returns a function that says how often an incident happens in a year.
 fn frequencies(own: &[String]) -> anyhow::Result<impl Fn(&str) -> f64> {
     let mut all: Vec<(&'static str, f64)> = INCIDENTS.iter().map(|of| (of.name, of.per_year)).collect();
     for text in own {
@@ -246,10 +247,10 @@ fn write_scenarios(directory: &Path, plan: &Plan) -> anyhow::Result<()> {
 }
 
 fn run_all(plan: &Plan, cells: &[Cell], args: &AssessArgs, stop: &AtomicBool) -> Vec<CellRuns> {
-    // In the order of the seeds; what did not finish is an inner `None`.
+    // The runs are in the order of their seeds. A run that did not finish is an inner `None`.
     type Done = Vec<Option<Option<Run>>>;
     let done: Vec<Mutex<Done>> = cells.iter().map(|_| Mutex::new(vec![None; args.options.seeds as usize])).collect();
-    // Without holes, so that it does not matter which run ends first.
+    // Only the runs before the first gap count, so the order in which runs end does not matter.
     let first = |done: &Done| -> Vec<Run> { done.iter().map_while(|run| *run).flatten().collect() };
     let is_needed = |task: &Task| {
         let incident = plan.incidents[cells[task.scenario].incident];
@@ -302,7 +303,7 @@ fn show_worst(
     written.into_iter().collect::<io::Result<()>>().context("cannot write the worst runs")
 }
 
-/// The command line that gives the same page.
+/// Returns the command line that gives the same page.
 fn command(args: &Options) -> String {
     let mut command = "faultline assess".to_owned();
     let mut add = |option: &str, value: Option<String>| {

@@ -1,4 +1,4 @@
-//! `faultline check`: a history in, its anomalies out.
+//! `faultline check` finds the anomalies in a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -19,54 +19,54 @@ use serde::Serialize;
 
 use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look};
 
-/// Evidence printed of each anomaly for people; the JSON has every case.
+/// The most cases of each anomaly in the text output. The JSON has every case.
 const EVIDENCE_MAX: usize = 8;
 
-/// What many clients are set to, some by default: librdkafka has no idempotence. A history that says nothing is held to safer
-/// settings.
+/// Settings that many clients have, some by default: librdkafka has no idempotence. A history that does not name its
+/// settings is checked against safer ones.
 const COMMON_SETTINGS: [(&str, &str); 3] =
     [("enable.idempotence", "false"), ("acks", "1"), ("auto.offset.reset", "latest")];
 
-/// Keys whose time without a successful send is printed for people, the longest first.
+/// The most keys whose time without a successful send is printed. The longest times come first.
 const KEYS_MAX: usize = 8;
 
 #[derive(Serialize)]
 struct Checked<'a> {
     schema: u32,
     valid: bool,
-    /// Name -> every case, the allowed ones too.
+    /// Every case of each anomaly, including the allowed ones.
     anomalies: BTreeMap<&'a str, &'a [Evidence]>,
-    /// Names that do not make the history invalid.
+    /// The anomalies that do not make the history invalid.
     allowed: BTreeSet<&'a str>,
-    /// Why each of them is allowed.
+    /// The reason that allows each of them.
     reasons: &'a [Allowance],
     /// A history shows what clients saw; violations need an omniscient observer.
     violations: [(); 0],
     measured: &'a Measured,
 }
 
-/// A history, checked.
+/// The result of checking a history.
 struct Outcome {
     name: String,
     anomalies: Anomalies,
-    /// What is allowed where nothing else is said.
+    /// The anomalies that are allowed in topics without an entry in `of_topics`.
     table: Vec<Allowance>,
-    /// What is allowed in each topic that the anomalies and the skipped records are about.
+    /// The allowed anomalies of each topic that has anomalies or skipped records.
     of_topics: BTreeMap<String, Vec<Allowance>>,
-    /// What would be allowed with a common setting that the history does not mention.
-    unsaid: Vec<(&'static str, &'static str, Vec<Allowance>)>,
-    /// It is that of one of our runs. The judge of the run knew more than the history says.
+    /// Common settings that the history does not mention, each with the anomalies that it would allow.
+    unstated: Vec<(&'static str, &'static str, Vec<Allowance>)>,
+    /// The history is from a simulated run, whose judge knew more than the history shows.
     is_judged: bool,
     measured: Measured,
 }
 
 impl Outcome {
-    /// Why an anomaly is allowed, if each of its cases is in its own topic.
+    /// Returns why an anomaly is allowed, if the topic of every case allows it.
     fn reason(&self, name: &str) -> Option<&str> {
         self.allowance(name, self.anomalies.evidence(name).iter().map(Evidence::key))
     }
 
-    /// Why an anomaly is allowed in all of these partitions.
+    /// Returns why an anomaly is allowed, if all of these partitions allow it.
     fn allowance<'a>(&self, name: &str, keys: impl Iterator<Item = Option<&'a str>>) -> Option<&str> {
         let reasons = keys.map(|key| {
             let table = key.and_then(|key| self.of_topics.get(topic_of(key))).unwrap_or(&self.table);
@@ -75,41 +75,42 @@ impl Outcome {
         reasons.collect::<Option<Vec<&str>>>()?.first().copied()
     }
 
-    /// Why a group may skip its records. If nobody read them, they may as well be lost.
-    fn excuse(&self, group: &GroupFigures) -> Option<&str> {
+    /// Returns why a group may skip its records. Records that no client read are treated as lost.
+    fn reason_to_skip(&self, group: &GroupFigures) -> Option<&str> {
         let name = if group.read_by_others > 0 { "committed-too-far" } else { "lost-write" };
         self.allowance(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
     }
 
-    /// The groups that skipped records, as far as that is for us to judge.
+    /// Returns the groups that skipped records, unless the judge of a run has already decided about them.
     fn skipping(&self) -> impl Iterator<Item = &GroupFigures> {
         self.measured.groups.iter().filter(|group| group.skipped > 0 && !self.is_judged)
     }
 
-    /// The cases to tell a person. What a group skipped is not told again as lost, and what is lost not again as unseen.
-    fn told(&self) -> Vec<(&'static str, Vec<&Evidence>)> {
+    /// Returns the cases to print. A skipped record is not repeated as lost, and a lost record is not repeated as
+    /// unseen.
+    fn shown_cases(&self) -> Vec<(&'static str, Vec<&Evidence>)> {
         let mut missing: BTreeSet<(Name, i64)> =
             self.skipping().flat_map(|group| &group.all_skipped).copied().collect();
-        let mut is_news = |case: &&Evidence| match case {
+        let mut is_new = |case: &&Evidence| match case {
             Evidence::LostWrite(LostWrite { key, offset: Some(offset), .. })
             | Evidence::Unseen(Unseen { key, offset: Some(offset), .. }) => missing.insert((Name::of(key), *offset)),
             _ => true,
         };
-        let cases = self.anomalies.iter().map(|(name, cases)| (name, cases.iter().filter(&mut is_news).collect()));
+        let cases = self.anomalies.iter().map(|(name, cases)| (name, cases.iter().filter(&mut is_new).collect()));
         cases.filter(|(_, cases): &(_, Vec<&Evidence>)| !cases.is_empty()).collect()
     }
 
-    /// What makes the history invalid.
+    /// Returns the findings that make the history invalid.
     fn problems(&self) -> Vec<String> {
-        let skipping = self.skipping().filter(|group| self.excuse(group).is_none());
+        let skipping = self.skipping().filter(|group| self.reason_to_skip(group).is_none());
         let skipped =
             skipping.map(|GroupFigures { group, skipped, .. }| format!("group {group} skipped {}", records(*skipped)));
-        let anomalies = self.told().into_iter().map(|(name, _)| name).filter(|name| self.reason(name).is_none());
+        let anomalies = self.shown_cases().into_iter().map(|(name, _)| name).filter(|name| self.reason(name).is_none());
         skipped.chain(anomalies.map(str::to_owned)).collect()
     }
 }
 
-/// `acks=1`
+/// Parses a setting such as `acks=1`.
 pub fn setting(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or_else(|| format!("expected KEY=VALUE, not `{text}`"))?;
     let mut config = HistoryConfig::default();
@@ -133,7 +134,7 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     let mut anomalies = check::analyze_with(&events, Options { ww_deps: context.ww_deps });
     let sends = |op: &MicroOp| matches!(op, MicroOp::Send { .. });
     if !events.iter().flat_map(HistoryEvent::ops).any(sends) {
-        // No producer kept a history, so every record is one that nobody sent.
+        // No producer kept a history, so every record would count as never sent.
         anomalies.remove("phantom");
     }
     if has_times {
@@ -146,17 +147,17 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     let topics: BTreeSet<&str> = keys.chain(skipped).map(topic_of).collect();
     let table_of = |topic: &str| allowed(&Context::of_history(&config.of_topic(topic), &events));
     let of_topics = topics.into_iter().map(|topic| (topic.to_owned(), table_of(topic))).collect();
-    let unsaid = COMMON_SETTINGS.into_iter().filter(|(key, _)| config.text(key).is_none()).map(|(key, value)| {
+    let unstated = COMMON_SETTINGS.into_iter().filter(|(key, _)| config.text(key).is_none()).map(|(key, value)| {
         let mut config = config.clone();
         config.set(key, value);
         (key, value, allowed(&Context::of_history(&config, &events)))
     });
-    let unsaid = unsaid.collect();
+    let unstated = unstated.collect();
     if !has_times {
         (measured.realtime_lag_ms, measured.worst_realtime_lag, measured.end_to_end_latency_ms) = (None, None, None);
     }
     let (table, is_judged) = (allowed(&context), context.expected.is_some());
-    let outcome = Outcome { name, anomalies, table, of_topics, unsaid, is_judged, measured };
+    let outcome = Outcome { name, anomalies, table, of_topics, unstated, is_judged, measured };
     print(&match args.format {
         HumanOrJson::Human => human(&outcome, stdout_look()),
         HumanOrJson::Json => json(&outcome),
@@ -184,7 +185,7 @@ fn name(path: &Path) -> String {
     if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-/// Whether this is a report.json of `faultline run`.
+/// Returns whether this is a report.json of `faultline run`.
 fn is_report(path: &Path) -> bool {
     let json = File::open(path).ok().and_then(|file| serde_json::from_reader::<_, serde_json::Value>(file).ok());
     json.is_some_and(|json| json.get("runs").is_some())
@@ -214,8 +215,8 @@ fn json(outcome: &Outcome) -> String {
 
 fn human(outcome: &Outcome, look: Look) -> String {
     let mut text = String::new();
-    let (problems, told) = (outcome.problems(), outcome.told());
-    let is_whole = told.is_empty() && outcome.skipping().next().is_none();
+    let (problems, shown) = (outcome.problems(), outcome.shown_cases());
+    let is_whole = shown.is_empty() && outcome.skipping().next().is_none();
     let verdict = match (problems.is_empty(), is_whole) {
         (true, true) if outcome.measured.groups.iter().any(|group| group.reprocessed > 0) => {
             look.paint("33", "valid, but some records were processed again")
@@ -226,7 +227,7 @@ fn human(outcome: &Outcome, look: Look) -> String {
     };
     let _ = writeln!(text, "{}: {verdict}", outcome.name);
     outcome.measured.groups.iter().for_each(|group| write_group(&mut text, outcome, group, look));
-    let (fine, bad): (Vec<_>, Vec<_>) = told.into_iter().partition(|(name, _)| outcome.reason(name).is_some());
+    let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(name).is_some());
     for (name, evidence) in bad.into_iter().chain(fine) {
         let reason = outcome.reason(name);
         let judged = reason.map_or_else(|| "not allowed".to_owned(), |why| format!("allowed: {why}"));
@@ -238,8 +239,8 @@ fn human(outcome: &Outcome, look: Look) -> String {
         if evidence.len() > EVIDENCE_MAX {
             let _ = writeln!(text, "  … {} more (--format json has all)", evidence.len() - EVIDENCE_MAX);
         }
-        let unsaid = outcome.unsaid.iter().find(|(.., table)| table.iter().any(|row| row.anomaly == name));
-        if let (None, Some((key, value, _))) = (reason, unsaid) {
+        let unstated = outcome.unstated.iter().find(|(.., table)| table.iter().any(|row| row.anomaly == name));
+        if let (None, Some((key, value, _))) = (reason, unstated) {
             let hint = format!(
                 "Kafka allows this with {key}={value}, which is the default of some clients. If yours has it, add \
                  --config {key}={value}."
@@ -287,7 +288,7 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
         ),
     };
     wrap(text, &note, "  ", look);
-    if let Some(why) = outcome.excuse(figures) {
+    if let Some(why) = outcome.reason_to_skip(figures) {
         wrap(text, &format!("This is allowed: {why}."), "  ", look);
     }
 }

@@ -1,4 +1,4 @@
-//! A running cluster that a command asks something, one request after another.
+//! A blocking client for a running cluster. It sends one request after another.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use serde_json::Value;
 use super::serve::host_port;
 use super::{Exit, HumanOrJson, complain, print};
 
-/// Until a request is repeated that the cluster could not serve yet (`retry.backoff.ms`).
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The time between attempts to connect (`reconnect.backoff.ms`).
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct Connection {
@@ -33,9 +33,9 @@ pub(super) struct Connection {
     pub format: HumanOrJson,
 }
 
-/// Why there is no result.
+/// The reason why a request has no result.
 pub(super) enum Trouble {
-    Refused(String),
+    Rejected(String),
     /// No broker has responded, or none is ready to.
     NotReady(String),
     Other(anyhow::Error),
@@ -47,11 +47,11 @@ impl From<anyhow::Error> for Trouble {
     }
 }
 
-/// How a command ends that did this. What the cluster refused is said on stderr.
+/// Turns a result into an exit code. A rejection or a timeout is printed on stderr.
 pub(super) fn exit(result: Result<(), Trouble>) -> anyhow::Result<Exit> {
     match result {
         Ok(()) => Ok(Exit::AsExpected),
-        Err(Trouble::Refused(message)) => {
+        Err(Trouble::Rejected(message)) => {
             complain(&message);
             Ok(Exit::Unexpected)
         }
@@ -63,8 +63,8 @@ pub(super) fn exit(result: Result<(), Trouble>) -> anyhow::Result<Exit> {
     }
 }
 
-pub(super) fn refused(what: &str, error: ErrorCode) -> Trouble {
-    Trouble::Refused(format!("{what}: {}", ErrorName(error)))
+pub(super) fn rejected(what: &str, error: ErrorCode) -> Trouble {
+    Trouble::Rejected(format!("{what}: {}", ErrorName(error)))
 }
 
 pub(super) fn unexpected(outcome: &AdminOutcome) -> Trouble {
@@ -78,15 +78,15 @@ pub(super) fn name_of(topic: &str) -> TopicName {
 pub(super) struct Cluster {
     runtime: tokio::runtime::Runtime,
     world: World,
-    /// Those that the user named. The first one listens.
+    /// The brokers that the user named. The first one accepts connections.
     bootstrap: Vec<HostPort>,
     timeout: Duration,
-    give_up_at: Time,
+    deadline: Time,
     format: HumanOrJson,
 }
 
 impl Cluster {
-    /// Waits until somebody listens there, if that is soon.
+    /// Connects to the cluster, and waits a few seconds for a broker to listen.
     pub fn connect(to: &Connection) -> Result<Cluster, Trouble> {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")?;
@@ -101,11 +101,11 @@ impl Cluster {
         // Nothing is written; a world has a disk.
         let world = World::Real(RealWorld::new(std::env::temp_dir()).context("the temporary directory")?);
         let timeout = Duration::from_secs(to.timeout);
-        let give_up_at = world.now() + timeout;
-        Ok(Cluster { runtime, world, bootstrap, timeout, give_up_at, format: to.format })
+        let deadline = world.now() + timeout;
+        Ok(Cluster { runtime, world, bootstrap, timeout, deadline, format: to.format })
     }
 
-    /// Prints what was found, as text or as JSON.
+    /// Prints a result as text or as JSON.
     pub fn print(&self, human: impl FnOnce() -> String, json: &Value) -> Result<(), Trouble> {
         let text = match self.format {
             HumanOrJson::Human => human(),
@@ -114,7 +114,7 @@ impl Cluster {
         print(&text).context("stdout").map_err(Trouble::Other)
     }
 
-    fn silent(&self) -> Trouble {
+    fn timed_out(&self) -> Trouble {
         let (brokers, timeout) = (list(&self.bootstrap), self.timeout.as_secs());
         Trouble::NotReady(format!("no response from {brokers} within {timeout} s: is a broker running there?"))
     }
@@ -122,12 +122,12 @@ impl Cluster {
     /// Makes one call of the admin client.
     pub fn call(&self, call: impl FnOnce(&mut Admin, Time, &mut Endpoint)) -> Result<AdminOutcome, Trouble> {
         let admin = Admin::new(&self.world, "faultline", self.bootstrap.clone());
-        let (world, give_up_at) = (self.world.clone(), self.give_up_at);
-        let process = OneCall { admin, call: Some(call), world, give_up_at, outcome: None };
+        let (world, deadline) = (self.world.clone(), self.deadline);
+        let process = OneCall { admin, call: Some(call), world, deadline, outcome: None };
         let outcome = self.run(process).outcome.context("the process ended without an outcome")?;
         outcome.map_err(|error| match error {
-            ClientError::Timeout => self.silent(),
-            error => Trouble::Refused(format!("the cluster refused: {error}")),
+            ClientError::Timeout => self.timed_out(),
+            error => Trouble::Rejected(format!("the cluster rejected the request: {error}")),
         })
     }
 
@@ -138,7 +138,7 @@ impl Cluster {
         process
     }
 
-    /// All brokers, and one topic or all.
+    /// Returns the metadata of all brokers, and of one topic or of all topics.
     pub fn metadata(&self, topic: Option<TopicName>) -> Result<MetadataResponse, Trouble> {
         let outcome = self.call(move |admin, now, net| {
             admin.describe(now, topic.as_ref().map(std::slice::from_ref), net);
@@ -158,19 +158,19 @@ impl Cluster {
     ) -> Result<R::Response, Trouble> {
         let config = RpcConfig {
             client_id: StrBytes::from_static_str("faultline"),
-            reconnect_backoff: RETRY_BACKOFF,
-            reconnect_backoff_max: RETRY_BACKOFF,
+            reconnect_backoff: RECONNECT_BACKOFF,
+            reconnect_backoff_max: RECONNECT_BACKOFF,
             connection_setup_timeout: self.timeout,
             connection_setup_timeout_max: self.timeout,
             discover_versions: true,
         };
         let rpc = RpcClient::new(config, self.world.rng("cluster"));
-        let (world, give_up_at) = (self.world.clone(), self.give_up_at);
+        let (world, deadline) = (self.world.clone(), self.deadline);
         let broker = broker.unwrap_or(&self.bootstrap[0]);
-        let process = OneRequest { rpc, world, broker, request, version, give_up_at, result: None };
+        let process = OneRequest { rpc, world, broker, request, version, deadline, result: None };
         match self.run(process).result.context("the process ended without an outcome")? {
             Ok(reply) => Ok(reply.decode::<R>().context("a response that is not understood")?),
-            Err(RpcError::UnsupportedVersion) => Err(refused("the cluster is too old", ErrorCode::UnsupportedVersion)),
+            Err(RpcError::UnsupportedVersion) => Err(rejected("the cluster is too old", ErrorCode::UnsupportedVersion)),
             Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => {
                 let HostPort { host, port } = broker;
                 Err(Trouble::NotReady(format!("no response from {host}:{port}")))
@@ -179,14 +179,14 @@ impl Cluster {
     }
 }
 
-/// `localhost:9092,localhost:9093`
+/// Formats brokers as `localhost:9092,localhost:9093`.
 fn list(brokers: &[HostPort]) -> String {
     brokers.iter().map(HostPort::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// The position of the first that accepts a connection now, or soon: a server may just be starting.
+/// Returns the index of the first broker that accepts a connection. It waits, because a server may still be starting.
 async fn listening(brokers: &[HostPort]) -> Option<usize> {
-    const PATIENCE: Duration = Duration::from_secs(3);
+    const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
     let connect = |HostPort { host, port }: &HostPort| {
         let (host, port) = (host.clone(), *port);
         Box::pin(async move {
@@ -195,7 +195,7 @@ async fn listening(brokers: &[HostPort]) -> Option<usize> {
             }
         })
     };
-    let first = tokio::time::timeout(PATIENCE, select_all(brokers.iter().map(connect))).await;
+    let first = tokio::time::timeout(CONNECT_TIMEOUT, select_all(brokers.iter().map(connect))).await;
     first.ok().map(|((), position, _)| position)
 }
 
@@ -204,15 +204,15 @@ struct OneCall<F> {
     admin: Admin,
     call: Option<F>,
     world: World,
-    give_up_at: Time,
+    deadline: Time,
     outcome: Option<Result<AdminOutcome, ClientError>>,
 }
 
 impl<F: FnOnce(&mut Admin, Time, &mut Endpoint)> OneCall<F> {
-    fn look(&mut self) {
+    fn check_outcome(&mut self) {
         if let Some(result) = self.admin.take_results().next() {
             self.outcome = Some(result.outcome);
-        } else if self.world.now() >= self.give_up_at {
+        } else if self.world.now() >= self.deadline {
             self.outcome = Some(Err(ClientError::Timeout));
         }
     }
@@ -226,16 +226,16 @@ impl<F: FnOnce(&mut Admin, Time, &mut Endpoint)> Process for OneCall<F> {
 
     fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
         self.admin.on_event(&mut event, net);
-        self.look();
+        self.check_outcome();
     }
 
     fn on_timer(&mut self, net: &mut Endpoint) {
         self.admin.on_timer(net);
-        self.look();
+        self.check_outcome();
     }
 
     fn deadline(&self) -> Option<Time> {
-        self.admin.deadline().into_iter().chain([self.give_up_at]).min()
+        self.admin.deadline().into_iter().chain([self.deadline]).min()
     }
 
     fn is_finished(&self) -> bool {
@@ -250,7 +250,7 @@ struct OneRequest<'a, R> {
     broker: &'a HostPort,
     request: &'a R,
     version: i16,
-    give_up_at: Time,
+    deadline: Time,
     result: Option<Result<Reply, RpcError>>,
 }
 
@@ -263,7 +263,7 @@ impl<R> OneRequest<'_, R> {
 impl<R: Request> Process for OneRequest<'_, R> {
     fn start(&mut self, net: &mut Endpoint) {
         let (now, peer) = (self.world.now(), self.rpc.peer(self.broker));
-        let timeout = self.give_up_at.since(now);
+        let timeout = self.deadline.since(now);
         self.rpc.send(now, peer, self.version, self.request, timeout, (), net);
     }
 

@@ -12,7 +12,7 @@ use faultline_scenario::{Scenario, Shipped};
 use serde::Serialize;
 
 use super::pool::{self, Task};
-use super::{Exit, HumanOrJson, print, stdout_look, tell_mistakes, tell_new_name};
+use super::{Exit, HumanOrJson, note_new_name, print, stdout_look, tell_mistakes};
 
 /// Run two scenarios with the same seeds, and say what differs.
 ///
@@ -81,7 +81,7 @@ struct Amount {
 pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut scenarios: Vec<Scenario> = Vec::new();
     for path in [&args.one, &args.other] {
-        tell_new_name(path, shipped);
+        note_new_name(path, shipped);
         match shipped.find(path)?.load() {
             Ok(scenario) => scenarios.push(scenario),
             Err(error) => {
@@ -136,23 +136,23 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     Ok(if differs { Exit::Unexpected } else { Exit::AsExpected })
 }
 
-/// What is compared of two runs.
+/// A number by which two runs are compared.
 struct Figure {
     name: &'static str,
     of: fn(&RunReport) -> u64,
     text: fn(u64) -> String,
-    /// Whether the runs are counted in which there is any.
+    /// The figure is an outcome, so the runs in which it is not 0 are counted too.
     is_outcome: bool,
 }
 
 /// A run's figures, in the order of [`figures`].
 type Run = Vec<u64>;
 
-/// What happened to records and clients comes first, latencies last.
+/// Returns the figures. Outcomes for records and clients come first, and latencies last.
 fn figures() -> Vec<Figure> {
     let of_column =
         |&Column { name, figure, text, is_outcome, .. }: &Column| Figure { name, of: figure, text, is_outcome };
-    // More precise than its column.
+    // The p99 latency is added below, with more precision than its column has.
     let mut figures: Vec<Figure> = Column::all().iter().filter(|of| of.name != "p99").map(of_column).collect();
     figures.sort_by_key(|figure| !figure.is_outcome);
     let latency = |name, of: fn(&RunReport) -> u64| Figure { name, of, text: assess::time, is_outcome: false };

@@ -1,4 +1,4 @@
-//! `faultline defects`: what can be switched on, what it does, where it comes from.
+//! `faultline defects` lists the known defects, with their effects and sources.
 
 use std::fmt::Write;
 
@@ -19,7 +19,7 @@ struct Entry {
     name: &'static str,
     sentence: &'static str,
     source: &'static str,
-    /// Path of the scenario that shows it, from the repository; `None`: only a search finds it.
+    /// The path in the repository of the scenario that shows it, or `None` if only the fuzzer finds it.
     scenario: Option<String>,
 }
 

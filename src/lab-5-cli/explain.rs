@@ -19,7 +19,7 @@ struct Explained<'a> {
     seed: u64,
     digest: &'a str,
     explanations: Vec<Explanation>,
-    /// How many more `--all` would add.
+    /// The number of explanations that `--all` would add.
     left_out: usize,
 }
 
@@ -62,7 +62,7 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
 
 fn wanted(args: &ExplainArgs) -> anyhow::Result<Wanted> {
     if let Some(transaction) = &args.transaction {
-        // A transactional id may have an @ itself.
+        // A transactional id may itself contain an @.
         let with_epoch = transaction.rsplit_once('@').and_then(|(id, epoch)| Some((id, epoch.parse().ok()?)));
         return Ok(match with_epoch {
             Some((id, epoch)) => Wanted::Transaction { id: id.to_owned(), epoch: Some(epoch) },
@@ -77,7 +77,8 @@ fn wanted(args: &ExplainArgs) -> anyhow::Result<Wanted> {
     parsed.with_context(|| format!("--record {record}: a record is named by partition and offset, as in orders-0@512"))
 }
 
-/// The runs that are meant: those of --variant and --seed; of the others of a variant, the one that the page shows.
+/// Selects the runs of `--variant` and `--seed`. Without a seed, it selects the run of each variant that the page
+/// shows.
 pub fn select<'a>(runs: &'a [SavedRun], variant: Option<&str>, seed: Option<u64>) -> anyhow::Result<Vec<&'a SavedRun>> {
     let is_wanted = |run: &&SavedRun| {
         let axes = variant.iter().flat_map(|text| text.split(','));
@@ -113,7 +114,7 @@ fn nearest(runs: &[&SavedRun], seed: u64) -> u64 {
     runs.iter().map(|run| run.seed).min_by_key(|other| other.abs_diff(seed)).unwrap_or(seed)
 }
 
-/// Everything about a run follows from its file, seed and build, so nothing of it has to be saved.
+/// Repeats a run, and checks its digest. A run follows from its file, seed and build, so its events need not be saved.
 pub fn run_again(run: &SavedRun, scenario: &Scenario, variant: usize) -> anyhow::Result<RunOutcome> {
     let outcome = run_one(scenario, variant, run.seed);
     let digest = format!("{:016x}", outcome.digest);

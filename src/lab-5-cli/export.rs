@@ -1,4 +1,4 @@
-//! `faultline export`: a run for other programs, a picture of it, or a summary.
+//! `faultline export` writes a run for other programs, as a picture, or as a summary.
 
 use std::path::PathBuf;
 
@@ -15,8 +15,8 @@ use super::{Exit, print};
 
 /// Write a run for another program, or as a picture or a summary.
 ///
-/// The run of a saved report is repeated, because everything about it follows from scenario, variant and seed. All formats
-/// but markdown need one run: choose it with --variant.
+/// The run is repeated from the scenario, variant and seed in the report. All formats except markdown need a single
+/// run, which you choose with --variant.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -25,19 +25,19 @@ Examples:
   faultline export reports/a --format perfetto > run.json              open it at ui.perfetto.dev
   faultline export reports/a --format csv > records.csv                a row for each record")]
 pub struct ExportArgs {
-    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    /// A report.json that `faultline run` wrote, or its directory.
     #[arg(value_name = "REPORT")]
     report: PathBuf,
     /// What to print on stdout.
     #[arg(long, alias = "as", value_enum)]
     format: Format,
-    /// Only the variants that agree with these axes.
+    /// Only the variants with these values.
     #[arg(long, value_name = "K=V,…")]
     variant: Option<String>,
     /// The run with this seed [default: of each variant the one that the page shows]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// For svg: the moment to show, since the workloads began [default: the one that decided]
+    /// For svg: the moment to show, since the workloads began [default: the decisive one]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     at: Option<std::time::Duration>,
 }
@@ -50,7 +50,7 @@ enum Format {
     Csv,
     /// A picture of one moment.
     Svg,
-    /// A table and the first account, for people.
+    /// A table and the first explanation, for people.
     Markdown,
 }
 

@@ -1,4 +1,4 @@
-//! `faultline fuzz`: scenarios from nothing, failures made small.
+//! `faultline fuzz` generates scenarios, and shrinks those that fail.
 
 use std::io::{self, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
@@ -22,12 +22,12 @@ use super::pool::{cores, lock};
 use super::shard::Log;
 use super::{Exit, HumanOrJson, print, stop_on_signal, tell_mistakes};
 
-/// Make up scenarios, run them, and shrink what fails.
+/// Generate scenarios, run them, and shrink those that fail.
 ///
-/// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, about 30 simulated seconds
-/// and 500 records. Each run is judged by every checker; a loss counts unless it is one that Kafka may suffer under
-/// that configuration and those faults. Failures are distinguished by what was broken and which decision broke it, and
-/// each is shrunk to a scenario file that states what it shows and can be run by itself.
+/// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, with about 30 simulated
+/// seconds and 500 records. Every checker judges each run. A loss is a failure unless Kafka allows it with that
+/// configuration and those faults. Failures are grouped by the broken rule and the decision that broke it. Each group
+/// is shrunk to a scenario file that states what it shows and can run alone.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
@@ -35,7 +35,7 @@ Examples:
   faultline fuzz --profile storage --seeds 10000
   faultline fuzz --defect hw-from-leader-log-end     see it find a known defect
   faultline fuzz --seed 4711 --seeds 1               one seed again
-  faultline fuzz --scenario my.toml                  my cluster and clients, under faults that are made up
+  faultline fuzz --scenario my.toml                  my cluster and clients, under generated faults
   faultline fuzz --seeds 1000000 --shard 3/8 --out campaign   one of eight machines; see `faultline merge`
 
 Ctrl-C ends a campaign early; it still reports.
@@ -49,8 +49,8 @@ pub struct FuzzArgs {
     /// How long to continue, for example 60s or 10m [default: 60s, unless --seeds is given]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     time: Option<Duration>,
-    /// Keep the cluster, topics and clients of this scenario, and draw faults only. A run fails if it breaks what the
-    /// scenario expects, or shows a bug.
+    /// Keep the cluster, topics and clients of this scenario, and generate only faults. A run fails if it breaks what
+    /// the scenario expects, or shows a bug.
     #[arg(long, alias = "cluster", value_name = "FILE")]
     scenario: Option<PathBuf>,
     /// Prefer what earlier campaigns reached rarely. `faultline merge` creates this file, and adds each campaign to it.
@@ -71,10 +71,10 @@ pub struct FuzzArgs {
     /// Stop after this many distinct failures [default: 10; 1 with --defect]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     failures: Option<u64>,
-    /// Do not shrink failures. Their scenarios are written as they were drawn, and only if --out is given.
+    /// Do not shrink failures. Their scenarios are written as they were generated, and only if --out is given.
     #[arg(long)]
     no_shrink: bool,
-    /// Where the scenario files of failures go [default: reports/found], or the results of a shard.
+    /// Directory for the scenario files of failures, or for the results of a shard [default: reports/found]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight. Its results go to a
@@ -90,7 +90,7 @@ pub struct FuzzArgs {
 enum ProfileArg {
     /// Leadership, ISR, high watermark and truncation
     Replication,
-    /// What disks keep
+    /// Power losses, crashes and the data that survives them
     Storage,
     /// Consumer groups and their coordinators
     Groups,
@@ -186,7 +186,7 @@ fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Resu
     Ok(Steering { file, store })
 }
 
-/// Reads the scenario of `--scenario`, and finds its mistakes.
+/// Reads the file of `--scenario`. The inner error holds the errors in its text.
 fn own_cluster(path: &Path) -> anyhow::Result<Result<Own, ScenarioError>> {
     let file = path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
@@ -256,7 +256,8 @@ fn save(directory: &Path, file: &found::File) -> anyhow::Result<PathBuf> {
     unreachable!("some number is free")
 }
 
-/// The progress of a campaign: a line that changes if stderr is a terminal, else one now and then; and every new failure.
+/// Shows the progress of a campaign and every new failure. A terminal gets a spinner, and a pipe gets a line every
+/// minute.
 struct Progress {
     bar: ProgressBar,
     shown: Mutex<Shown>,
@@ -266,15 +267,15 @@ struct Progress {
 struct Shown {
     runs: u64,
     found: usize,
-    /// When a line was last written, since the beginning.
+    /// The time of the last line, since the campaign began.
     written_at: Duration,
 }
 
-/// How often a line is written where it cannot be changed.
+/// The time between lines of progress when stderr is not a terminal.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
 
 impl Progress {
-    /// `length`: how many runs there will be, if that is known.
+    /// `length` is the number of runs, if it is known.
     fn new(length: Option<u64>) -> Progress {
         let bar = match io::stderr().is_terminal() {
             true => ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()),
@@ -305,7 +306,7 @@ impl Progress {
         self.bar.set_message(state);
     }
 
-    /// A line of its own on stderr.
+    /// Prints a line on stderr, above the spinner.
     fn write(&self, line: &str) {
         self.bar.suspend(|| eprintln!("{line}"));
     }

@@ -1,4 +1,4 @@
-//! `faultline help`: what a command does, or what a term of Kafka means.
+//! `faultline help` explains a command or a term of Kafka. This module also lays out `faultline --help`.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! `faultline learn`: lessons about Kafka, each a true run that one can watch in the browser.
+//! `faultline learn` shows lessons about Kafka. Each lesson is a simulated run to watch in the browser.
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write as _};
@@ -13,8 +13,8 @@ use super::{Exit, open_page, print};
 
 /// Learn how Kafka keeps or loses records: eleven lessons to watch.
 ///
-/// Without NUMBER, lists the lessons. A lesson is a page with a true run that stops where something happens, in English
-/// and Chinese. It needs no network. In a terminal the page opens in the browser.
+/// Without NUMBER, it lists the lessons. A lesson is a page in English and Chinese, with a simulated run that pauses
+/// where something happens. It needs no network. In a terminal, the page opens in the browser.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:

@@ -1,4 +1,4 @@
-//! The command line: few verbs, behaviour lives in scenario files, flags choose seeds and output.
+//! The command line. Scenario files describe behaviour, and flags only choose seeds and output.
 //!
 //! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 
@@ -90,7 +90,7 @@ enum Command {
     Help(help::HelpArgs),
 }
 
-/// Run scenarios, every variant of each, and judge what happened.
+/// Run scenarios, and check what happened to their records.
 ///
 /// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of its
 /// matrix is one variant; acks is an axis unless the workloads set it. Without --seed the scenario's own
@@ -126,10 +126,10 @@ struct RunArgs {
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = RunFormat::Human)]
     format: RunFormat,
-    /// Also save these of the runs that a page shows: every event of the trace, or the history of client operations.
+    /// Also save the trace of all events, or the history of client operations, for the runs that a page shows.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
     keep: Vec<Keep>,
-    /// Print every figure and every account, however long.
+    /// Print every figure and every explanation, however long.
     #[arg(long, short)]
     verbose: bool,
     /// Open the report in the browser.
@@ -139,23 +139,24 @@ struct RunArgs {
     /// [default: reports/<scenario>]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Play the scenarios on real processes too, and show both verdicts. A run takes a minute, and --jobs is 1 unless you set it.
+    /// Also run the scenarios on real processes, and show both verdicts. A run takes a minute, and --jobs is 1 unless
+    /// you set it.
     #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["seeds", "keep", "open", "shard"])]
     on: Option<real::On>,
-    /// With --on kafka: the release to play on, from 4.0 to 4.4 [default: 4.4]
+    /// With --on kafka: the release to run on, from 4.0 to 4.4 [default: 4.4]
     #[arg(long, value_name = "RELEASE", requires = "on", value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
     kafka: Option<String>,
-    /// Run one part of the scenarios, which are shared by several machines: 3/8 is the third of eight. A part that was
-    /// killed continues after the last scenario that it completed. `faultline merge` joins all parts.
+    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A part that was killed
+    /// continues after the last scenario that it completed. `faultline merge` joins all parts.
     #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]
     shard: Option<Shard>,
 }
 
-/// Run again what a report names, and compare.
+/// Repeat the runs of a report, and compare their digests.
 ///
-/// Every run of the report is repeated from its scenario file, variant and seed. Where the digest differs,
-/// the first thousand events with a difference are named, or the event itself if the trace was saved (--keep trace). Paths of scenario files are taken
-/// from the current directory.
+/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output names the first
+/// block of a thousand events that differs, or the event itself if the trace was saved (--keep trace). Paths of
+/// scenario files are relative to the current directory.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -167,7 +168,7 @@ Exit codes:
   2  wrong usage, or a bad file
   3  a run panicked or could not finish although it did before")]
 struct ReplayArgs {
-    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    /// A report.json that `faultline run` wrote, or its directory.
     #[arg(value_name = "REPORT")]
     report: PathBuf,
     /// Runs at the same time [default: one per core]
@@ -197,15 +198,15 @@ Exit codes:
   1  an anomaly that is not allowed, or a group that skipped records
   2  wrong usage, or a bad file")]
 struct CheckArgs {
-    /// Histories of clients that belong together; - is stdin. They can also be what kafka-verifiable-producer,
+    /// The histories of clients of one cluster; - is stdin. A file can also be the output of kafka-verifiable-producer,
     /// kafka-verifiable-consumer (with --verbose), kcat (with -J) or kafka-console-consumer (with print.partition and
-    /// print.offset) has printed.
+    /// print.offset).
     #[arg(value_name = "HISTORY", required = true)]
     histories: Vec<PathBuf>,
-    /// The consumer group of these tools: they do not print it.
+    /// The consumer group of these tools, which do not print it.
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// What the clients and the cluster were set to, such as acks=1, as in the first line of a history.
+    /// A setting of the clients or the cluster, such as acks=1, as in the first line of a history.
     #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
     config: Vec<(String, String)>,
     /// What to print on stdout.
@@ -213,11 +214,12 @@ struct CheckArgs {
     format: HumanOrJson,
 }
 
-/// Tell the life of a record that was lost, duplicated, reordered or wrongly read, or of a transaction, and why.
+/// Explain why a record was lost, duplicated or reordered.
 ///
-/// Cut out of a saved run: the few events that mattered, the one that sealed the record's fate, why the configuration
-/// allowed that or which rule it broke, and the setting that would have saved it. Without --record, the first record of
-/// every kind of anomaly and partition, in every variant of the report. The run is repeated for that.
+/// This also explains wrong reads and transactions. The run is repeated, and the output shows the events that mattered
+/// and the decisive one. It says why the configuration allowed the outcome or which rule was broken, and which setting
+/// would have prevented it. Without --record, it explains the first record of every kind of anomaly and partition, in
+/// every variant of the report.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -230,19 +232,20 @@ Exit codes:
   0  explained, or there is nothing to explain
   2  wrong usage, a bad file, or a record or transaction that the run does not know")]
 struct ExplainArgs {
-    /// A report.json that `faultline run` wrote, or the directory that it lies in.
+    /// A report.json that `faultline run` wrote, or its directory.
     #[arg(value_name = "REPORT")]
     report: PathBuf,
-    /// One record, whatever became of it.
+    /// Explain this record, whatever happened to it.
     #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
     record: Option<String>,
-    /// One transaction of this transactional.id: in an epoch of its producer, or the one that was open for longest.
+    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one that was open
+    /// longest.
     #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
     transaction: Option<String>,
-    /// Every fate, not only the first of each kind and partition.
+    /// Explain every case, not only the first of each kind and partition.
     #[arg(long)]
     all: bool,
-    /// Only the variants that agree with these axes.
+    /// Only the variants with these values.
     #[arg(long, value_name = "K=V,…")]
     variant: Option<String>,
     /// The run with this seed [default: of each variant the one that the page shows]
@@ -255,9 +258,9 @@ struct ExplainArgs {
 
 /// List the known defects that a scenario can switch on.
 ///
-/// Each is a rule of Kafka's that is broken in one place: as it was before a fix, or a guard taken away. A
-/// scenario switches them on with [cluster] defects = ["NAME"], or shows itself with and without them with
-/// [matrix] defects = ["none", "NAME"]. None is on by default.
+/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A scenario switches
+/// defects on with `defects = ["NAME"]` in its cluster table, or runs with and without them with `defects = ["none",
+/// "NAME"]` in its matrix. None is on by default.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -287,7 +290,7 @@ enum RunFormat {
     Junit,
 }
 
-/// What can be saved of a run in addition to its report.
+/// A part of a run that can be saved beside its report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Keep {
     Trace,
@@ -306,7 +309,7 @@ enum HumanOrJson {
     Json,
 }
 
-/// How the process ends.
+/// The exit code.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Exit {
     AsExpected = 0,
@@ -324,7 +327,7 @@ impl Exit {
         }
     }
 
-    /// The worst of all verdicts.
+    /// Returns the exit code of the worst verdict.
     fn of_runs(runs: &[RunReport]) -> Exit {
         runs.iter().map(|run| Exit::of_verdict(run.verdict)).max().unwrap_or(Exit::AsExpected)
     }
@@ -336,7 +339,7 @@ pub const SHIPPED: Shipped = Shipped {
     former_names: include_str!("../../scenarios/former-names.tsv"),
 };
 
-/// Parses the arguments and does what they say.
+/// Parses the arguments and runs the command.
 pub fn main(keep_memory: fn()) -> ExitCode {
     let shipped = SHIPPED;
     let command = match help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
@@ -347,7 +350,7 @@ pub fn main(keep_memory: fn()) -> ExitCode {
             return ExitCode::from(Exit::Usage as u8);
         }
     };
-    // A server gives back what it does not need.
+    // A server must return unused memory to the system.
     if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
         keep_memory();
     }
@@ -382,7 +385,7 @@ pub fn main(keep_memory: fn()) -> ExitCode {
     ExitCode::from(exit as u8)
 }
 
-/// Prints to stdout. A reader that went away is no error: the exit code still tells the verdict.
+/// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
 fn print(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -391,25 +394,25 @@ fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// An error on stderr. There is nowhere left to report that stderr is closed.
+/// Prints an error on stderr. If stderr is closed, that cannot be reported anywhere.
 fn complain(message: &str) {
     let _ = writeln!(io::stderr(), "error: {message}");
 }
 
-/// Prints the mistakes in a scenario, each with its place.
+/// Prints the errors in a scenario, each with its position.
 fn tell_mistakes(error: &ScenarioError) {
     let look = stderr_look();
     let _ = writeln!(io::stderr(), "{}", error.render(look.color, look.width));
 }
 
 /// Says what a shipped scenario is called now, if `path` is its former name.
-fn tell_new_name(path: &Path, shipped: Shipped) {
+fn note_new_name(path: &Path, shipped: Shipped) {
     if let Some(scenario) = shipped.renamed(path) {
         let _ = writeln!(io::stderr(), "note: `{}` is now called `{}`", path.display(), scenario.name);
     }
 }
 
-/// Set by the first Ctrl-C or SIGTERM, which ends the work in good order. The second one ends the process.
+/// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second signal exits at once.
 fn stop_on_signal() -> &'static AtomicBool {
     static STOP: AtomicBool = AtomicBool::new(false);
     std::thread::spawn(|| {
@@ -424,7 +427,7 @@ fn stop_on_signal() -> &'static AtomicBool {
     &STOP
 }
 
-/// Opens a page with the desktop's program for it. The path was printed, so it does not matter if there is none.
+/// Opens a page in the browser. A missing browser is not an error, because the path was printed.
 fn open_page(path: &Path) {
     let opener = match std::env::consts::OS {
         "macos" => "open",
@@ -434,13 +437,13 @@ fn open_page(path: &Path) {
     let _ = process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
 }
 
-/// Colours on a terminal only, unless `NO_COLOR` is set (<https://no-color.org>).
+/// Uses colours only on a terminal, and only if `NO_COLOR` is not set (<https://no-color.org>).
 fn look(is_terminal: bool) -> Look {
     let color = is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     Look { color, width: width(is_terminal) }
 }
 
-/// Columns of the terminal, at most 100, which is as long as prose should be; 80 elsewhere.
+/// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are hard to read.
 fn width(is_terminal: bool) -> usize {
     let columns = console::Term::stderr().size_checked().map(|(_, columns)| usize::from(columns));
     columns.filter(|_| is_terminal).map_or(80, |columns| columns.clamp(40, 100))

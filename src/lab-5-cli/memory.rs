@@ -34,11 +34,11 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Keeps the memory of a run for the next: to give it back to the system, and to have it cleared again, is a tenth of a short
-/// run. To be called first, while there is one thread.
+/// Keeps the memory of a run for the next run. Returning it to the system and having it cleared again costs a tenth of
+/// a short run. Call this first, while there is only one thread.
 pub fn keep_memory() {
     /// `mi_option_purge_delay` of mimalloc.h, in milliseconds; -1 is never.
     const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
-    // SAFETY: options may not be set while another thread does so; nobody else does.
+    // SAFETY: two threads may not set options at once, and no other thread exists yet.
     unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, -1) };
 }

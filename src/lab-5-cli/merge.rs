@@ -1,4 +1,4 @@
-//! `faultline merge`: the shards of a campaign become one result.
+//! `faultline merge` joins the shards of a campaign into one result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -28,7 +28,7 @@ use super::{Exit, HumanOrJson, open_page, print};
 /// Join the shards of a campaign, and shrink each failure once.
 ///
 /// The result is that of one machine. After `faultline fuzz --shard` it is a page with a section for each failure,
-/// report.json, and scenario files in found/ that show the failures. After `faultline run --shard` it is the list of all
+/// report.json, and scenario files in found/ that write_failure the failures. After `faultline run --shard` it is the list of all
 /// scenarios, and after `faultline assess --shard` the assessment. Shards that are missing are named with the
 /// command that runs them.
 #[derive(Args, Debug)]
@@ -44,10 +44,10 @@ Exit codes:
   2  wrong usage, a bad file, or a shard that is missing or of another campaign
   3  a run panicked or could not finish")]
 pub struct MergeArgs {
-    /// Where the shards of `faultline fuzz`, `run` or `assess` wrote their results.
+    /// The directories to which the shards of `faultline fuzz`, `run` or `assess` wrote their results.
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
-    /// A merged campaign, or a directory of them: what they found is not new.
+    /// A merged campaign, or a directory of them. Their failures do not count as new.
     #[arg(long, value_name = "DIR")]
     known: Vec<PathBuf>,
     /// Directory for the result [default: the first DIR]
@@ -80,7 +80,7 @@ pub fn merge(args: &MergeArgs) -> anyhow::Result<Exit> {
     }
 }
 
-/// The blocks of all shards, if nothing is missing and this build did them.
+/// Returns the blocks of all shards. It fails if a block is missing or comes from another build.
 fn join_all<'a, P: Plan>(
     args: &MergeArgs,
     shards: &'a BTreeMap<String, Kept<P>>,
@@ -93,7 +93,7 @@ fn join_all<'a, P: Plan>(
     Ok(joined)
 }
 
-/// A `report.json` of `faultline run`. What it says of each run stays as it is.
+/// A `report.json` of `faultline run`. The entry of each run is copied without being parsed.
 #[derive(Default, Serialize, Deserialize)]
 struct Saved<'a> {
     schema: u32,
@@ -112,7 +112,7 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
         let page = Path::new(file).with_file_name(&block.result.page);
         let path = page.with_file_name("report.json");
         texts.push(fs::read_to_string(&path).with_context(|| path.display().to_string())?);
-        // On another disk perhaps: a link to that leads nowhere else than there.
+        // A page outside the output directory may be on another disk, so its link must be absolute.
         let page = if page.starts_with(out) { page } else { fs::canonicalize(page)? };
         let mut row = block.result.clone();
         row.page = below(out, &page);
@@ -131,7 +131,7 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
     let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
     let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
     let Summary { runs, unexpected } = all.summary;
-    tell(
+    print_result(
         args,
         &out.join("index.html"),
         &match args.format {
@@ -145,7 +145,7 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
 }
 
 /// Prints the result, and says where its page is.
-fn tell(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
+fn print_result(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
     print(text)?;
     let _ = writeln!(io::stderr(), "report: {}", page.display());
     if args.open {
@@ -174,7 +174,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
         *count += 1;
         let stem = file.name.trim_end_matches(".toml");
         let name = if *count == 1 { stem.to_owned() } else { format!("{stem}-{count}") };
-        show(&mut failure, out, &name, &file).with_context(|| format!("cannot write to {}", out.display()))?;
+        write_failure(&mut failure, out, &name, &file).with_context(|| format!("cannot write to {}", out.display()))?;
         failure.is_new = known.as_ref().map(|known| !known.contains(&failure.signature));
         failures.push(failure);
     }
@@ -183,7 +183,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     let page = out.join("report.html");
     fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
     fs::write(&page, report.page(&command(args))?)?;
-    tell(
+    print_result(
         args,
         &page,
         &match args.format {
@@ -191,9 +191,9 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
             HumanOrJson::Json => report.json(),
         },
     )?;
-    // Last, so that a coverage file that cannot be written does not cost the report.
+    // This comes last, so that the report exists even if the coverage file cannot be written.
     if let Some(steering) = &campaign.steering {
-        learn(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
+        add_coverage(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
     }
     let is_known = |signature: &str| known.as_ref().is_some_and(|known| known.contains(signature));
     tally.found.retain(|found| !is_known(&found.failure.signature.to_string()));
@@ -202,7 +202,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
 
 /// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that merging
 /// twice neither counts runs twice nor undoes a later campaign.
-fn learn(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
+fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
     if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
         let _ = writeln!(io::stderr(), "{file} has changed since this campaign began, so nothing is added");
         return Ok(());
@@ -213,7 +213,7 @@ fn learn(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<(
     Ok(fs::rename(next, file)?)
 }
 
-/// The files of shards in `directories`, by path.
+/// Reads the files of shards in `directories`, and returns them by path.
 fn read<P: Plan>(directories: &[PathBuf]) -> anyhow::Result<BTreeMap<String, Kept<P>>> {
     let mut files = BTreeMap::new();
     for path in entries(directories)? {
@@ -241,7 +241,7 @@ fn entries(directories: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// The signatures that earlier campaigns found. `own`: where the result of this one goes.
+/// Returns the signatures that earlier campaigns found. It skips `own`, the output directory of this campaign.
 fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>> {
     #[derive(Deserialize)]
     struct Earlier {
@@ -267,7 +267,7 @@ fn known(directories: &[PathBuf], own: &Path) -> anyhow::Result<BTreeSet<String>
 }
 
 /// Writes a failure's scenario, and the page of its runs, which explain it.
-fn show(failure: &mut FailureReport, out: &Path, name: &str, file: &found::File) -> anyhow::Result<()> {
+fn write_failure(failure: &mut FailureReport, out: &Path, name: &str, file: &found::File) -> anyhow::Result<()> {
     let directory = out.join("found").join(name);
     let path = directory.with_extension("toml");
     fs::create_dir_all(&directory)?;
@@ -289,7 +289,7 @@ fn show(failure: &mut FailureReport, out: &Path, name: &str, file: &found::File)
     Ok(())
 }
 
-/// The command line that gives the same page.
+/// Returns the command line that gives the same page.
 fn command(args: &MergeArgs) -> String {
     let path = |path: &PathBuf| format!(" {}", path.display());
     let known = args.known.iter().map(|known| format!(" --known {}", known.display()));

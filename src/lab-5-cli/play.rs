@@ -8,10 +8,10 @@ use clap::Args;
 use faultline_apps::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 use faultline_scenario::{Shipped, Source};
 
-use super::{Exit, open_page, tell_mistakes, tell_new_name};
+use super::{Exit, open_page, tell_mistakes, note_new_name};
 use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
-/// Break a running cluster with the mouse, and see what becomes of its records.
+/// Break a cluster with the mouse, and see what happens to its records.
 ///
 /// Opens a page in the browser. Select a moment, then a broker or a connection, and crash it, cut it off or slow it
 /// down. Every click adds a line to a scenario, which the page shows, and the run is computed again from its beginning.
@@ -36,7 +36,7 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let (name, file, text) = match &args.scenario {
         None => ("playground".to_owned(), String::new(), PLAYGROUND.to_owned()),
         Some(path) => {
-            tell_new_name(path, shipped);
+            note_new_name(path, shipped);
             match shipped.find(path)? {
                 Source::Shipped(of) => (of.name.to_owned(), String::new(), of.text.to_owned()),
                 Source::File(path) => {
@@ -66,10 +66,10 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     Ok(Exit::AsExpected)
 }
 
-/// What the page is made of.
+/// The content of the page.
 struct Site {
     name: String,
-    /// Files that the scenario names are found from there.
+    /// The scenario's file. Paths in the scenario are relative to it.
     file: String,
     first: PlayResponse,
 }
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(status(&site, &format!("POST /run HTTP/1.1\r\nhost: localhost:80\r\n{json}")), "200 OK");
         assert_eq!(status(&site, "GET / HTTP/1.1\r\nHost: example.com:80\r\n\r\n"), "403 Forbidden");
         assert_eq!(status(&site, &format!("POST /run HTTP/1.1\r\nHost: example.com\r\n{json}")), "403 Forbidden");
-        // What a form of another site can send.
+        // A form on another site can send this request.
         let form = "POST /run HTTP/1.1\r\nHost: 127.0.0.1:80\r\nContent-Type: text/plain\r\n\r\n";
         assert_eq!(status(&site, form), "415 Unsupported Media Type");
         assert_eq!(status(&site, "GET /etc/passwd HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n"), "404 Not Found");

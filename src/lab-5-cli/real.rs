@@ -1,6 +1,6 @@
-//! `faultline run --on kafka`: scenarios on real processes, beside their simulated runs.
+//! `faultline run --on kafka` runs scenarios on real processes, and compares them with their simulated runs.
 //!
-//! Many scenarios take hours. So each one that is done becomes a line of a file, and the same command continues behind it.
+//! Running many scenarios takes hours. Each finished scenario is appended to a file, so the same command can continue.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::pool::{self, Task};
 use super::{Exit, RunArgs, RunFormat, complain, print, stdout_look, stop_on_signal};
 
-/// What a scenario is played on.
+/// The software that a scenario runs on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum On {
     /// Apache Kafka, as `tests/kafka/kafka install` leaves it in $KAFKA_HOME or ~/.cache/kafka-reference.
@@ -35,7 +35,7 @@ pub enum On {
 
 const NEWEST: &str = "4.4";
 
-/// Of several scenarios, those that take longer are left out.
+/// With several scenarios, variants that take longer than this are skipped.
 const LONGEST_MS: u64 = 600_000;
 
 impl On {
@@ -63,24 +63,24 @@ impl On {
     }
 }
 
-/// A scenario that is done: a line of the file.
+/// A finished scenario, which is one line of the file.
 #[derive(Clone, Serialize, Deserialize)]
 struct Done {
     scenario: String,
-    /// Of what the file says. A scenario that was changed is played again.
+    /// The hash of the scenario. A scenario that has changed runs again.
     hash: String,
     on: String,
     variants: Vec<DoneVariant>,
 }
 
 impl Done {
-    /// The worst result of its variants.
+    /// Returns the worst result of its variants.
     fn claim(&self) -> Claim {
         self.variants.iter().map(|variant| variant.claim).max().unwrap_or(Claim::NotPlayed)
     }
 }
 
-/// What the simulated and the real run together say about a scenario's claim. Later values are worse.
+/// The verdict on a scenario's claim, from the simulated and the real run. Later values are worse.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Claim {
@@ -100,17 +100,17 @@ const COMPARED: &str = "A claim holds if both runs meet the expectations, and bo
 struct DoneVariant {
     label: String,
     simulated: String,
-    /// `None`: it was not played.
+    /// The headline of the real run, or `None` if there was none.
     real: Option<String>,
     claim: Claim,
-    /// Why it was not played, or what differs.
+    /// The reason why there was no real run, or the differences between the two runs.
     remarks: Vec<String>,
     /// Expectations that were not checked on real processes.
     not_observed: Vec<String>,
 }
 
 impl DoneVariant {
-    /// Whether the claim holds on both, in words.
+    /// Says in words whether the claim holds in both runs.
     fn result(&self) -> String {
         let (hidden, remarks) = (self.not_observed.join(", "), self.remarks.join(". "));
         match self.claim {
@@ -124,7 +124,7 @@ impl DoneVariant {
     }
 }
 
-/// A variant of one scenario, on both.
+/// The simulated and the real run of one variant.
 struct Pair {
     simulated: RunReport,
     real: Result<RunReport, String>,
@@ -152,7 +152,7 @@ impl Pair {
     }
 }
 
-/// Why the claim does not hold on both.
+/// Returns the reasons why the claim does not hold in both runs.
 fn objections(simulated: &RunReport, real: &RunReport) -> Vec<String> {
     let mut objections = real.problems.clone();
     objections.extend(simulated.problems.iter().map(|problem| format!("in the simulation, {problem}")));
@@ -162,7 +162,7 @@ fn objections(simulated: &RunReport, real: &RunReport) -> Vec<String> {
     objections
 }
 
-/// False if real processes cannot show something that the simulation found as expected, or any expectation at all.
+/// Returns false if real processes cannot show an expected finding of the simulation, or cannot show any expectation.
 fn is_observable(simulated: &RunReport, real: &RunReport) -> bool {
     let was_found = |name: &str| simulated.expectations.iter().any(|it| it.metric == name && it.actual > 0);
     !real.not_observed.iter().any(|name| was_found(name) || real.expectations.is_empty())
@@ -284,7 +284,7 @@ fn closing_lines(variants: &[DoneVariant], name: &str) -> String {
     text + COMPARED + "\n"
 }
 
-/// Every variant, until somebody wants to stop. `longest_ms`: those that take longer are not played.
+/// Runs every variant until `stop` is set. Variants that take longer than `longest_ms` run only in the simulation.
 fn play_all(
     software: &Software,
     scenario: &Scenario,
@@ -305,7 +305,7 @@ fn play_all(
             .or_else(|| needs_time.map(|_| format!("{} of real time", seconds(simulated.sim_ms))));
         let real = match missing {
             Some(missing) => Err(missing),
-            None => Ok(play_one(software, (scenario, variant), directory, (&outcome, &simulated))),
+            None => Ok(play_one(software, scenario, variant, directory, &outcome, &simulated)),
         };
         pairs.push(Pair { simulated, real });
     }
@@ -314,9 +314,11 @@ fn play_all(
 
 fn play_one(
     software: &Software,
-    (scenario, variant): (&Scenario, usize),
+    scenario: &Scenario,
+    variant: usize,
     directory: &Path,
-    (simulation, simulated): (&RunOutcome, &RunReport),
+    simulation: &RunOutcome,
+    simulated: &RunReport,
 ) -> RunReport {
     let name = software.name();
     let title = match simulated.label.as_str() {
@@ -326,7 +328,7 @@ fn play_one(
     let say = move |what: &str| drop(writeln!(io::stderr(), "{title}: {what}"));
     say(&format!("starting {name}"));
     let files = directory.join(&scenario.name).join(format!("processes-{variant}"));
-    // What an earlier run left there.
+    // An earlier run may have left files there.
     let _ = fs::remove_dir_all(&files);
     let phase = move |phase| match phase {
         Phase::Workload => say("the cluster is ready"),
@@ -338,7 +340,7 @@ fn play_one(
     let files = std::path::absolute(&files).unwrap_or(files);
     let outcome = play(software, (scenario, variant), simulation, &files, phase);
     let report = RunReport::on_real_processes((scenario, variant), &outcome, simulated, name);
-    // What the processes said may explain what is unexpected. Their data takes too much room.
+    // The logs of the processes may explain an unexpected result. Their data takes too much space to keep.
     let removed = match report.verdict {
         Verdict::AsExpected => fs::remove_dir_all(&files),
         Verdict::Unexpected | Verdict::Unfinished | Verdict::Panicked => remove_folders(&files),
@@ -359,14 +361,14 @@ fn remove_folders(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The scenarios that are done; of one that was played again the last line counts.
+/// Reads the finished scenarios. If a scenario ran several times, its last line counts.
 fn read(file: &Path) -> BTreeMap<String, Done> {
     let text = fs::read_to_string(file).unwrap_or_default();
     let lines = text.lines().filter_map(|line| serde_json::from_str::<Done>(line).ok());
     lines.map(|done| (done.scenario.clone(), done)).collect()
 }
 
-/// Scenarios whose claim holds, is not observable or fails, and those that were not played.
+/// Sorts the scenarios into four lists: the claim holds, is not observable, fails, or was not tested.
 fn sorted<'a>(done: &[&'a Done]) -> [Vec<&'a Done>; 4] {
     let with = |claim| done.iter().copied().filter(|done| done.claim() == claim).collect();
     [Claim::Holds, Claim::NotObservable, Claim::Fails, Claim::NotPlayed].map(with)
@@ -386,7 +388,7 @@ fn summary(done: &[&Done], name: &str, table: &Path) -> String {
     text
 }
 
-/// A suite per scenario and a case per variant. A claim that was not played, or cannot be observed, is skipped.
+/// Writes a suite per scenario and a case per variant. A claim that was not tested or cannot be observed is skipped.
 fn junit<'a>(scenarios: impl IntoIterator<Item = (&'a str, &'a [DoneVariant])>) -> anyhow::Result<String> {
     let case = |variant: &DoneVariant| {
         let mut status = match variant.claim {
@@ -409,7 +411,7 @@ fn junit<'a>(scenarios: impl IntoIterator<Item = (&'a str, &'a [DoneVariant])>) 
     Ok(report.to_string()?)
 }
 
-/// The table of `docs/fidelity.md`.
+/// Writes the table of `docs/fidelity.md`.
 fn markdown(done: &[&Done], name: &str) -> String {
     let [holds, hidden, fails, left_out] = sorted(done);
     let mut text =
@@ -441,7 +443,7 @@ mod tests {
 
     use super::*;
 
-    /// A run without faults stands in for both runs. `broken`: the invariant that its observer reports.
+    /// A run without faults stands in for both runs. `broken` is the invariant that its observer reports.
     fn done(expect: &str, broken: Option<&'static str>) -> DoneVariant {
         let text = format!(
             "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\

@@ -1,4 +1,4 @@
-//! `faultline replay`: runs again what a report names, and compares event by event.
+//! `faultline replay` repeats the runs of a report, and compares them event by event.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -96,7 +96,7 @@ fn first_difference(saved: &str, trace: &[TraceEvent]) -> String {
     }
 }
 
-/// A saved line as people read it; as it is, if it is not of this build's making.
+/// Formats a saved event for people. A line that this build cannot parse is returned unchanged.
 fn readable(line: &str) -> String {
     serde_json::from_str(line).map_or_else(|_| line.to_owned(), |event: TraceEvent| Line(&event).to_string())
 }

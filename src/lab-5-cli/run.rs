@@ -1,4 +1,4 @@
-//! `faultline run`: scenarios in, verdicts and reports out.
+//! `faultline run` runs scenarios, and writes their verdicts and reports.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -20,16 +20,16 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::pool::{self, Task, lock};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, open_page, print, real, stdout_look, stop_on_signal, tell_mistakes, tell_new_name,
+    Exit, RunArgs, RunFormat, note_new_name, open_page, print, real, stdout_look, stop_on_signal, tell_mistakes,
 };
 
-/// The scenarios of a command line, which machines can share: a block is one of them, with all variants and seeds.
+/// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Scenarios {
     paths: Vec<String>,
     seed: Option<u64>,
     seeds: u64,
-    /// The name of each, and a hash of what it says.
+    /// The name and the hash of each scenario.
     scenarios: Vec<(String, String)>,
 }
 
@@ -110,12 +110,12 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     Ok(Exit::of_runs(&reports))
 }
 
-/// Loads every scenario; `None` if one of them is wrong, after all of their mistakes are on stderr.
+/// Loads every scenario. If any of them has errors, it prints all errors and returns `None`.
 fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenario>>> {
     let mut scenarios = Vec::new();
     let mut is_good = true;
     for path in paths {
-        tell_new_name(path, shipped);
+        note_new_name(path, shipped);
     }
     for source in shipped.find_all(paths)? {
         match source.load() {
@@ -146,16 +146,15 @@ fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {
     tasks
 }
 
-/// Lower is kept: unexpected before expected, harmful before harmless, then by seed from the first one on.
+/// The run with the lowest rank is kept: unexpected before expected, harmful before harmless, and then the lowest seed.
 type Rank = (bool, bool, u64);
 
-/// What is there of one scenario.
+/// The finished runs of one scenario.
 #[derive(Default)]
 struct Collected {
-    /// By their place among the tasks.
+    /// The reports, by the index of their task.
     reports: BTreeMap<usize, RunReport>,
-    /// The one run of each variant that is shown in detail: its first unexpected one, otherwise the first that harmed data or
-    /// clients, otherwise its first. With its place among the tasks.
+    /// The run of each variant that is shown in detail, with its [`Rank`] and the index of its task.
     kept: BTreeMap<usize, (Rank, usize, Kept)>,
     /// Its report is on the disk.
     is_written: bool,
@@ -169,7 +168,7 @@ struct Writer<'a> {
     /// The tasks of each scenario.
     ranges: Vec<Range<usize>>,
     collected: Vec<Mutex<Collected>>,
-    /// Of a shard.
+    /// The file of the shard, with `--shard`.
     log: Option<&'a Log<Scenarios>>,
     failed: Mutex<Option<anyhow::Error>>,
 }
@@ -191,7 +190,7 @@ impl<'a> Writer<'a> {
         let task = self.tasks[index];
         let rank = (report.verdict == Verdict::AsExpected, report.is_harmless(), task.seed);
         let is_first = |collected: &Collected| collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept);
-        // It reads the whole run: other threads report meanwhile.
+        // `Kept::of` reads the whole run, so the lock is released for other threads in the meantime.
         let is_wanted = is_first(&lock(&self.collected[task.scenario]));
         let kept = is_wanted.then(|| Kept::of(&report, outcome, self.args.keep()));
         let mut collected = lock(&self.collected[task.scenario]);
@@ -230,13 +229,12 @@ impl<'a> Writer<'a> {
         collected.is_written = true;
     }
 
-    /// Whether everything could be written so far.
+    /// Returns the first error that occurred while writing.
     fn check(&self) -> anyhow::Result<()> {
         lock(&self.failed).take().map_or(Ok(()), Err)
     }
 
-    /// Writes what is left: scenarios that were interrupted, and the list of all of them. Returns all reports, and the page to
-    /// look at.
+    /// Writes the reports of interrupted scenarios, and the index. Returns all reports, and the page to open.
     fn finish(self) -> anyhow::Result<(Vec<RunReport>, Option<PathBuf>)> {
         let (mut reports, mut done) = (Vec::new(), Vec::new());
         for scenario in 0..self.scenarios.len() {
@@ -270,8 +268,8 @@ impl<'a> Writer<'a> {
         Ok((reports, Some(base.join("index.html"))))
     }
 
-    /// `--out` for a single scenario, a directory below it for each of several; `reports/<scenario>` without it.
-    /// Files of one name in different directories get a number.
+    /// Returns `--out` for a single scenario, and a directory below it for each of several. The default is
+    /// `reports/<scenario>`. Files with the same name in different directories get a number.
     fn directory(&self, scenario: usize) -> PathBuf {
         let out = self.args.out.as_deref();
         if let (Some(out), [_], None) = (out, self.scenarios, self.log) {
@@ -285,7 +283,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// A file as seen from `base`.
+/// Returns the path of a file relative to `base`.
 pub fn below(base: &Path, file: &Path) -> String {
     file.strip_prefix(base).unwrap_or(file).display().to_string()
 }

@@ -1,4 +1,4 @@
-//! A `report.json` read back: what `replay` and `explain` need of it.
+//! Reads the parts of a `report.json` that `replay`, `explain` and `export` need.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::tell_mistakes;
 pub struct SavedReport {
     schema: u32,
     pub runs: Vec<SavedRun>,
-    /// Where traces lie.
+    /// The directory of the report, which also holds its traces.
     #[serde(skip)]
     pub directory: PathBuf,
 }
@@ -29,13 +29,13 @@ pub struct SavedRun {
     pub digest: String,
     pub verdict: String,
     pub trace: Option<String>,
-    /// Of each thousand events; none for a run that the page does not show.
+    /// The digest of each thousand events. A run that the page does not show has none.
     #[serde(default)]
     pub event_digests: Vec<String>,
 }
 
 impl SavedReport {
-    /// `path`: a report.json, or the directory that it lies in.
+    /// Reads a report.json, or the one in a directory.
     pub fn read(path: &Path) -> anyhow::Result<SavedReport> {
         let file = if path.is_dir() { path.join("report.json") } else { path.to_owned() };
         let place = || file.display().to_string();
@@ -58,7 +58,7 @@ impl SavedRun {
         format!("{} {} seed {}", self.file, self.variant_text(), self.seed)
     }
 
-    /// `acks=1,min.insync.replicas=2`, or `-`.
+    /// Returns the variant as `acks=1,min.insync.replicas=2`, or `-`.
     pub fn variant_text(&self) -> String {
         if self.variant.is_empty() {
             return "-".to_owned();
@@ -67,7 +67,7 @@ impl SavedRun {
     }
 }
 
-/// Loads each scenario once and finds each run's variant; `None` after mistakes in scenario files are printed.
+/// Loads each scenario once, and finds each run's variant. Returns `None` after printing the errors in a scenario file.
 pub fn prepare<'a>(
     runs: impl IntoIterator<Item = &'a SavedRun>,
     shipped: Shipped,

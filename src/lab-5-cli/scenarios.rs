@@ -48,7 +48,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// `None` if the scenario lacks one of `words`, which are in lower case.
+    /// Returns `None` if the scenario lacks one of `words`, which are in lower case.
     fn of(scenario: &ShippedScenario, words: &[String]) -> Option<Entry> {
         let ShippedScenario { folder, name, .. } = *scenario;
         let claim = scenario.claim();

@@ -1,4 +1,4 @@
-//! `--shard I/N`: one machine's part of a campaign, in a file that grows with every block.
+//! `--shard I/N` runs one machine's part of a campaign, and appends each finished block to a file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,19 +19,19 @@ pub struct Log<P: Plan> {
     path: PathBuf,
     file: File,
     state: Mutex<ShardProgress<P>>,
-    /// Set if the file cannot be written.
+    /// This flag is set if the file cannot be written.
     stop: &'static AtomicBool,
 }
 
 struct ShardProgress<P: Plan> {
     kept: Kept<P>,
-    /// Blocks that were complete before the next one of the file.
+    /// Finished blocks that wait for an earlier block, because the file is in order.
     waiting: BTreeMap<u64, Block<P::Result>>,
     failed: Option<io::Error>,
 }
 
 impl<P: Plan> Log<P> {
-    /// Continues a file, or begins it.
+    /// Continues the file of a shard, or creates it.
     pub fn open(plan: P, shard: Shard, directory: &Path, stop: &'static AtomicBool) -> anyhow::Result<Log<P>> {
         let head = Head::of(plan, shard, build()?);
         let path = directory.join(head.file_name());
@@ -46,12 +46,12 @@ impl<P: Plan> Log<P> {
         Ok(Log { path, file, state, stop })
     }
 
-    /// Blocks of the shard that are done.
+    /// Returns the number of finished blocks.
     pub fn done(&self) -> u64 {
         lock(&self.state).kept.blocks.len() as u64
     }
 
-    /// Blocks that are still to be done.
+    /// Returns the number of remaining blocks.
     pub fn left(&self) -> u64 {
         let kept = &lock(&self.state).kept;
         kept.head.blocks() - kept.blocks.len() as u64
@@ -71,7 +71,7 @@ impl<P: Plan> Log<P> {
         }
     }
 
-    /// Says how far the shard is. `summary`: of its blocks, after their number.
+    /// Prints the progress of the shard, followed by the `summary` of its blocks.
     pub fn finish(self, summary: impl Fn(&[Block<P::Result>]) -> String) -> anyhow::Result<Exit> {
         let ShardProgress { kept, failed, .. } =
             self.state.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -86,13 +86,13 @@ impl<P: Plan> Log<P> {
     }
 }
 
-/// Which build this is: a hash of the program.
+/// Returns a hash of the program, which identifies the build.
 pub fn build() -> anyhow::Result<String> {
     let program = std::env::current_exe().and_then(fs::read).context("cannot read this program")?;
     Ok(format!("{:016x}", xxh3_64(&program)))
 }
 
-/// Opens a shard's file behind its last whole line; a new one gets its head.
+/// Opens a shard's file for appending after its last complete line. A new file gets its header.
 fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> {
     let mut file = File::options().read(true).append(true).create(true).open(path)?;
     wait_for_others(&file);
@@ -118,8 +118,8 @@ fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> 
     Ok((file, kept))
 }
 
-/// A scheduler may start a shard again although its first process is alive on a machine that it cannot reach. Of two
-/// processes, one writes and the other waits. Some network file systems have no locks.
+/// A scheduler may restart a shard whose first process is still alive on an unreachable machine. The second process
+/// then waits for the first. Errors are ignored, because some network file systems have no locks.
 fn wait_for_others(file: &File) {
     if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
         let _ = writeln!(io::stderr(), "another process runs this shard: waiting for it");

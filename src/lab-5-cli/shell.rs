@@ -1,4 +1,4 @@
-//! `faultline completions` and `faultline man`: what a shell and `man` want to know.
+//! `faultline completions` and `faultline man` describe the command line to a shell and to `man`.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -30,7 +30,7 @@ pub fn completions(args: &CompletionsArgs) -> anyhow::Result<Exit> {
     Ok(Exit::AsExpected)
 }
 
-/// The page on the program, followed by those on its commands.
+/// Prints the page of the program, followed by the pages of its commands.
 pub fn man() -> anyhow::Result<Exit> {
     let mut page = Vec::new();
     let mut cli = Cli::command();

@@ -1,4 +1,4 @@
-//! `faultline shrink`: a failing scenario made small.
+//! `faultline shrink` reduces a failing scenario to the parts that the failure needs.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -16,13 +16,13 @@ use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use serde::Serialize;
 
-use super::{Exit, HumanOrJson, print, tell_mistakes, tell_new_name};
+use super::{Exit, HumanOrJson, note_new_name, print, tell_mistakes};
 
 /// Make a failing scenario small.
 ///
-/// The first variant that fails is shrunk: one whose loss or violation nothing excuses, or else one whose verdict is not
-/// as expected. Faults, clients, configurations and times go as long as the run fails with the same signature. The
-/// result is a scenario file that states what it shows.
+/// The first variant that shows a bug is shrunk, or else the first whose claim does not hold. Faults, clients, settings
+/// and times are removed as long as the run fails with the same signature. The result is a scenario file that states
+/// what it shows.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
@@ -62,7 +62,7 @@ struct Report {
 }
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
-    tell_new_name(&args.scenario, shipped);
+    note_new_name(&args.scenario, shipped);
     let mut scenario = match shipped.find(&args.scenario)?.load() {
         Ok(scenario) => scenario,
         Err(error) => {
@@ -112,7 +112,7 @@ fn summary(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<St
     Ok(text)
 }
 
-/// The first variant that fails, by itself, with how it is recognised.
+/// Returns the first failing variant as a scenario of its own, with its failure and the oracle that detects it.
 fn first_failing(scenario: &Scenario) -> Option<(Scenario, Failure, shrink::Oracle<'static>)> {
     let singles: Vec<Scenario> = (0..scenario.variants.len()).filter_map(|index| single(scenario, index)).collect();
     for (oracle, without_claims) in

@@ -10,12 +10,12 @@ use kafka_protocol::messages::{DescribeTopicPartitionsRequest, TopicName};
 use serde_json::{Value, json};
 
 use super::Exit;
-use super::cluster::{self, Cluster, Connection, Trouble, name_of, refused, unexpected};
+use super::cluster::{self, Cluster, Connection, Trouble, name_of, rejected, unexpected};
 
-/// Kafka's `DescribeConfigsResponse.ConfigSource` of what is nobody's but the default's.
+/// The `DescribeConfigsResponse.ConfigSource` of a value that nobody has set.
 const DEFAULT_CONFIG: i8 = 5;
 
-/// Create, list, describe, alter or delete topics of a running cluster, as kafka-topics does.
+/// Create, list, describe, alter or delete topics, as kafka-topics does.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -28,9 +28,9 @@ Examples:
 
 Exit codes:
   0  done
-  1  the cluster refused
+  1  the cluster rejected the request
   2  wrong usage
-  3  no broker answered")]
+  3  no broker responded")]
 pub struct TopicsArgs {
     #[command(subcommand)]
     verb: Verb,
@@ -42,7 +42,7 @@ enum Verb {
     Create {
         #[command(flatten)]
         to: Connection,
-        /// Its name.
+        /// The name of the topic.
         #[arg(long)]
         topic: String,
         /// Number of partitions [default: the cluster's num.partitions]
@@ -54,7 +54,7 @@ enum Verb {
         /// A property of the topic, such as retention.ms=60000; may be given several times.
         #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
         config: Vec<(String, String)>,
-        /// A topic of this name is no error.
+        /// Succeed if the topic already exists.
         #[arg(long)]
         if_not_exists: bool,
     },
@@ -62,7 +62,7 @@ enum Verb {
     List {
         #[command(flatten)]
         to: Connection,
-        /// Without the topics that brokers keep for themselves.
+        /// Leave out internal topics, such as `__consumer_offsets`.
         #[arg(long)]
         exclude_internal: bool,
     },
@@ -73,7 +73,7 @@ enum Verb {
         /// One topic [default: all]
         #[arg(long)]
         topic: Option<String>,
-        /// Without the topics that brokers keep for themselves.
+        /// Leave out internal topics, such as `__consumer_offsets`.
         #[arg(long)]
         exclude_internal: bool,
         /// Only partitions with fewer in-sync replicas than replicas.
@@ -87,24 +87,24 @@ enum Verb {
     Alter {
         #[command(flatten)]
         to: Connection,
-        /// Its name.
+        /// The name of the topic.
         #[arg(long)]
         topic: String,
-        /// How many it shall have in all.
+        /// The new total number of partitions.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
         partitions: i32,
-        /// That there is no such topic is no error.
+        /// Succeed if the topic does not exist.
         #[arg(long)]
         if_exists: bool,
     },
-    /// Delete a topic and what it holds.
+    /// Delete a topic and its records.
     Delete {
         #[command(flatten)]
         to: Connection,
-        /// Its name.
+        /// The name of the topic.
         #[arg(long)]
         topic: String,
-        /// That there is no such topic is no error.
+        /// Succeed if the topic does not exist.
         #[arg(long)]
         if_exists: bool,
     },
@@ -116,18 +116,17 @@ fn property(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Does one thing to the topics of a cluster. What the cluster refuses is said on stderr.
 pub fn topics(args: &TopicsArgs) -> anyhow::Result<Exit> {
-    cluster::exit(carry_out(args.verb.clone()))
+    cluster::exit(run(args.verb.clone()))
 }
 
-fn carry_out(verb: Verb) -> Result<(), Trouble> {
+fn run(verb: Verb) -> Result<(), Trouble> {
     match verb {
         Verb::Create { to, topic, partitions, replication_factor, config, if_not_exists } => {
             let topic = NewTopic {
                 assignments: Vec::new(),
                 name: topic,
-                // Kafka's "as the broker says".
+                // The value -1 selects the broker's default.
                 partitions: partitions.unwrap_or(-1),
                 replication_factor: replication_factor.unwrap_or(-1),
                 configs: config.into_iter().collect(),
@@ -155,7 +154,7 @@ fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<()
     let error = created.into_iter().find_map(|(_, error)| error);
     match error {
         Some(ErrorCode::TopicAlreadyExists) if if_not_exists => Ok(()),
-        Some(error) => Err(refused(&format!("topic `{}` was not created", topic.name), error)),
+        Some(error) => Err(rejected(&format!("topic `{}` was not created", topic.name), error)),
         None => done(cluster, "created", &topic.name, &format!("Created topic {}.\n", topic.name)),
     }
 }
@@ -171,9 +170,9 @@ fn alter(cluster: &Cluster, topic: &str, partitions: i32, if_exists: bool) -> Re
         Some(ErrorCode::InvalidPartitions) => {
             let why =
                 format!("topic `{topic}` has {partitions} partitions or more already, and none can be taken away");
-            Err(refused(&why, ErrorCode::InvalidPartitions))
+            Err(rejected(&why, ErrorCode::InvalidPartitions))
         }
-        Some(error) => Err(refused(&format!("topic `{topic}` was not altered"), error)),
+        Some(error) => Err(rejected(&format!("topic `{topic}` was not altered"), error)),
         None => done(cluster, "altered", topic, &format!("Topic {topic} has {partitions} partitions.\n")),
     }
 }
@@ -186,7 +185,7 @@ fn delete(cluster: &Cluster, topic: &str, if_exists: bool) -> Result<(), Trouble
     let AdminOutcome::TopicsDeleted(deleted) = outcome else { return Err(unexpected(&outcome)) };
     match deleted.into_iter().find_map(|(_, error)| error) {
         Some(ErrorCode::UnknownTopicOrPartition) if if_exists => Ok(()),
-        Some(error) => Err(refused(&format!("topic `{topic}` was not deleted"), error)),
+        Some(error) => Err(rejected(&format!("topic `{topic}` was not deleted"), error)),
         None => done(cluster, "deleted", topic, &format!("Deleted topic {topic}.\n")),
     }
 }
@@ -207,7 +206,7 @@ fn list(cluster: &Cluster, exclude_internal: bool) -> Result<(), Trouble> {
     cluster.print(|| names.iter().map(|name| format!("{name}\n")).collect(), &json!({ "topics": names }))
 }
 
-/// Which partitions are wanted.
+/// The filters for partitions. Without a filter, all partitions are shown.
 #[derive(Clone, Copy)]
 struct Only {
     under_replicated: bool,
@@ -232,7 +231,7 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
     if let Some(topic) = topic
         && metadata.topics.iter().any(|found| found.error_code == ErrorCode::UnknownTopicOrPartition.code())
     {
-        return Err(Trouble::Refused(format!("topic `{topic}` does not exist")));
+        return Err(Trouble::Rejected(format!("topic `{topic}` does not exist")));
     }
     metadata.topics.retain(|topic| !(exclude_internal && topic.is_internal));
     metadata.topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -243,7 +242,7 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
     cluster.print(|| topics.iter().map(|topic| human(topic, only)).collect(), &json!({ "topics": topics }))
 }
 
-/// Adds the eligible leader replicas (KIP-966), as far as the broker tells them. One before Kafka 3.8 does not.
+/// Adds the eligible leader replicas (KIP-966). A broker before Kafka 3.8 does not report them.
 fn add_eligible(cluster: &Cluster, topic: &mut Value) {
     let wanted = TopicRequest::default().with_name(name_of(topic["topic"].as_str().unwrap_or_default()));
     let Ok(response) = cluster.ask(None, &DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0)
@@ -289,7 +288,7 @@ fn described(
     })
 }
 
-/// As kafka-topics prints it.
+/// Formats a topic as kafka-topics does.
 fn human(topic: &Value, only: Only) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let list = |value: &Value| {
@@ -323,7 +322,7 @@ fn human(topic: &Value, only: Only) -> String {
     out
 }
 
-/// What is set of each topic's properties, by the topic or by the broker.
+/// Returns the properties of each topic that the topic or the broker sets.
 fn configs(cluster: &Cluster, topics: Vec<TopicName>) -> Result<BTreeMap<String, BTreeMap<String, String>>, Trouble> {
     let outcome = cluster.call(move |admin, now, net| {
         admin.describe_configs(now, &topics, net);

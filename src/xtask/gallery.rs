@@ -21,7 +21,7 @@ pub struct GalleryArgs {
     check: bool,
 }
 
-/// The failures, from the most common one to the rarest: a scenario of `scenarios/guarantees`, and the head of its column.
+/// The failures, from the most common to the rarest. Each is a scenario of `scenarios/guarantees` and a column heading.
 const FAILURES: [(&str, &str); 4] = [
     ("one-machine", "One machine loses power"),
     ("last-in-sync", "The last in-sync replica loses power"),
@@ -38,7 +38,7 @@ const SETTINGS: [&str; 5] = [
 ];
 /// Kafka's default of `flush.messages`.
 const NEVER: &str = "9223372036854775807";
-/// What is worth a name: Kafka's defaults, and what its documentation recommends.
+/// The settings that get a label: Kafka's defaults, and those that its documentation recommends.
 const NAMED: [(&str, [&str; 5]); 2] =
     [("Kafka's defaults", ["all", "1", NEVER, "false", "1"]), ("recommended", ["all", "2", NEVER, "false", "1"])];
 
@@ -49,7 +49,8 @@ const RUNS: [(&str, &str); 3] = [
     ("unclean-election", "acks=all,unclean.leader.election.enable=true"),
 ];
 
-/// Settings that have the same result: the values of each that it holds for, and whether records are lost in each failure.
+/// A group of settings with the same result. It holds the values of each setting, and whether each failure loses
+/// records.
 #[derive(Clone, PartialEq, Debug)]
 struct Row {
     settings: [BTreeSet<String>; 5],
@@ -135,12 +136,12 @@ fn rows(shipped: Shipped) -> anyhow::Result<Vec<Row>> {
         }
         rows = joined;
     }
-    // acks=all first, and the safest settings before others.
+    // Rows with acks=all come first, and safer settings come before others.
     rows.sort_by_key(|row| (row.settings[0].contains("1"), row.loses.iter().filter(|loses| **loses).count()));
     Ok(rows)
 }
 
-/// What a row says about a setting; nothing if the setting does not matter.
+/// Returns the text of a setting in a row. It is empty if the setting does not matter.
 fn cell(setting: usize, values: &BTreeSet<String>) -> &str {
     match values.iter().collect::<Vec<_>>()[..] {
         [one] if *one == NEVER => "never",
@@ -176,7 +177,7 @@ fn table(rows: &[Row]) -> String {
     text
 }
 
-/// The same table for a wall.
+/// Draws the table as an SVG poster.
 fn poster(rows: &[Row]) -> String {
     const STYLE: &str = "\
 text{font:14px system-ui,sans-serif;fill:var(--ink)}.h{font-size:12px;fill:var(--muted)}.b{font-weight:650}.k{fill:var(--good)}.l{fill:var(--bad)}
@@ -185,7 +186,7 @@ svg{--ink:#1c2026;--muted:#5d6673;--paper:#fff;--line:#d9dde3;--good:#1a7f4b;--b
     const TOP: usize = 100;
     const ROW: usize = 28;
     const COLUMNS: [usize; 10] = [14, 70, 150, 230, 320, 420, 535, 655, 790, 890];
-    /// Letters of a column's head in one line.
+    /// The most characters in one line of a column heading.
     const LINE: usize = 15;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 1010 {}\" role=\"img\"><title>Which settings keep acknowledged records</title>\n\

@@ -1,4 +1,4 @@
-//! The checkers' rows of the benchmark ledger.
+//! Measures how fast the checkers judge a history of a million operations.
 
 use faultline_judge::check::{self, Options, analyze_with};
 use faultline_trace::history::{self, EventType, Function, HistoryConfig, HistoryEvent, MicroOp, Records, Value};
@@ -10,7 +10,8 @@ use crate::stopwatch;
 const OPERATIONS: u64 = 1_000_000;
 const PRODUCERS: u64 = 8;
 const KEYS: u64 = 16;
-/// Of so many operations one is a poll of each consumer, and one send is acknowledged after it was read.
+/// The operations of one round. In each round every consumer polls once, and one send is acknowledged after it was
+/// read.
 const ROUND: u64 = 40;
 const CONSUMERS: u64 = 4;
 
@@ -19,7 +20,6 @@ const WRITE_WRITE: &str = "checkers with write-write edges";
 const MEASUREMENTS: &str = "measurements of a history";
 const READ: &str = "history read from JSON Lines";
 
-/// How fast a history of a million operations is judged.
 pub fn measure(ledger: &mut Ledger) {
     ledger.measure(&[PLAIN, WRITE_WRITE, MEASUREMENTS, READ], rows);
 }
@@ -49,10 +49,10 @@ fn rows() -> Vec<Row> {
     ]
 }
 
-/// Producers that send one value after the other, each known to the consumers at once, some before they are
-/// acknowledged; every consumer reads its own keys.
+/// Builds a history without anomalies. Producers send one value after another, and consumers see each value at once,
+/// sometimes before its acknowledgement. Every consumer reads its own keys.
 fn healthy_history() -> Vec<HistoryEvent> {
-    let mut teller = Teller::default();
+    let mut builder = HistoryBuilder::default();
     let mut ends = [0i64; KEYS as usize];
     let mut read = [0i64; KEYS as usize];
     let keys: Vec<Name> = (0..KEYS).map(|key| format!("orders-{key}").into()).collect();
@@ -63,12 +63,12 @@ fn healthy_history() -> Vec<HistoryEvent> {
             let key = (operation * 7 % KEYS) as usize;
             let producer = operation % PRODUCERS;
             let send = |offset| MicroOp::send(keys[key], value_at(key, ends[key]), offset);
-            teller.tell(producer, EventType::Invoke, Function::Send, vec![send(None)]);
+            builder.add(producer, EventType::Invoke, Function::Send, vec![send(None)]);
             let acknowledged = vec![send(Some(ends[key]))];
             ends[key] += 1;
             match late {
                 None => late = Some((producer, acknowledged)),
-                Some(_) => teller.tell(producer, EventType::Ok, Function::Send, acknowledged),
+                Some(_) => builder.add(producer, EventType::Ok, Function::Send, acknowledged),
             }
             operation += 1;
         }
@@ -80,14 +80,14 @@ fn healthy_history() -> Vec<HistoryEvent> {
                 read[key] = ends[key];
             }
             let process = PRODUCERS + consumer;
-            teller.tell(process, EventType::Invoke, Function::Poll, Vec::new());
-            teller.tell(process, EventType::Ok, Function::Poll, vec![MicroOp::Poll { records }]);
+            builder.add(process, EventType::Invoke, Function::Poll, Vec::new());
+            builder.add(process, EventType::Ok, Function::Poll, vec![MicroOp::Poll { records }]);
             operation += 1;
         }
         let (producer, acknowledged) = late.expect("the first send of the round");
-        teller.tell(producer, EventType::Ok, Function::Send, acknowledged);
+        builder.add(producer, EventType::Ok, Function::Send, acknowledged);
     }
-    teller.history
+    builder.history
 }
 
 fn value_at(key: usize, offset: i64) -> serde_json::Value {
@@ -95,12 +95,12 @@ fn value_at(key: usize, offset: i64) -> serde_json::Value {
 }
 
 #[derive(Default)]
-struct Teller {
+struct HistoryBuilder {
     history: Vec<HistoryEvent>,
 }
 
-impl Teller {
-    fn tell(&mut self, process: u64, kind: EventType, f: Function, ops: Vec<MicroOp>) {
+impl HistoryBuilder {
+    fn add(&mut self, process: u64, kind: EventType, f: Function, ops: Vec<MicroOp>) {
         let index = self.history.len() as u64;
         let event = HistoryEvent::new(process as i64, kind, f, Some(Value::Ops(ops.into())));
         self.history.push(HistoryEvent { index, time: index * 10_000, ..event });

@@ -1,5 +1,5 @@
-//! The ledger's rows about the log: appends, recovery and reads on the simulated disk, beside the same bytes copied
-//! and checked in plain memory.
+//! Measures appends, recovery and reads on the simulated disk. For comparison, it also copies and checks the same bytes
+//! in plain memory.
 
 use std::cell::OnceCell;
 use std::hint::black_box;
@@ -18,7 +18,7 @@ use super::Row;
 use crate::stopwatch;
 
 const BATCH_BYTES: usize = 1024;
-/// How many batches the ledger's rows are made of.
+/// The number of batches in each measurement.
 pub const BATCHES: usize = 100_000;
 const READ_BYTES: usize = 1 << 20;
 const ROUNDS: usize = 5;
@@ -33,7 +33,7 @@ pub const NAMES: [&str; 6] = [
     "log: read",
 ];
 
-/// Measures all of them with so many batches.
+/// Measures all rows with this many batches.
 pub fn rows(batches: usize) -> Vec<Row> {
     let batch = batch_of_bytes(BATCH_BYTES);
     let mut memory = vec![0; BATCH_BYTES * batches];
@@ -60,7 +60,7 @@ pub fn rows(batches: usize) -> Vec<Row> {
     NAMES.into_iter().zip(rows).map(|(name, (took, detail))| row(name, took, detail)).collect()
 }
 
-/// What the same bytes cost on the simulated disk. All find their memory used before, as the bare loops do.
+/// The times on the simulated disk. Each is measured with memory that was used before, as in the bare loops.
 struct OnDisk {
     file: Duration,
     append: Duration,
@@ -90,12 +90,12 @@ fn measured(work: impl FnOnce()) -> Duration {
     clock.elapsed()
 }
 
-/// The shortest of several rounds: other work of the machine only ever adds to one.
+/// Returns the shortest of several rounds, because other load on the machine can only slow a round down.
 fn best(mut work: impl FnMut()) -> Duration {
     (0..ROUNDS).map(|_| measured(&mut work)).min().expect("there are rounds")
 }
 
-/// A producer's batch of one record, of exactly so many bytes.
+/// Builds a producer's batch of one record, with exactly this size.
 fn batch_of_bytes(bytes: usize) -> Bytes {
     let header = Header {
         base_offset: Offset::ZERO,
@@ -127,7 +127,7 @@ fn bare_scan(memory: &[u8]) {
     }
 }
 
-/// Runs `work` with the disk of a simulated machine, once the simulation is over: by the real clock.
+/// Runs `work` on the disk of a simulated machine. The simulation has ended by then, so `work` sees the real clock.
 fn with_disk<T: Send>(work: impl FnOnce(Disk) -> T + Send) -> T {
     let on_its_own_thread = || {
         let disk = Simulation::block_on(1, SimConfig::default(), |simulation| async move {

@@ -44,8 +44,8 @@ struct Measured {
     events: u64,
 }
 
-/// The quickest of three runs: other work of the machine only ever adds to one. Nothing is kept of a run, so that the next
-/// finds its memory again, as the runs of a campaign do.
+/// Returns the fastest of three runs, because other load on the machine can only slow a run down. Each run is dropped
+/// before the next, which then reuses its memory, as in a campaign.
 fn timed(scenario: &Scenario) -> Measured {
     let run = || {
         let clock = stopwatch();
@@ -59,7 +59,7 @@ fn timed(scenario: &Scenario) -> Measured {
     (1..3).fold(run(), |best, _| quicker(best, run()))
 }
 
-/// Three brokers, one partition on all of them, one producer whose records are not batched.
+/// Builds a cluster of three brokers, one partition on all of them, and one producer that does not batch.
 fn cluster_scenario(records: u64, rate: u64, seconds: u64) -> Scenario {
     let text = format!(
         r#"# Benchmark: {records} records at {rate}/s in {seconds} s.
@@ -84,7 +84,7 @@ config = {{ "batch.size" = 0, "linger.ms" = 0 }}
     parse("bench", "", &text).expect("the benchmark's scenario is valid")
 }
 
-/// A hundred members that all read one topic of 300 partitions, at Kafka's defaults.
+/// Builds a group of a hundred members that read one topic of 300 partitions, with Kafka's defaults.
 fn group_scenario() -> Scenario {
     let mut text = "# Benchmark: 100 members over 300 partitions.\nduration = \"60s\"\n[cluster]\nbrokers = 3\n[[topic]]\n\
         name = \"orders\"\npartitions = 300\nreplication-factor = 3\n[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\n\
@@ -97,7 +97,7 @@ fn group_scenario() -> Scenario {
     parse("bench", "", &text).expect("the benchmark's scenario is valid")
 }
 
-/// A cluster as large as those of many companies. It has 25 brokers, 1,000 partitions and a little traffic for each topic.
+/// Builds a large cluster. For each topic it has 25 brokers, 1,000 partitions and a little traffic.
 fn large_scenario(topics: &[&str]) -> Scenario {
     let brokers = 25 * topics.len();
     let mut text = format!(
@@ -125,7 +125,7 @@ fn per_frame(name: &'static str, measured: &Measured) -> Row {
     Row { name, value: micros, unit: "us", detail: "wall time of the run / frames delivered".to_owned() }
 }
 
-/// One broker, ten records: what a run costs at least.
+/// Measures the lowest cost of a run, with one broker and ten records.
 fn smallest_scenario() -> Row {
     const RUNS: u32 = 200;
     let text = "# Benchmark: the smallest run.\n[cluster]\nbrokers = 1\n[[topic]]\nname = \"t\"\npartitions = 1\n\

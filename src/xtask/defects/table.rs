@@ -1,14 +1,13 @@
-//! How long the fuzzer, which knows nothing of their schedules, takes to find each known defect: `reports/defects.md`.
+//! Measures how long the fuzzer takes to find each known defect, without knowing a schedule that shows it.
 //!
-//! The campaigns of one number for the defects of one profile try the same seeds, and so are one [`Sweep`]: each seed is
-//! run without any defect first, which tells which defects its decisions came to ([`RunOutcome::asked`]). Switched on, any
-//! other defect would give the same run, byte for byte: it costs what that did, and found nothing. Only the rest is run.
+//! Within a profile, the campaigns with the same number try the same seeds, so they form one [`Sweep`]. Each seed first
+//! runs without defects, which shows the defects that it reaches ([`Trial::asked`]). It then runs again only with
+//! those. Any other defect would give the same run, byte for byte, so it is charged the time of the first run.
 //!
-//! Of seeds that reach a defect which is hard to find, variations are tried too ([`hunt`]). A rare failure lies near the runs that
-//! came close to it.
+//! For a defect that is hard to find, variations of the seeds that reach it are tried too ([`hunt`]).
 //!
-//! Sweeps take turns, some seeds at a time, one per core, so easy findings are in the table early. How far they have come
-//! is kept in a file of its own next to the report ([`Kept`]), so that a search that was ended continues where it stopped.
+//! Sweeps take turns, one block of seeds at a time and one sweep per core, so easy defects appear in the table early.
+//! Their progress is saved beside the table ([`Kept`]), so a stopped search can continue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
@@ -27,24 +26,24 @@ use faultline_runner::pool::{self, lock};
 use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
-/// Campaigns per defect: medians are of these.
+/// The number of campaigns for each defect. The table shows their medians.
 pub const CAMPAIGNS: u64 = 5;
-/// Seeds of a campaign, at most.
+/// The most seeds that a campaign tries.
 pub const SEEDS_MAX: u64 = 20_000;
 /// Campaigns are this many seeds apart.
 const SEEDS_APART: u64 = 1_000_000;
-/// What one failure's shrinking may cost.
+/// The budget for shrinking one failure.
 pub const SHRINKING: Budget = Budget { runs: 5_000, time: Duration::from_secs(60) };
 
-/// Where to look, and how long.
+/// The options of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
-    /// `None`: each defect where it belongs.
+    /// With `None`, each defect is searched for in its own profile.
     pub profile: Option<Profile>,
     pub first_seed: u64,
     pub seeds: u64,
     pub jobs: usize,
-    /// What one failure's may cost.
+    /// The budget for shrinking one failure.
     pub shrinking: Budget,
 }
 
@@ -54,7 +53,7 @@ impl Search {
     }
 }
 
-/// The profile whose subject a defect spoils.
+/// Returns the profile that covers the code which a defect breaks.
 fn home(defect: Defect) -> Profile {
     match defect {
         Defect::TruncateToHw
@@ -96,7 +95,7 @@ fn home(defect: Defect) -> Profile {
         | Defect::TruncationNoFsync
         | Defect::AppendUnchecked
         | Defect::ServeCorruptBatch => Profile::Storage,
-        // Only there producers are idempotent, and consumers stand in racks.
+        // Only this profile has idempotent producers, and consumers in racks.
         Defect::ProducerStateDropsWithRecords
         | Defect::NoDuplicateDetection
         | Defect::SequencesRestartInTheSameEpoch
@@ -118,29 +117,29 @@ fn home(defect: Defect) -> Profile {
     }
 }
 
-/// One campaign, complete.
+/// The result of a finished campaign.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CampaignResult {
     pub defect: String,
-    /// From 0 on.
+    /// The number of the campaign, from 0.
     pub campaign: u64,
-    /// `None`: not within the seeds of the search.
+    /// This is `None` if no seed of the search showed the defect.
     pub hit: Option<Hit>,
-    /// Of the seeds tried, those in which a decision came to it.
+    /// The number of tried seeds that reached the defect.
     asked: u64,
     pub profile: String,
     pub first_seed: u64,
     pub seeds: u64,
-    /// What the generator drew: [`fingerprint`].
+    /// The [`fingerprint`] of the generator.
     pub generator: String,
 }
 
-/// What a campaign found first.
+/// The first failure that a campaign found.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hit {
-    /// Tried, until it showed, variations included.
+    /// The number of seeds and variations that were tried until the defect showed.
     seeds: u64,
-    /// Which of them showed it, a variation perhaps.
+    /// The seed or variation that showed the defect.
     #[serde(default)]
     seed: u64,
     cpu_ms: u64,
@@ -151,14 +150,14 @@ pub struct Hit {
 }
 
 impl CampaignResult {
-    /// Whether it answers what this search asks.
+    /// Returns whether this result belongs to a search with these options.
     fn is_of(&self, search: &Search) -> bool {
         Defect::named(&self.defect).is_some_and(|defect| search.profile_of(defect).name() == self.profile)
             && self.first_seed == search.first_seed
             && self.seeds == search.seeds
     }
 
-    /// For the progress on stderr.
+    /// Describes the result in one line, for the progress on stderr.
     pub fn line(&self) -> String {
         let CampaignResult { defect, campaign, hit, seeds, .. } = self;
         match hit {
@@ -176,36 +175,36 @@ fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
 }
 
-/// The campaigns of one number in one profile, as far as they have come.
+/// The progress of all campaigns with the same number in one profile.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sweep {
     pub profile: String,
     pub campaign: u64,
     pub first_seed: u64,
     pub generator: String,
-    /// Seeds, each of them run once without any defect.
+    /// The number of seeds so far. Each of them ran once without defects.
     pub tried: u64,
-    /// Those that fail so, and how: no defect of ours is to blame.
+    /// The seeds that fail without any defect, with their signatures.
     pub failing: Vec<(u64, String)>,
-    /// Those that failed in an earlier build, and pass now.
+    /// The seeds that failed in an earlier build, and pass now.
     #[serde(default)]
     mended: Vec<(u64, String)>,
-    /// By defect that has not shown yet.
+    /// The progress of each defect that has not shown yet.
     open: BTreeMap<String, Tried>,
-    /// Of search and shrinking.
+    /// The time of the search and the shrinking together.
     pub wall_ms: u64,
 }
 
-/// What trying seeds with a defect has come to.
+/// The progress of the search for one defect.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Tried {
     cpu_us: u64,
-    /// Those in which a decision came to it.
+    /// The number of seeds that reached the defect.
     asked: u64,
-    /// Those of them that belong to the block at hand.
+    /// The seeds of the current block that reached the defect.
     #[serde(default)]
     came: Vec<u64>,
-    /// Variations of these.
+    /// The number of variations that were tried.
     variations: u64,
 }
 
@@ -214,7 +213,7 @@ struct Tried {
 pub struct Kept {
     records: Vec<CampaignResult>,
     sweeps: Vec<Sweep>,
-    /// Of searches from other seeds on, or of another length.
+    /// The lines of searches with another first seed or another length.
     others: Vec<Line>,
 }
 
@@ -226,7 +225,7 @@ enum Line {
 }
 
 impl Line {
-    /// Whether what it tells is of scenarios that are still drawn like this.
+    /// Returns whether the generator still generates the scenarios that this line is about.
     fn is_current(&self) -> bool {
         let (Line::Campaign(CampaignResult { profile, generator, .. }) | Line::Sweep(Sweep { profile, generator, .. })) =
             self;
@@ -235,7 +234,7 @@ impl Line {
 }
 
 impl Kept {
-    /// What this search, or another, has come to with the generator of now. Errors: with the number of the line.
+    /// Parses a progress file, and drops the lines of an older generator. An error comes with its line number.
     pub fn parse(text: &str, search: &Search) -> Result<Kept, (usize, serde_json::Error)> {
         let mut kept = Kept::default();
         for (number, line) in text.lines().enumerate() {
@@ -255,12 +254,12 @@ impl Kept {
         lines.map(|line| serde_json::to_string(&line).expect("plain data") + "\n").collect()
     }
 
-    /// Seeds.
+    /// Returns the number of tried seeds.
     pub fn tried(&self) -> u64 {
         self.sweeps.iter().map(|sweep| sweep.tried).sum()
     }
 
-    /// Campaigns.
+    /// Returns the number of finished campaigns.
     pub fn ended(&self) -> usize {
         self.records.len()
     }
@@ -278,8 +277,9 @@ impl Kept {
     }
 }
 
-/// Runs the campaigns for `defects` that `kept` does not hold yet, after a look at whether what failed without a defect still
-/// does; `done` gets everything after that and after each turn, with the campaigns that ended in it. `stop` ends the search early.
+/// Runs the campaigns for `defects` that are not in `kept` yet. It first repeats the seeds that failed without a
+/// defect. `done` receives the progress after that and after each turn, with the campaigns that ended in the turn.
+/// `stop` ends the search early.
 pub fn search(
     defects: &[Defect],
     search: &Search,
@@ -319,7 +319,7 @@ pub fn search(
 }
 
 impl Sweep {
-    /// Where `known` stopped, if all that is open is among what was open there.
+    /// Continues a sweep of `known` if it covers all `open` defects, and starts a new one otherwise.
     fn new(search: &Search, profile: Profile, campaign: u64, open: &[Defect], known: &[Sweep]) -> Sweep {
         let has_all = |sweep: &&Sweep| open.iter().all(|defect| sweep.open.contains_key(defect.name()));
         let is_same = |sweep: &&Sweep| sweep.profile == profile.name() && sweep.campaign == campaign;
@@ -347,13 +347,13 @@ impl Sweep {
         self.mended.extend(self.failing.extract_if(.., passes));
     }
 
-    /// One turn, a block of seeds and the variations that follow from it: the campaigns that are over with it.
+    /// Tries one block of seeds and their variations. Returns the campaigns that ended.
     fn take_turn(&mut self, search: &Search, stop: &AtomicBool) -> Vec<CampaignResult> {
         let profile = Profile::named(&self.profile).expect("it was made for a profile");
         let first_seed = search.first_seed + self.campaign * SEEDS_APART;
         let clock = crate::stopwatch();
         let mut records = Vec::new();
-        // A search that was ended may have stopped with all seeds of a block tried, and none of its variations.
+        // A stopped search may have tried all seeds of a block, but none of their variations.
         let end = (self.tried + u64::from(!self.has_variations())).next_multiple_of(hunt::BLOCK);
         while self.tried < end && !self.open.is_empty() && !stop.load(Ordering::Relaxed) {
             records.extend(self.try_seed(search, profile, first_seed + self.tried));
@@ -382,7 +382,7 @@ impl Sweep {
         }
     }
 
-    /// One seed without any defect, and with each that it makes a difference for.
+    /// Runs one seed without defects, and then with each open defect that it reaches.
     fn try_seed(&mut self, search: &Search, profile: Profile, seed: u64) -> Vec<CampaignResult> {
         let without = Trial::of(profile, Defects::NONE, seed);
         self.tried += 1;
@@ -396,7 +396,7 @@ impl Sweep {
                 tried.came.push(seed);
                 let with = Trial::of(profile, Defects::NONE.with(defect), seed);
                 tried.cpu_us += with.cpu_us;
-                // A run that also fails without the defect says nothing of it.
+                // A run that also fails without the defect does not count.
                 let failure = with.failure.filter(|failure| !without.fails_like(failure));
                 found = failure.map(|failure| (with.scenario, failure));
             } else {
@@ -407,7 +407,7 @@ impl Sweep {
         records
     }
 
-    /// The variations of a block, for each defect that is open after it.
+    /// Runs the variations of a block, for each defect that is still open.
     fn try_variations(&mut self, search: &Search, profile: Profile, stop: &AtomicBool) -> Vec<CampaignResult> {
         let mut records = Vec::new();
         for name in self.open.keys().cloned().collect::<Vec<_>>() {
@@ -439,7 +439,7 @@ impl Sweep {
         records
     }
 
-    /// What an attempt at a defect came to: its campaign is over, or goes on.
+    /// Ends the campaign of a defect if it was found or no seed is left, and keeps it open otherwise.
     fn settle(
         &mut self,
         search: &Search,
@@ -474,13 +474,13 @@ impl Sweep {
     }
 }
 
-/// What the campaigns for one defect came to, by number.
+/// Returns the result of each campaign for one defect, by the campaign's number.
 fn hits(defect: Defect, records: &[CampaignResult]) -> BTreeMap<u64, Option<&Hit>> {
     let own = records.iter().filter(|record| record.defect == defect.name());
     own.map(|record| (record.campaign, record.hit.as_ref())).collect()
 }
 
-/// Whether every campaign found its defect.
+/// Returns whether every campaign found its defect.
 pub fn all_found(defects: &[Defect], kept: &Kept) -> bool {
     defects.iter().all(|defect| {
         let hits = hits(*defect, &kept.records);
@@ -488,7 +488,7 @@ pub fn all_found(defects: &[Defect], kept: &Kept) -> bool {
     })
 }
 
-/// The report. `cores`: of the machine.
+/// Writes the table. `cores` is the number of cores of this machine.
 pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) -> String {
     let Kept { records, sweeps, others: _ } = kept;
     let mut text = String::from("# How long the fuzzer takes to find each known defect\n\n");
@@ -520,12 +520,12 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
         text.push_str(&line(*defect, records, search));
     }
     text.push_str(&summary(&ours().collect::<Vec<_>>(), defects.len()));
-    text.push_str(&without(sweeps));
+    text.push_str(&runs_without_defects(sweeps));
     text
 }
 
-/// What the runs without any defect came to.
-fn without(sweeps: &[Sweep]) -> String {
+/// Writes the table of the runs without defects.
+fn runs_without_defects(sweeps: &[Sweep]) -> String {
     let mut text = String::from(
         "\nWithout any defect, the same seeds:\n\n| Profile | Runs | Failing | Mended since |\n|---|---|---|---|\n",
     );
@@ -543,7 +543,7 @@ fn without(sweeps: &[Sweep]) -> String {
     text
 }
 
-/// What is asked of shrinking, and whether it holds.
+/// Lists the goals for shrinking, and says whether each is met.
 fn summary(records: &[&CampaignResult], defects: usize) -> String {
     let hits: Vec<&Hit> = records.iter().filter_map(|record| record.hit.as_ref()).collect();
     let medians = (median(hits.iter().map(|hit| hit.faults)), median(hits.iter().map(|hit| hit.shrinking_ms)));

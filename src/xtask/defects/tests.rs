@@ -22,13 +22,13 @@ fn a_search_for_defects_continues_where_it_stopped() {
     let whole = find(Kept::default(), usize::MAX);
     let part = find(Kept::default(), 2).to_text();
     let resumed = find(Kept::parse(&part, &search).expect("it was written by us"), usize::MAX);
-    let told = |kept: &Kept| {
+    let rows = |kept: &Kept| {
         let text = table::markdown(&defects, kept, &search, 2);
-        // Not what it took.
+        // Rows with measured times differ from run to run.
         let rows = text.lines().filter(|line| line.starts_with('|') && !line.contains("hw-from-leader"));
         rows.map(str::to_owned).collect::<Vec<_>>()
     };
-    assert_eq!(told(&resumed), told(&whole));
+    assert_eq!(rows(&resumed), rows(&whole));
     let text = table::markdown(&defects, &whole, &search, 2);
     assert!(!text.contains("| `hw-from-leader-log-end` | replication | 0 of 5 |"), "{text}");
     assert!(text.contains("| `owned-partitions-no-generation` | replication | 0 of 5 | not within 1 |"), "{text}");

@@ -56,7 +56,7 @@ pub fn site(args: &SiteArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// README, ARCHITECTURE, and everything in `docs` and in the gallery.
+/// Reads README, ARCHITECTURE, and everything in `docs` and in the gallery.
 fn documents() -> anyhow::Result<Vec<Document>> {
     let mut paths = ["README.md", "ARCHITECTURE.md", "docs", "reports/gallery"].map(|path| root().join(path)).to_vec();
     let mut documents = Vec::new();

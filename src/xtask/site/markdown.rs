@@ -1,4 +1,4 @@
-//! A Markdown document as HTML, with headings that links can lead to.
+//! Renders Markdown as HTML, with an anchor for each heading.
 
 use std::mem;
 
@@ -13,8 +13,7 @@ pub struct Html {
     pub body: String,
 }
 
-/// `link` turns the target of a link into its address on the site. `None`: there is no such page, and the link becomes
-/// plain text.
+/// `link` turns the target of a link into its address on the site. If it returns `None`, the link becomes plain text.
 pub fn html(markdown: &str, link: impl Fn(&str) -> Option<String>) -> Html {
     let mut events: Vec<Event<'_>> = Vec::new();
     let (mut title, mut chapters) = (String::new(), Vec::new());
@@ -64,7 +63,7 @@ pub fn html(markdown: &str, link: impl Fn(&str) -> Option<String>) -> Html {
     Html { title, chapters, body }
 }
 
-/// As forges make the anchors of headings: `Top level` is `top-level`.
+/// Makes the anchor of a heading as GitHub does: `Top level` becomes `top-level`.
 fn anchor(heading: &str) -> String {
     let kept = heading.chars().filter(|c| c.is_alphanumeric() || [' ', '-', '_'].contains(c));
     kept.flat_map(char::to_lowercase).map(|c| if c == ' ' { '-' } else { c }).collect()

@@ -22,12 +22,12 @@ use self::markdown::Html;
 /// A document, or a picture in one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Document {
-    /// In the repository.
+    /// The path in the repository.
     pub path: String,
     pub text: String,
 }
 
-/// What the site is made of.
+/// The sources of the site.
 #[derive(Clone, Copy, Debug)]
 pub struct Site<'a> {
     pub shipped: Shipped,
@@ -36,10 +36,11 @@ pub struct Site<'a> {
     pub module: Option<&'a [u8]>,
 }
 
-/// Path and content.
+/// The path and the content of a file.
 pub type File = (String, Vec<u8>);
 
-/// Its name says nothing about gzip, because some servers would then have the browser unpack it, and others not.
+/// The name does not end in .gz, because some servers would then make the browser unpack the file, and others would
+/// not.
 const PACKED_MODULE: &str = "simulator.bin";
 const GALLERY: &str = "reports/gallery/README.md";
 
@@ -111,7 +112,7 @@ impl Site<'_> {
         )
     }
 
-    /// A document, or a part of it, where links have the titles of documents instead of the names of their files.
+    /// Renders a document or a part of it. Links show the titles of documents instead of their file names.
     fn html(&self, path: &str, markdown: &str) -> Html {
         let mut html = markdown::html(markdown, |target| self.link(path, target));
         for document in self.documents {
@@ -123,12 +124,13 @@ impl Site<'_> {
         html
     }
 
-    /// Links to all parts of the site. `root`: the way there from the page. `here`: the part that the page belongs to.
+    /// Renders the links to all parts of the site. `root` leads from the page to the top, and `here` is the page's
+    /// part.
     fn navigation(&self, root: &str, here: &str) -> anyhow::Result<String> {
         render(include_str!("navigation.html"), context! { root, here, has_playground => self.module.is_some() })
     }
 
-    /// The address of what a document links to, if the site has it. A scenario opens in the playground.
+    /// Returns the address of a link's target, if the site has it. A scenario opens in the playground.
     fn link(&self, from: &str, target: &str) -> Option<String> {
         let (path, anchor) = target.find('#').map_or((target, ""), |at| target.split_at(at));
         if path.is_empty() || path.contains("://") {
@@ -151,17 +153,17 @@ fn lesson_path(of: &ShippedScenario) -> String {
     format!("lessons/{}.html", of.name)
 }
 
-/// Where a document is on the site.
+/// Returns the path of a document on the site.
 fn page_path(path: &str) -> String {
     path.strip_suffix(".md").map_or_else(|| path.to_owned(), |path| format!("{path}.html"))
 }
 
-/// `../` for each folder that the file is in.
+/// Returns `../` for each folder in the path.
 fn to_root(path: &str) -> String {
     "../".repeat(path.matches('/').count())
 }
 
-/// A relative path, seen from the root.
+/// Turns a path that is relative to the file `from` into a path from the root.
 fn resolved(from: &str, path: &str) -> String {
     let mut parts: Vec<&str> = from.split('/').collect();
     parts.pop();
