@@ -35,9 +35,10 @@ test("every order is billed once", async (context) => {
   await consumer.subscribe({ topics: ["orders"], fromBeginning: true });
   let billed = 0;
   await new Promise((resolve) => {
+    /** @type {import("kafkajs").EachMessageHandler} */
     const eachMessage = async ({ topic, partition, message }) => {
       billing.processed(topic, partition, message.offset, message.value);
-      if (++billed === 10) resolve();
+      if (++billed === 10) resolve(billed);
     };
     consumer.run({ eachMessage });
   });

@@ -4,8 +4,8 @@ import os
 import threading
 import time
 
-from confluent_kafka import Consumer, ConsumerGroupType, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
+from confluent_kafka import Consumer, ConsumerGroupType, KafkaException, Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
 BROKER = os.environ["BROKER"]
 ADMIN = AdminClient({"bootstrap.servers": BROKER})

@@ -6,6 +6,7 @@ import re
 import signal
 import sys
 import time
+from itertools import pairwise
 
 from cluster import ALTER_PARTITION, BROKER_HEARTBEAT, BROKER_REGISTRATION, CONTROLLER, FETCH, PRODUCE, Cluster, Controllers
 
@@ -298,7 +299,7 @@ def leader_crash_acks_1():
         c.in_sync([1, 2, 3], "acks-1")
     client.kill()
     lost = [at - 1 for at in c.judge("acks-1", acks="1")]
-    trials = [sum(before < at <= crash for at in lost) for before, crash in zip([0, *killed], killed)]
+    trials = [sum(before < at <= crash for at in lost) for before, crash in pairwise([0, *killed])]
     c.say(f"RESULT: records lost in {sum(map(bool, trials))} of {len(trials)} trials:", *trials)
     c.stop()
 
@@ -329,7 +330,7 @@ def cut_power(name, times, brokers, **topics):
         client.kill()
     for topic, acks in topics.items():
         lost = c.judge(topic, acks=acks)
-        cases = [sum(since < at <= cut + 1 for at in lost) for since, cut in zip([0, *cuts], cuts)]
+        cases = [sum(since < at <= cut + 1 for at in lost) for since, cut in pairwise([0, *cuts])]
         c.say(f"RESULT acks={acks}: records lost in {sum(map(bool, cases))} of {times} cases:", *cases)
     c.stop()
 
@@ -769,7 +770,7 @@ def two_owners(name, attempt, partitions, heartbeat_ms=1000):
         for process in members.values():
             process.kill()
         owned, shown = {name: set() for name in members}, set()
-        for line, name in sorted((line, name) for name in members for line in c.told(name).splitlines()):
+        for line, name in sorted((line, of) for of in members for line in c.told(of).splitlines()):
             at, what = line.split()[:2]
             named = set(re.findall(r"orders-\d+", line))
             shared = named & {partition for other in owned if other != name for partition in owned[other]}
@@ -992,10 +993,10 @@ def hidden_epoch_start():
     c.stop()
 
 
-def finish(c, clients, *topics, isr=[1, 2, 3]):
+def finish(c, clients, *topics, isr=(1, 2, 3)):
     for client in clients:
         client.wait()
-    c.in_sync(isr, *topics)
+    c.in_sync(list(isr), *topics)
     for topic in topics:
         c.judge(topic, acks="1" if "acks-1" in topic else "all")
     c.stop()

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+from itertools import pairwise
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -138,7 +139,8 @@ class Cluster:
     """Clients at base+1…; between brokers base+21… -> base+11…; from broker n to the controller base+30+n -> base+90.
     `config` is for all nodes, `own[node]` for one."""
 
-    def __init__(self, name, base=PORT, n=3, config={}, own={}, features=(), client_proxy=False):
+    def __init__(self, name, base=PORT, n=3, config=None, own=None, features=(), client_proxy=False):
+        config, own = config or {}, own or {}
         self.dir, self.marks, self.clients, self.t0, self.base = WORK / name, {}, [], time.time(), base
         shutil.rmtree(self.dir, ignore_errors=True)
         self.dir.mkdir(parents=True)
@@ -345,7 +347,7 @@ class Cluster:
         errors = {event["error"].split(":")[0].split(".")[-1] for event in sends if "error" in event}
         acked = {event["value"][0]["value"]: event["time"] / 1e9 for event in sends if event["type"] == "ok"}
         lost, times = [at for value, at in acked.items() if value not in read], sorted(acked.values())
-        silence = max((b - a for a, b in zip(times, times[1:])), default=0)
+        silence = max((b - a for a, b in pairwise(times)), default=0)
         self.say(f"RESULT {topic}: sent {len(values('invoke'))}, acked {len(acked)}, lost {len(lost)},",
                  f"unknown {len(values('info'))}{errors or ''}, longest time without an acknowledgement {silence:.1f} s")  # fmt: skip
         return lost
@@ -363,7 +365,8 @@ class Cluster:
 class Controllers(Cluster):
     """Only controllers, at base+1…, with this `kraft.version`."""
 
-    def __init__(self, name, n, version, config={}, base=PORT):
+    def __init__(self, name, n, version, config=None, base=PORT):
+        config = config or {}
         self.dir, self.marks, self.clients, self.t0, self.base = WORK / name, {}, [], time.time(), base
         shutil.rmtree(self.dir, ignore_errors=True)
         self.dir.mkdir(parents=True)
