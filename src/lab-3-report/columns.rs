@@ -1,5 +1,5 @@
-//! The columns of the table of runs, the same for the terminal and the page. Of most figures a column is shown only if
-//! some run has one that is not zero.
+//! The columns of the table of runs, for both the terminal and the page. Most columns are shown only if some run has a
+//! figure above zero.
 
 use faultline_trace::seconds;
 
@@ -8,21 +8,21 @@ use super::model::RunReport;
 /// One figure of a run.
 pub struct Column {
     pub name: &'static str,
-    /// What it is, for a legend.
+    /// Its description in a legend.
     pub meaning: &'static str,
-    /// It happens to records or clients, so that many runs are counted in which it does.
+    /// The figure counts harm to records or clients, so a report on many seeds says how often it happens.
     pub is_outcome: bool,
-    /// Whether a run calls for it; without this, a figure above zero does.
+    /// Decides whether a run needs this column. By default, a figure above zero does.
     is_needed: Option<fn(&RunReport) -> bool>,
     pub figure: fn(&RunReport) -> u64,
-    /// As it is written.
+    /// Formats the figure.
     pub text: fn(u64) -> String,
-    /// Of how many parts it is the sum.
+    /// The number of parts that add up to the figure.
     parts: Option<fn(&RunReport) -> u64>,
 }
 
 impl Column {
-    /// Those of every figure, in the order of the table.
+    /// All columns, in the order of the table.
     pub fn all() -> &'static [Column] {
         COLUMNS
     }
@@ -70,7 +70,7 @@ const COLUMNS: &[Column] = &[
     count("duplicated", |run| run.anomalies.get("duplicate").copied().unwrap_or(0), "at more than one offset"),
     count("failed", |run| run.counts.failed, "sends that the producer reported as failed"),
     count("aborted", |run| run.counts.aborted, "records of transactions that their application aborted"),
-    // Every one with acks=0. What is gone of them is `missing`.
+    // With acks=0 every send is unknown. `missing` counts those that are gone.
     Column { is_outcome: false, ..count("unknown", |run| run.counts.unknown, "sends without a certain outcome") },
     Column {
         is_outcome: false,
@@ -129,12 +129,12 @@ const COLUMNS: &[Column] = &[
     },
 ];
 
-/// Those that tell something about `runs`.
+/// The columns that at least one of `runs` needs.
 pub fn columns<'a>(runs: impl Iterator<Item = &'a RunReport> + Clone) -> Vec<&'static Column> {
-    let calls_for = |column: &Column, run: &RunReport| match column.is_needed {
+    let needs = |column: &Column, run: &RunReport| match column.is_needed {
         Some(is_needed) => is_needed(run),
         None => (column.figure)(run) > 0,
     };
-    let tells = |column: &&Column| runs.clone().any(|run| calls_for(column, run));
-    COLUMNS.iter().filter(tells).collect()
+    let is_shown = |column: &&Column| runs.clone().any(|run| needs(column, run));
+    COLUMNS.iter().filter(is_shown).collect()
 }

@@ -1,5 +1,5 @@
-//! The report's directory: `report.json`, `report.html`, and if they are wanted the history and the trace of the runs that
-//! the page shows.
+//! Writes the directory of a report: `report.json`, `report.html`, and on request the histories and traces of the runs
+//! that the page shows.
 
 use std::path::Path;
 use std::{fs, io};
@@ -11,18 +11,18 @@ use super::html::{Row, html, index, tab};
 use super::model::{Report, RunReport};
 use crate::player::Tab;
 
-/// What is saved in addition to the report.
+/// The files to save in addition to the report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Keep {
     pub trace: bool,
     pub history: bool,
 }
 
-/// What the files say of a run in detail. It is a small part of the run's outcome, which need not be kept for it.
+/// The details of a run that the files need. They are small, so the run's outcome can be dropped.
 pub struct Kept {
     tab: Option<Tab>,
     event_digests: Vec<String>,
-    /// As JSON Lines, if they are wanted.
+    /// The trace as JSON Lines, if it was requested.
     trace: Option<Vec<u8>>,
     history: Option<Vec<u8>>,
 }
@@ -44,8 +44,8 @@ impl Kept {
     }
 }
 
-/// Writes everything on one scenario's `runs` into `directory`, creating it; names the saved files in
-/// `runs`. `kept`: what is shown in detail, each with its place among the runs.
+/// Writes the files of one scenario into `directory`, which it creates, and notes their names in `runs`. `kept` has the
+/// runs that are shown in detail, each with its index in `runs`.
 pub fn write(directory: &Path, runs: &mut [RunReport], kept: Vec<(usize, Kept)>) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     for (run, of_run) in &kept {
@@ -68,13 +68,13 @@ pub fn write(directory: &Path, runs: &mut [RunReport], kept: Vec<(usize, Kept)>)
     Ok(())
 }
 
-/// Writes `report.json`, which holds `json`, and `index.html` on several scenarios into `directory`, the parent of their own.
+/// Writes `report.json` and `index.html` for several scenarios. `directory` is the parent of their own directories.
 pub fn write_combined(directory: &Path, json: &str, scenarios: &[Row]) -> io::Result<()> {
     fs::write(directory.join("report.json"), json)?;
     fs::write(directory.join("index.html"), index(scenarios).map_err(io::Error::other)?)
 }
 
-/// What the judge expected, so that `check` says the same of the saved history.
+/// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved history.
 fn config_of(report: &RunReport) -> HistoryConfig {
     let is_bug = |rule: &str| report.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
     let expected = report.findings.iter().filter(|finding| !is_bug(finding.rule));

@@ -1,6 +1,6 @@
 //! The terms that docs/concepts.md explains, for `faultline help isr`, for accounts and for pages.
 
-/// The document: a heading `### Term` for each, some sentences, and the scenario that shows it.
+/// The document has a heading `### Term` for each term, then some sentences and the scenario that shows it.
 const CONCEPTS: &str = include_str!("../../docs/concepts.md");
 
 /// One term with its explanation.
@@ -12,7 +12,7 @@ pub struct Concept {
     text: &'static str,
 }
 
-/// All of them, in the order in which one needs them.
+/// All concepts, in the order of the document.
 pub fn concepts() -> impl Iterator<Item = Concept> {
     CONCEPTS.split("\n### ").skip(1).filter_map(|part| {
         let (name, text) = part.split_once('\n')?;
@@ -20,7 +20,7 @@ pub fn concepts() -> impl Iterator<Item = Concept> {
     })
 }
 
-/// The concept that a word means: its name, its abbreviation, or the beginning of its name, in any case and number.
+/// Finds a concept by its name, its abbreviation or the beginning of its name. Case and a plural are ignored.
 pub fn find(word: &str) -> Option<Concept> {
     let fold = |text: &str| text.to_lowercase().replace(['-', '_'], " ").trim_end_matches('s').to_owned();
     let wanted = fold(word.trim());
@@ -45,7 +45,7 @@ impl Concept {
     }
 }
 
-/// Markdown without its marks: links are their texts.
+/// Removes Markdown's markup, and replaces each link by its text.
 fn plain(markdown: &str) -> String {
     let mut text = String::new();
     let mut rest = markdown;

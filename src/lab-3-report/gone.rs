@@ -1,4 +1,4 @@
-//! When lost records were lost: when their last copy went.
+//! Finds the time at which the last copy of each lost record disappeared.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ struct Lost {
     gone_at: Option<Time>,
 }
 
-/// One partition's replicas, and what will be lost of it.
+/// The replicas of one partition, and its records that will be lost.
 #[derive(Default)]
 struct Partition {
     replicas: BTreeMap<BrokerId, Replica>,
@@ -26,7 +26,7 @@ struct Partition {
 }
 
 impl Partition {
-    fn look(&mut self, at: Time) {
+    fn record_losses(&mut self, at: Time) {
         let Partition { replicas, lost } = self;
         for record in lost.iter_mut().filter(|record| record.gone_at.is_none()) {
             let holds = |replica: &Replica| replica.has(&record.batch) && record.offset < replica.sure_end();
@@ -37,7 +37,7 @@ impl Partition {
     }
 }
 
-/// When the last copy of each lost record went, ascending; for one that no log ever had, when it was acknowledged.
+/// Returns the times of the losses in ascending order. A record that no log ever had is lost when it is acknowledged.
 pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
     let mut wanted: FxHashMap<(&str, i64), &LostRecord<'_>> = FxHashMap::default();
     let mut times = Vec::new();
@@ -71,7 +71,7 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
                 for of in partitions.values_mut() {
                     if let Some(replica) = of.replicas.get_mut(&broker) {
                         replica.power_lost = true;
-                        of.look(event.at);
+                        of.record_losses(event.at);
                     }
                 }
             }
@@ -79,7 +79,7 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
                 let of = partitions.entry(*partition).or_default();
                 of.replicas.entry(broker).or_default().apply(what, Offset::ZERO);
                 if !matches!(what, LogEvent::Appended { .. } | LogEvent::Flushed { .. }) {
-                    of.look(event.at);
+                    of.record_losses(event.at);
                 }
             }
             (
@@ -93,7 +93,7 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
                 let of = partitions.entry(*partition).or_default();
                 let leads = matches!(what, ReplicaEvent::BecameLeader { .. });
                 of.replicas.entry(broker).or_default().begin(*leader_epoch, leads, *log_end);
-                of.look(event.at);
+                of.record_losses(event.at);
             }
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The report as one self-contained HTML page per scenario: no request to anywhere.
+//! The report as one HTML page per scenario. The page is self-contained and makes no requests.
 
 use std::time::Duration;
 
@@ -13,9 +13,10 @@ use super::columns::{Column, columns};
 use super::model::{Report, RunReport, Verdict};
 use super::run::lost_times;
 use super::service::rates;
-use crate::player::{self, Focus, Scene, Story, Tab, Texts};
+use crate::player::{self, About, Focus, Scene, Story, Tab, Texts};
+use crate::{modules, script};
 
-/// Into how many parts the player divides a run for its rates.
+/// The number of intervals in the player's charts of rates.
 const PARTS: u32 = 160;
 
 #[derive(Serialize)]
@@ -26,7 +27,7 @@ struct RunPage<'a> {
     report: &'a RunReport,
     verdict: String,
     class: &'static str,
-    /// Of a run that is not as expected.
+    /// The command that repeats the run, if it is not as expected.
     command: Option<String>,
     /// Its row in the table.
     figures: Vec<String>,
@@ -58,7 +59,7 @@ fn templates() -> Result<Environment<'static>, minijinja::Error> {
     Ok(environment)
 }
 
-/// The page on `all` runs of one scenario, with details of `runs`; `tabs`: those of them that the player shows.
+/// Renders the page on `all` runs of one scenario. It has details of `runs`, and the player shows `tabs`.
 pub fn html(runs: &[&RunReport], tabs: &[Tab], all: &[RunReport]) -> Result<String, minijinja::Error> {
     let environment = templates()?;
     let first = runs[0];
@@ -89,10 +90,10 @@ pub fn html(runs: &[&RunReport], tabs: &[Tab], all: &[RunReport]) -> Result<Stri
 pub struct Row {
     pub scenario: String,
     claim: String,
-    /// As seen from the list.
+    /// The path of its page, relative to the list.
     pub page: String,
     lost: u64,
-    /// Of the run that needs attention most.
+    /// The headline of the run that needs attention most.
     pub outcome: String,
     pub verdict: Verdict,
     class: String,
@@ -117,7 +118,9 @@ impl Row {
 pub fn index(rows: &[Row]) -> Result<String, minijinja::Error> {
     let environment = templates()?;
     let rows = minijinja::Value::from(minijinja::value::Serde(rows));
-    environment.get_template("index.html")?.render(context! { rows })
+    environment
+        .get_template("index.html")?
+        .render(context! { rows, script => script::link(modules!("templates": filter)) })
 }
 
 /// The run that needs attention most.
@@ -140,8 +143,8 @@ fn page<'a>(run: &'a RunReport, columns: &[&Column]) -> RunPage<'a> {
     }
 }
 
-/// The run in the player: the first account, or the first partition. `at`: shows the records of this moment instead of those
-/// that the account is about.
+/// Prepares a run for the player. It shows the records of the first account, or else the first partition. With `at`, it
+/// shows the records around that time instead.
 pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Tab> {
     let faults = run.faults.iter().map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
     let faults = faults.map(|text| Texts::from([("en", text)]));
@@ -150,7 +153,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
         Some(account) => (account.partition.clone(), account.offset.map(Offset), account.story.clone()),
         None => (format!("{}-0", run.settings.topics.keys().next()?), None, Story::default()),
     };
-    let about = account.and_then(|account| Some((account.title.to_owned(), account.value.as_u64()?)));
+    let about = account.and_then(|account| Some(About { title: account.title, value: account.value.as_u64()? }));
     let partition = TopicPartition::parse(&partition)?;
     let focus = match at {
         Some(at) => Focus { partition, offset: None, at },
@@ -214,7 +217,7 @@ fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
     anomalies.chain(violations).collect()
 }
 
-/// Green is for data that nothing happened to.
+/// A run is green only if no data was harmed.
 fn class(run: &RunReport) -> &'static str {
     match run.verdict {
         Verdict::AsExpected if run.is_harmless() => "good",

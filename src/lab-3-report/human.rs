@@ -1,4 +1,4 @@
-//! The terminal's report: one table per scenario, then what needs words.
+//! The report for a terminal: one table per scenario, then the explanations.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -10,12 +10,12 @@ use super::columns::columns;
 use super::model::{Account, RunReport, Verdict};
 use super::share::{Outcome, Share};
 
-/// How the text is to look.
+/// The style of printed text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Look {
-    /// ANSI colours: for a terminal only.
+    /// Uses ANSI colours, which only a terminal understands.
     pub color: bool,
-    /// Columns to wrap prose at.
+    /// The column at which prose is wrapped.
     pub width: usize,
 }
 
@@ -28,7 +28,7 @@ impl Look {
         self.paint("1", text)
     }
 
-    /// Green is for data that nothing happened to.
+    /// The headline is green only if no data was harmed.
     fn headline(self, run: &RunReport) -> String {
         let code = match run.verdict {
             Verdict::AsExpected if run.is_harmless() => "32",
@@ -40,19 +40,20 @@ impl Look {
     }
 }
 
-/// How much is printed about one scenario.
+/// The amount of text about one scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detail {
-    /// What fits on a screen: at most [`LINES_MAX`] lines.
+    /// At most [`LINES_MAX`] lines, which fit on a screen.
     Brief,
     /// Every figure, and every account of what happened.
     Everything,
 }
 
-/// Lines about one scenario, without the rows of its table, as long as nothing is unexpected.
+/// The limit for one scenario, without the rows of its table. It holds only if nothing is unexpected.
 pub const LINES_MAX: usize = 40;
 
-/// The report on all runs: on one scenario what happened and why, of several a line per folder and what needs attention.
+/// Reports on all runs. For one scenario it says what happened and why. For several it has a line per folder, and then
+/// the runs that need attention.
 pub fn human(runs: &[RunReport], look: Look, detail: Detail) -> String {
     let mut text = String::new();
     let scenarios: Vec<&[RunReport]> = runs.chunk_by(|a, b| (&a.scenario, &a.file) == (&b.scenario, &b.file)).collect();
@@ -67,7 +68,7 @@ pub fn human(runs: &[RunReport], look: Look, detail: Detail) -> String {
     text
 }
 
-/// How many unexpected runs are printed at most; the reports have all of them.
+/// The most unexpected runs that are printed. The saved reports have all of them.
 const UNEXPECTED_MAX: usize = 5;
 
 /// One line per folder, then the runs that are not as expected.
@@ -105,7 +106,7 @@ fn write_folders(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
     write_more(text, unexpected.len().saturating_sub(UNEXPECTED_MAX));
 }
 
-/// What happened to the data first; then whether anything needs attention.
+/// Says first what happened to the data, and then whether anything needs attention.
 fn summary(runs: &[RunReport], look: Look) -> String {
     let missing = |is_unread| runs.iter().filter(|run| run.is_unread() == is_unread).map(RunReport::destroyed).sum();
     let (lost, unread): (u64, u64) = (missing(false), missing(true));
@@ -150,10 +151,10 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
         }
     };
     text.push('\n');
-    let is_told = |run: &&RunReport| one_seed || run.verdict != Verdict::AsExpected;
+    let has_details = |run: &&RunReport| one_seed || run.verdict != Verdict::AsExpected;
     match detail {
         Detail::Everything => {
-            for run in runs.iter().filter(is_told) {
+            for run in runs.iter().filter(has_details) {
                 write_problems(text, run, look, detail);
                 run.accounts.iter().for_each(|account| write_account(text, run, account, look));
             }
@@ -164,8 +165,8 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
             let unexpected: Vec<&RunReport> = runs.iter().filter(|run| run.verdict != Verdict::AsExpected).collect();
             unexpected.iter().take(UNEXPECTED_MAX).for_each(|run| write_problems(text, run, look, detail));
             write_more(text, unexpected.len().saturating_sub(UNEXPECTED_MAX));
-            let is_left = write_worst_account(text, runs.iter().filter(is_told), look);
-            if is_left || !is_whole {
+            let has_more = write_worst_account(text, runs.iter().filter(has_details), look);
+            if has_more || !is_whole {
                 let _ = writeln!(text, "There is more in the report, and with --verbose.\n");
             }
         }
@@ -175,7 +176,7 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
     }
 }
 
-/// The account of the run that needs attention most, as far as there is room for it. Whether there is more to tell.
+/// Writes as much of the worst run's account as there is room for. Returns whether anything was left out.
 fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a RunReport>, look: Look) -> bool {
     let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
     let Some(worst) = with_account.iter().rev().max_by_key(|run| {
@@ -189,14 +190,14 @@ fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a Run
     }) else {
         return false;
     };
-    // What follows the account: what is left out, how to reproduce it, the sum of all.
+    // These lines follow the account: the note on omissions, the command to reproduce it, and the summary.
     const TAIL_LINES: usize = 5;
     let room = LINES_MAX.saturating_sub(text.lines().count() + TAIL_LINES);
     let mut account = worst.accounts[0].clone();
     let is_cut = loop {
         let mut written = String::new();
         write_account(&mut written, worst, &account, look);
-        // The first events say how it began, the last ones how it ended.
+        // The first events say how it began and the last ones how it ended, so those in the middle are dropped.
         let middle = account.events.start + account.events.len() / 2;
         let dispensable = account.events.clone().filter(|at| !account.key_events.contains(&account.lines[*at]));
         let is_long = written.lines().count() > room && account.events.len() > 1;
@@ -216,11 +217,11 @@ fn write_more(text: &mut String, more: usize) {
     }
 }
 
-/// Columns that a narrow table can do without, the first ones first.
+/// Columns that a narrow table drops, in this order.
 const DISPENSABLE: &[&str] =
     &["under-replicated", "unknown", "p99", "sent", "no owner", "acked", "unavailable", "processed", "read delay"];
 
-/// A label in lines of at most 22 characters, broken where its parts end.
+/// Breaks a label into lines of at most 22 characters, at punctuation if possible.
 fn folded(label: &str) -> String {
     const WIDTH: usize = 22;
     let (mut lines, mut rest) = (Vec::new(), label);
@@ -235,8 +236,7 @@ fn folded(label: &str) -> String {
     lines.join("\n")
 }
 
-/// The table as wide as the terminal is: without some columns, and with an axis of the variant on each line. And whether
-/// nothing was left out.
+/// Fits the table to the terminal by folding labels and dropping columns. Also returns whether it fitted as it was.
 fn narrow(runs: &[RunReport], look: Look) -> (Table, bool) {
     let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap_or(0);
     let whole = table(runs, &[], str::to_owned);
@@ -280,7 +280,7 @@ fn table(runs: &[RunReport], left_out: &[&str], label: fn(&str) -> String) -> Ta
     table
 }
 
-/// In how many runs of each variant something happened, and how much of it: least, median and most.
+/// Writes in how many runs of each variant something happened, with the least, median and greatest amount.
 fn write_outcomes(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look, detail: Detail) {
     let row = |[name, runs, interval, amount]: &[String; 4]| {
         let line = format!("   {name:<17}{runs:>11}{interval:>16}{amount:>30}");
@@ -368,7 +368,7 @@ fn write_account(text: &mut String, run: &RunReport, account: &Account, look: Lo
     text.push('\n');
 }
 
-/// What went wrong and may, one line per cause: the variants and rules that share it.
+/// Writes one line for each allowed cause, with the variants and rules that share it.
 fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look) {
     let mut causes: Vec<(Cause, Vec<&str>, Vec<&str>)> = Vec::new();
     for (label, runs) in variants {
@@ -398,7 +398,7 @@ fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look:
     }
 }
 
-/// Writes `prose` behind `lead`, continuation lines indented to match.
+/// Appends `prose` after `lead`, wrapped to the width of `look`. Continuation lines are indented as far as `lead`.
 pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
     let indent = " ".repeat(lead.chars().count());
     let mut line = lead.to_owned();
@@ -415,5 +415,5 @@ pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
         line.push_str(word);
         is_empty = false;
     }
-    let _ = writeln!(text, "{line}");
+    let _ = writeln!(text, "{}", line.trim_end());
 }

@@ -1,5 +1,5 @@
-//! Reports on runs ([`RunReport::of`]), and what people and machines read of them: the terminal's
-//! table, JSON, JUnit, and a directory with an HTML page, the history and the trace.
+//! Reports on runs ([`RunReport::of`]) and their formats: a table for the terminal, JSON, JUnit, and a directory with
+//! an HTML page, the history and the trace.
 //!
 //! Plain data in, text out. Only [`files`] writes anything.
 
@@ -16,6 +16,7 @@ mod markdown;
 mod model;
 pub mod player;
 mod run;
+pub mod script;
 mod service;
 mod share;
 mod steps;

@@ -1,4 +1,4 @@
-//! What a report holds: plain data, the same for the terminal, JSON, JUnit and HTML.
+//! The contents of a report. The terminal, JSON, JUnit and HTML all show this plain data.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,20 +18,20 @@ use crate::player::Story;
 /// Version of the JSON.
 pub const SCHEMA: u32 = 1;
 
-/// How a run is judged.
+/// The verdict on a run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     AsExpected,
-    /// An expectation failed, a bug was found that none names, or a fault did not take effect.
+    /// An expectation failed, a bug was found that no expectation names, or a fault did not take effect.
     Unexpected,
-    /// It did not reach its end within the bound of simulated time.
+    /// The run did not end within the limit of simulated time.
     Unfinished,
     Panicked,
 }
 
 impl Verdict {
-    /// As people read it.
+    /// The verdict as a report prints it.
     pub fn text(self) -> &'static str {
         match self {
             Verdict::AsExpected => "as expected",
@@ -42,7 +42,7 @@ impl Verdict {
     }
 }
 
-/// Distinct values by what became of them. `sent` = `acked` + `failed` + `unknown`.
+/// Counts distinct values by their outcome. `sent` = `acked` + `failed` + `aborted` + `unknown`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Counts {
     pub sent: u64,
@@ -55,13 +55,13 @@ pub struct Counts {
     pub unknown: u64,
     /// Distinct values that the final read returned.
     pub read: u64,
-    /// Acknowledged, and the final read did not return it although compaction does not explain that.
+    /// Acknowledged records that the final read did not return, unless compaction explains that.
     pub lost: u64,
-    /// Those of the lost ones that were deleted by retention, by a client or with their topic.
+    /// Lost records that were deleted by retention, by a client or with their topic.
     pub deleted: u64,
-    /// Acknowledged, and compaction may have removed it: a tombstone, or not the latest value of its record key.
+    /// Acknowledged records that compaction may have removed: tombstones, and older values of a key.
     pub compacted: u64,
-    /// Of the unknown ones, those that the final read did not return: with acks=0 all that is missing.
+    /// Unknown sends that the final read did not return. With acks=0, these are all missing records.
     pub sent_and_missing: u64,
 }
 
@@ -74,7 +74,7 @@ fn is_zero(count: &u64) -> bool {
 pub struct ViolationReport {
     pub name: &'static str,
     pub count: u64,
-    /// The first one, in milliseconds since the workloads began.
+    /// The time of the first one, in milliseconds since the workloads began.
     pub at_ms: u64,
     pub partition: String,
     pub detail: String,
@@ -90,7 +90,7 @@ pub struct ExpectationReport {
     pub expected: String,
     pub actual: u64,
     pub passed: bool,
-    /// Finding nothing does not meet it.
+    /// A value of zero does not meet this expectation.
     #[serde(skip)]
     pub is_positive: bool,
 }
@@ -98,7 +98,7 @@ pub struct ExpectationReport {
 /// One entry of the fault schedule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct FaultReport {
-    /// Since the workloads began; `null` if it never fired.
+    /// Milliseconds since the workloads began, or `null` if the fault never fired.
     pub at_ms: Option<u64>,
     pub ended_ms: Option<u64>,
     #[serde(rename = "do")]
@@ -106,14 +106,14 @@ pub struct FaultReport {
     pub target: String,
     /// The machines that the target resolved to.
     pub resolved: String,
-    /// Why the cluster refused what an administrator asked of it.
+    /// The error with which the cluster rejected an administrator's request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
     /// Line in the scenario file, 0 for a generated one.
     pub line: usize,
 }
 
-/// What happened to the clients, and why: lines of prose, times in seconds since the workloads began.
+/// A summary in prose of harm to the clients and its cause. Times are seconds since the workloads began.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Account {
     /// `the first lost record`, `sends that failed`, …
@@ -123,13 +123,13 @@ pub struct Account {
     pub offset: Option<i64>,
     pub value: serde_json::Value,
     pub lines: Vec<String>,
-    /// Which of them are events.
+    /// The indexes of the lines that are events.
     #[serde(skip)]
     pub events: Range<usize>,
-    /// Those of them that must stay when there is little room.
+    /// The events that must stay when there is little room.
     #[serde(skip)]
     pub key_events: Vec<String>,
-    /// The same as events, for the player.
+    /// The same events as stops of the player.
     #[serde(skip)]
     pub story: Story,
 }
@@ -139,7 +139,7 @@ pub struct Account {
 pub struct RunReport {
     pub scenario: String,
     pub file: String,
-    /// What it ran on, if it was not simulated: `Kafka 4.4.0`.
+    /// The real software that it ran on, for example `Kafka 4.4.0`. `None` for a simulated run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
     pub variant: IndexMap<String, String>,
@@ -150,12 +150,12 @@ pub struct RunReport {
     pub title: String,
     pub seed: u64,
     pub verdict: Verdict,
-    /// Why the verdict is not `as-expected`, one sentence each.
+    /// The reasons for a verdict other than `as-expected`, one sentence each.
     pub problems: Vec<String>,
     pub counts: Counts,
-    /// Found ones, and those that an expectation names.
+    /// The anomalies that were found, and those that an expectation names.
     pub anomalies: BTreeMap<String, u64>,
-    /// Name -> the first cases.
+    /// The first cases of each anomaly.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub evidence: BTreeMap<String, Vec<Evidence>>,
     pub violations: Vec<ViolationReport>,
@@ -164,21 +164,21 @@ pub struct RunReport {
     /// Records that consumers fetched from a follower (KIP-392).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_from_followers: Option<u64>,
-    /// What the consumer groups did, together; none without groups.
+    /// The totals of all consumer groups. `None` if there are no groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupFigures>,
-    /// The worst partition's time without a successful send while one was tried; see [`super::judge`].
+    /// The time in which sends waited and none succeeded, for the worst partition.
     pub unavailable_ms: u64,
     /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means nothing.
     pub unavailable_measured: bool,
-    /// What `unavailable_ms` consists of.
+    /// The pauses that add up to `unavailable_ms`.
     pub pauses: Pauses,
     /// `null` if nothing was acknowledged.
     pub produce_latency_ms: Option<Spread>,
     /// The longest time that a consumer needed to read an acknowledged record, if there are transactions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_delay_ms: Option<u64>,
-    /// How long at least one partition had fewer in-sync replicas than replicas.
+    /// The time in which at least one partition had fewer in-sync replicas than replicas.
     pub under_replicated_ms: u64,
     /// Records that a group processed after a newer one of the same key.
     pub out_of_order: u64,
@@ -187,15 +187,15 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_observed: Vec<String>,
     pub faults: Vec<FaultReport>,
-    /// What the configuration promised; `explain` argues from it.
+    /// The settings that decide what Kafka promises. The explanations refer to them.
     pub settings: Settings,
-    /// The worst first.
+    /// The worst account comes first.
     pub accounts: Vec<Account>,
     /// Trace lines that lead up to the first violation, or to where the run got stuck.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leading_events: Vec<String>,
     pub digest: String,
-    /// Of each thousand events of its trace, for the runs that the page shows; `replay` compares with them.
+    /// A digest for every thousand events of the trace, if the page shows this run. `replay` compares with them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub event_digests: Vec<String>,
     pub sim_ms: u64,
@@ -236,7 +236,7 @@ impl RunReport {
         self.findings.iter().any(|finding| is_loss(finding.rule) && finding.ruling.is_bug())
     }
 
-    /// What happened to the data, and whether that is expected: `33 lost, expected`.
+    /// Says what happened to the data, and whether that is expected: `33 lost, expected`.
     pub fn headline(&self) -> String {
         match (self.verdict, self.unexpected_bug()) {
             (_, Some(bug)) => format!("bug: {}", bug.rule),
@@ -291,7 +291,7 @@ impl RunReport {
         self.verdict == Verdict::AsExpected && self.harm().is_none()
     }
 
-    /// Why the judge expects something that was found.
+    /// Describes the judge's rulings on the findings with this name.
     pub fn ruling_text(&self, name: &str) -> String {
         let rulings = self.findings.iter().filter(|finding| finding.rule == name);
         let texts = rulings.map(|finding| match &finding.ruling {
@@ -316,7 +316,7 @@ pub struct Report<'a> {
     pub schema: u32,
     pub runs: &'a [RunReport],
     pub summary: Summary,
-    /// What happened in how many runs of each variant; only of those that ran under several seeds.
+    /// The frequency of each outcome, for the variants that ran under several seeds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub outcomes: Vec<Outcome<'a>>,
 }
@@ -333,7 +333,7 @@ impl<'a> Report<'a> {
         Report { schema: SCHEMA, runs, summary: Summary { runs: runs.len(), unexpected }, outcomes }
     }
 
-    /// The JSON, ending in a line end.
+    /// The JSON, with a final newline.
     pub fn to_json(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).expect("a report has string keys and finite numbers");
         text.push('\n');

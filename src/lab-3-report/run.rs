@@ -1,5 +1,5 @@
-//! The report on one run: what became of the records, what went wrong with the judge's ruling on it, and the verdict
-//! against what the scenario expects.
+//! Builds the report on one run: the outcome of the records, the findings with the judge's rulings, and the verdict
+//! against the scenario's expectations.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,10 @@ use super::service::{self, Pauses};
 use crate::explain::{self, Case, Explanation, Facts, Settings};
 use crate::player::Story;
 
-/// Evidence kept of each anomaly.
+/// The most cases that are kept of each anomaly.
 const EVIDENCE_MAX: usize = 8;
 
-/// Events told of the first lost record.
+/// The most events in an account.
 const ACCOUNT_EVENTS_MAX: usize = 8;
 
 /// Trace lines shown before a violation or the point where a run got stuck.
@@ -35,7 +35,7 @@ const SKIPPED: &str = "records that nobody processed";
 /// Metrics that say that acknowledged records are gone.
 const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
 
-/// What follows once a bug has lost committed records: a scenario that claims the loss need not name all of it.
+/// These findings follow when a bug has lost committed records. A scenario that claims the loss need not name them.
 const FOLLOWS_FROM_LOSS: [&str; 17] = [
     "candidate-completeness",
     "committed-too-far",
@@ -63,37 +63,38 @@ impl RunReport {
     /// judge calls a bug makes the run unexpected. So does a fault that never took effect or that the cluster refused,
     /// because the scenario did not happen as written.
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> RunReport {
-        let point = &scenario.variants[variant];
+        let variant = &scenario.variants[variant];
         let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings(point, outcome, &anomalies);
-        let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
-        report.tell_harm(point, outcome);
-        report.conclude(outcome, &point.expect);
-        // A member did process the input of an aborted transaction, so only the violation tells that it was skipped.
-        let is_untold = point.has_transactions() && report.destroyed() == 0;
-        let is_untold = is_untold && report.accounts.iter().all(|account| account.title != SKIPPED);
-        let skipped = report.findings.iter().find(|finding| is_untold && finding.rule == "skipped-record");
+        let findings = faultline_judge::findings(variant, outcome, &anomalies);
+        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
+        report.add_accounts(variant, outcome);
+        report.conclude(outcome, &variant.expect);
+        // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
+        let needs_account = variant.has_transactions() && report.destroyed() == 0;
+        let needs_account = needs_account && report.accounts.iter().all(|account| account.title != SKIPPED);
+        let skipped = report.findings.iter().find(|finding| needs_account && finding.rule == "skipped-record");
         if let Some(rule) = report.broken_rule().or(skipped).map(|finding| finding.rule) {
-            let first = explain::broken(&Facts::of(&Case::of_run(point, outcome)), rule);
+            let first = explain::broken(&Facts::of(&Case::of_run(variant, outcome)), rule);
             report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
         }
         report
     }
 
-    /// The same for a run on real processes, `on` which is their name. Expectations of what nobody could see there are left
-    /// out, and named. `simulated`: the report on the simulated run.
+    /// Reports on a run on real processes, which `on` names. Expectations that only a simulation can check are skipped
+    /// and listed. `simulated` is the report on the simulated run.
     pub fn on_real_processes(
-        (scenario, variant): (&Scenario, usize),
+        scenario: &Scenario,
+        variant: usize,
         outcome: &RunOutcome,
         simulated: &RunReport,
         on: String,
     ) -> RunReport {
-        let point = &scenario.variants[variant];
+        let variant = &scenario.variants[variant];
         let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings_from_outside(point, outcome, &anomalies, &simulated.findings);
+        let findings = faultline_judge::findings_from_outside(variant, outcome, &anomalies, &simulated.findings);
         let is_seen = |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
-        let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = point.expect.iter().cloned().partition(is_seen);
-        let mut report = RunReport::begin((scenario, point), outcome, &anomalies, findings);
+        let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = variant.expect.iter().cloned().partition(is_seen);
+        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
         report.on = Some(on);
         report.counts.deleted = below_log_start(outcome).min(report.counts.lost);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
@@ -106,20 +107,21 @@ impl RunReport {
         metric_value(name, self)
     }
 
-    /// All but the verdict, and what is said about harm.
+    /// Fills in everything except the verdict and the accounts.
     fn begin(
-        (scenario, point): (&Scenario, &Variant),
+        scenario: &Scenario,
+        variant: &Variant,
         outcome: &RunOutcome,
         anomalies: &Anomalies,
         findings: Vec<faultline_judge::Finding>,
     ) -> RunReport {
-        let topics = point.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let topics = variant.topics.iter().map(|topic| topic.name.as_str()).collect();
         let mut report = RunReport {
             scenario: scenario.name.clone(),
             file: scenario.file.clone(),
             on: None,
-            variant: point.point.iter().cloned().collect(),
-            label: point.label(),
+            variant: variant.point.iter().cloned().collect(),
+            label: variant.label(),
             title: scenario.title.clone(),
             seed: outcome.seed,
             verdict: Verdict::AsExpected,
@@ -129,19 +131,19 @@ impl RunReport {
             evidence: first_evidence(anomalies),
             violations: group_violations(&outcome.violations, outcome.started_at),
             findings,
-            read_from_followers: (point.cluster.config.replica_selector != ReplicaSelector::Leader)
+            read_from_followers: (variant.cluster.config.replica_selector != ReplicaSelector::Leader)
                 .then(|| check::read_from_followers(&outcome.trace)),
             groups: outcome.groups,
             unavailable_ms: 0,
-            unavailable_measured: waits_for_acks(point),
+            unavailable_measured: waits_for_acks(variant),
             expectations: Vec::new(),
             not_observed: Vec::new(),
-            faults: fault_reports(point, outcome),
-            settings: Settings::of(point),
+            faults: fault_reports(variant, outcome),
+            settings: Settings::of(variant),
             accounts: Vec::new(),
             pauses: Pauses::of(&outcome.history),
             produce_latency_ms: service::produce_latency(&outcome.history),
-            read_delay_ms: point.has_transactions().then(|| service::read_delay(&outcome.history)),
+            read_delay_ms: variant.has_transactions().then(|| service::read_delay(&outcome.history)),
             under_replicated_ms: service::under_replicated(outcome, &topics).as_millis() as u64,
             out_of_order: 0,
             leading_events: leading_events(outcome),
@@ -165,12 +167,12 @@ impl RunReport {
         report
     }
 
-    /// Tells what happened to records and clients.
-    fn tell_harm(&mut self, point: &Variant, outcome: &RunOutcome) {
+    /// Adds the accounts of harm to records and clients.
+    fn add_accounts(&mut self, variant: &Variant, outcome: &RunOutcome) {
         let has_lost = outcome.end == End::Complete && self.counts.lost > 0;
         let has_harmed_clients = self.has_harmed_clients();
         if has_lost || has_harmed_clients {
-            let case = Case::of_run(point, outcome);
+            let case = Case::of_run(variant, outcome);
             let facts = Facts::of(&case);
             if has_lost {
                 self.counts.deleted = explain::deleted(&facts).min(self.counts.lost);
@@ -228,7 +230,7 @@ impl RunReport {
         (if problems.is_empty() { Verdict::AsExpected } else { Verdict::Unexpected }, problems)
     }
 
-    /// What a metric of `[expect]` is, as text; a time also in seconds: `unavailable-s`.
+    /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds: `unavailable-s`.
     pub fn number(&self, metric: &str) -> Option<String> {
         let time = metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
         if let Some(time) = time {
@@ -237,7 +239,7 @@ impl RunReport {
         faultline_scenario::metric(metric).map(|_| metric_value(metric, self).to_string())
     }
 
-    /// Whether there is more to tell of than lost records.
+    /// Whether clients noticed any harm other than lost records.
     fn has_harmed_clients(&self) -> bool {
         let groups = self.groups.unwrap_or_default();
         let harm = [
@@ -290,7 +292,7 @@ impl RunReport {
 }
 
 impl Account {
-    /// Of what clients noticed, in short.
+    /// Summarises harm that clients noticed.
     fn of(explanation: Explanation) -> Account {
         let title = match explanation.kind.as_str() {
             "duplicate" => "records written twice",
@@ -316,7 +318,7 @@ impl Account {
     }
 }
 
-/// Without the final read nothing can be said about what was never read.
+/// Finds the anomalies. `unseen` needs the final read, so an incomplete run has none.
 fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
     let mut anomalies = check::analyze(&outcome.history);
     if outcome.end != End::Complete {
@@ -325,7 +327,7 @@ fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
     anomalies
 }
 
-/// The first lost record, in short.
+/// Summarises the loss of the first lost record.
 fn account(facts: &Facts<'_>) -> Option<Account> {
     let (explanation, all) = explain::first_lost(facts)?;
     let ((mut lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
@@ -376,7 +378,7 @@ fn written(name: &str, value: u64) -> String {
     metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
-/// A count, a time in milliseconds, an anomaly or a violation; what was not found is 0.
+/// Looks up a count, a time in milliseconds, an anomaly or a violation. One that was not found is 0.
 fn metric_value(metric: &str, report: &RunReport) -> u64 {
     let counts = &report.counts;
     let groups = report.groups.unwrap_or_default();
@@ -410,12 +412,12 @@ fn metric_value(metric: &str, report: &RunReport) -> u64 {
     }
 }
 
-/// What became of each value.
+/// The outcome of each value.
 struct Values<'a> {
-    /// (key, value) -> its place in `all`.
+    /// The index in `all` of each key and value.
     known: FxHashMap<(&'a str, &'a serde_json::Value), usize>,
     all: Vec<ValueOutcome<'a>>,
-    /// Of a run in which something was compacted.
+    /// The record keys, if something was compacted in the run.
     keys: Option<Keys<'a>>,
 }
 
@@ -472,7 +474,7 @@ impl<'a> Values<'a> {
         values
     }
 
-    /// Compaction may have removed it.
+    /// Whether compaction may have removed the value.
     fn may_be_compacted(&self, outcome: &ValueOutcome<'a>) -> bool {
         self.keys.as_ref().is_some_and(|keys| keys.may_be_compacted(outcome.key, outcome.value))
     }
@@ -514,7 +516,7 @@ impl<'a> Values<'a> {
         counts
     }
 
-    /// Acknowledged and not read back, in the order of acknowledgement.
+    /// The records that were acknowledged and not read back, in the order of acknowledgement.
     fn lost(&self) -> Vec<LostRecord<'a>> {
         let mut lost: Vec<LostRecord<'a>> = self
             .all
@@ -532,12 +534,12 @@ impl<'a> Values<'a> {
     }
 }
 
-/// What became of the records of a run, without asking who or what deleted some of them.
+/// Counts the records of a run by outcome. It leaves `deleted` at zero, because that needs the judge.
 pub fn counts(outcome: &RunOutcome) -> Counts {
     Values::of(outcome).counts(outcome.end == End::Complete)
 }
 
-/// When each lost record was lost, ascending; nothing for a run that did not complete.
+/// The time of each loss, in ascending order. It is empty for a run that did not complete.
 pub fn lost_times(outcome: &RunOutcome) -> Vec<Time> {
     if outcome.end != End::Complete {
         return Vec::new();
@@ -546,7 +548,7 @@ pub fn lost_times(outcome: &RunOutcome) -> Vec<Time> {
     gone::lost_times(outcome, &values.lost())
 }
 
-/// How many lost records lie below the offset at which the final reader had to begin.
+/// Counts the lost records below the offset at which the final reader had to begin.
 fn below_log_start(outcome: &RunOutcome) -> u64 {
     let mut starts = BTreeMap::new();
     for event in outcome.trace.iter().filter(|event| event.machine.as_str() == FINAL_READER) {

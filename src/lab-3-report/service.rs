@@ -1,5 +1,5 @@
-//! What a run's clients got apart from their records: how long a send took, when none succeeded, and for how long partitions
-//! had fewer in-sync replicas than replicas.
+//! Measures the service that clients got: the latency of sends, pauses without a successful send, and the time in which
+//! partitions were under-replicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::player::Rates;
 
-/// The worst partition's times above a second in which sends waited and none succeeded.
+/// The pauses of the worst partition: more than a second in which sends waited and none succeeded.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Pauses {
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -39,7 +39,7 @@ impl Pauses {
     }
 }
 
-/// From the application's send to its acknowledgement, in milliseconds.
+/// The time from the application's send to its acknowledgement, in milliseconds.
 pub fn produce_latency(history: &[HistoryEvent]) -> Option<Spread> {
     Spread::of(latencies(history).into_iter().map(|(_, took)| took).collect())
 }
@@ -67,7 +67,7 @@ pub fn read_delay(history: &[HistoryEvent]) -> u64 {
     longest / 1_000_000
 }
 
-/// When each record was acknowledged, and how long after it was sent; both in nanoseconds.
+/// Returns the time and the latency of each acknowledgement, both in nanoseconds.
 fn latencies(history: &[HistoryEvent]) -> Vec<(u64, u64)> {
     let mut sent: FxHashMap<(&str, &serde_json::Value), u64> = FxHashMap::default();
     let mut took = Vec::new();
@@ -86,7 +86,7 @@ fn latencies(history: &[HistoryEvent]) -> Vec<(u64, u64)> {
     took
 }
 
-/// What producers sent and got over the whole run, in parts of this length.
+/// Counts sends, acknowledgements and losses over the whole run, in intervals of length `part`.
 pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
     let length = outcome.ended_at.since(outcome.started_at).as_nanos() as u64;
     let part = (part.as_nanos() as u64).max(1);
@@ -108,7 +108,7 @@ pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
     rates
 }
 
-/// A partition as the controller had it.
+/// The controller's view of a partition.
 pub struct Replication<'a> {
     pub topic: &'a str,
     /// [`BrokerId::NONE`] if there is none.
@@ -117,8 +117,8 @@ pub struct Replication<'a> {
     pub replicas: &'a [BrokerId],
 }
 
-/// When at least one partition was as `is_meant` says.
-pub fn spans(outcome: &RunOutcome, is_meant: impl Fn(&Replication<'_>) -> bool) -> Vec<(Time, Time)> {
+/// The time spans in which `matches` held for at least one partition.
+pub fn spans(outcome: &RunOutcome, matches: impl Fn(&Replication<'_>) -> bool) -> Vec<(Time, Time)> {
     let mut partitions: BTreeMap<&str, bool> = BTreeMap::new();
     let (mut since, mut spans): (Option<Time>, Vec<(Time, Time)>) = (None, Vec::new());
     for event in &outcome.trace {
@@ -133,8 +133,8 @@ pub fn spans(outcome: &RunOutcome, is_meant: impl Fn(&Replication<'_>) -> bool) 
             continue;
         };
         let of = Replication { topic: partition.topic.as_str(), leader: *leader, isr, replicas };
-        partitions.insert(partition.name.as_str(), is_meant(&of));
-        match (since, partitions.values().any(|is_so| *is_so)) {
+        partitions.insert(partition.name.as_str(), matches(&of));
+        match (since, partitions.values().any(|is_match| *is_match)) {
             (None, true) => since = Some(event.at),
             (Some(from), false) => {
                 spans.push((from, event.at));
@@ -147,7 +147,7 @@ pub fn spans(outcome: &RunOutcome, is_meant: impl Fn(&Replication<'_>) -> bool) 
     spans
 }
 
-/// How long at least one partition of `topics` was under-replicated, as the controller had it.
+/// The time in which at least one partition of `topics` was under-replicated, according to the controller.
 pub fn under_replicated(outcome: &RunOutcome, topics: &BTreeSet<&str>) -> Duration {
     let is_under = |of: &Replication<'_>| topics.contains(of.topic) && of.isr.len() < of.replicas.len();
     spans(outcome, is_under).into_iter().map(|(from, to)| to.since(from)).sum()

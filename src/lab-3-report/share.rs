@@ -1,11 +1,11 @@
-//! How often something happens: a share of runs, how sure it is, and how much happens in them.
+//! Statistics over runs: the share in which something happened, its confidence interval, and the amounts.
 
 use serde::Serialize;
 
 use super::columns::{Column, columns};
 use super::model::RunReport;
 
-/// Of a number of runs, those in which something happened.
+/// The share of runs in which something happened.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
 pub struct Share {
     pub runs: u64,
@@ -23,7 +23,7 @@ impl Share {
         let scale = 1.0 + Z * Z / n;
         let middle = (share + Z * Z / (2.0 * n)) / scale;
         let half = Z * (share * (1.0 - share) / n + Z * Z / (4.0 * n * n)).sqrt() / scale;
-        // To a thousandth, so that the last bits of a floating-point unit are in no report.
+        // Rounding to a thousandth keeps differences between floating-point units out of reports.
         let round = |share: f64| (share.clamp(0.0, 1.0) * 1_000.0).round() / 1_000.0;
         let low = if hits == 0 { 0.0 } else { round(middle - half) };
         let high = if hits == runs { 1.0 } else { round(middle + half) };
@@ -50,7 +50,7 @@ pub struct Outcome<'a> {
     /// The name of its column: `lost`, `skipped`, …
     pub outcome: &'static str,
     pub runs: u64,
-    /// The runs in which there was any.
+    /// The number of runs with a figure above zero.
     pub happened: u64,
     /// The 95 % interval of their share.
     pub interval_95: (f64, f64),
@@ -62,12 +62,12 @@ pub struct Outcome<'a> {
 }
 
 impl<'a> Outcome<'a> {
-    /// Of the `runs` of one variant, what happened in any of them, and always how often records were lost.
+    /// The kinds of harm that occurred in the `runs` of one variant. Lost records are always included.
     pub fn all(runs: &[&'a RunReport]) -> Vec<Outcome<'a>> {
         Outcome::figures(runs).into_iter().filter(|of| of.column.is_outcome).collect()
     }
 
-    /// Every figure that tells something about these runs.
+    /// Every figure that has a column in the table of these runs.
     pub fn figures(runs: &[&'a RunReport]) -> Vec<Outcome<'a>> {
         let of = |column: &'static Column| {
             let mut sorted: Vec<u64> = runs.iter().map(|run| (column.figure)(run)).collect();
@@ -89,7 +89,7 @@ impl<'a> Outcome<'a> {
         columns(runs.iter().copied()).into_iter().map(of).collect()
     }
 
-    /// Its name, the runs in which it happened with their interval, and how much of it there was.
+    /// The cells of its row: the name, the share of runs, the interval of that share, and the amounts.
     pub fn cells(&self) -> [String; 4] {
         let [least, median, most] = [self.least, self.median, self.most].map(self.column.text);
         let amount = if least == most { least } else { format!("{least} / {median} / {most}") };
@@ -101,7 +101,7 @@ impl<'a> Outcome<'a> {
     }
 }
 
-/// The upper one of two in the middle. `None`: there are no values.
+/// Returns the upper median, or `None` if there are no values.
 pub fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut values: Vec<T> = values.collect();
     values.sort_unstable();

@@ -21,17 +21,17 @@ pub struct Step {
     /// Brokers that were down for some of the time.
     pub down: Vec<BrokerId>,
     pub acked_per_s: u64,
-    /// Of what was acknowledged then.
+    /// The 99th percentile of the latency of the records that were acknowledged in this step.
     pub p99_ms: u64,
     /// Batches that producers will send again.
     pub retries: u64,
-    /// For how long at least one partition had no leader.
+    /// The time in which at least one partition had no leader.
     pub leaderless_ms: u64,
-    /// For how long at least one partition had fewer in-sync replicas than `min.insync.replicas`.
+    /// The time in which at least one partition had fewer in-sync replicas than `min.insync.replicas`.
     pub below_min_isr_ms: u64,
 }
 
-/// The run until its producers had sent everything, in parts of `seconds`.
+/// Divides the run into steps of `seconds`, until its producers had sent everything.
 pub fn steps(variant: &Variant, outcome: &RunOutcome, seconds: u64) -> Vec<Step> {
     let min_isr = |topic: &str| {
         let topic = variant.topics.iter().find(|of| of.name == topic)?;

@@ -233,7 +233,7 @@ fn judged(acks: &'static str, loses_tail: bool) -> RunReport {
     RunReport::of(&scenario, variant_of(&scenario, acks), &RunOf { acks, loses_tail }.outcome())
 }
 
-/// acks=0 and 1 lose the tail, acks=all does not know what became of it.
+/// acks=0 and acks=1 lose the tail. With acks=all its outcome is unknown.
 fn three_runs() -> Vec<RunReport> {
     ["0", "1", "all"].map(|acks| judged(acks, true)).into()
 }
@@ -300,8 +300,13 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
     let reason = faultline_protocol::ResetReason::OutOfRange;
     let reset = TraceKind::PositionReset { partition: orders().name, from: 0, to: 3, reason };
     outcome.trace.push(at(8_000, "final-reader", reset));
-    let variant = (&scenario, variant_of(&scenario, "all"));
-    let report = RunReport::on_real_processes(variant, &outcome, &judged("all", false), "Kafka".to_owned());
+    let report = RunReport::on_real_processes(
+        &scenario,
+        variant_of(&scenario, "all"),
+        &outcome,
+        &judged("all", false),
+        "Kafka".to_owned(),
+    );
     assert_eq!((report.counts.deleted, report.destroyed()), (3, 2));
 }
 
@@ -474,7 +479,7 @@ fn a_report_directory_holds_page_history_and_trace() {
     insta::assert_snapshot!("page", without_player(&page));
 }
 
-/// The player is looked at, not compared.
+/// Cuts out the player, which `tests/pages/run` tests in a browser.
 fn without_player(page: &str) -> String {
     let (before, rest) = page.split_once("<style>\n.player").expect("a player begins with its styles");
     let (_, after) = rest.rsplit_once("</script>").expect("a player ends with its script");

@@ -26,6 +26,8 @@ pub struct Page {
     commands: mpsc::UnboundedSender<Command>,
 }
 
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
 /// A button was pressed for one node, or for the link between two machines.
 #[derive(Deserialize)]
 struct Click {
@@ -58,7 +60,10 @@ impl Page {
         );
         match request.route() {
             ("GET", "/") => ("200 OK", HTML, include_str!("page.html").to_owned()),
-            ("GET", "/page.js") => ("200 OK", "text/javascript; charset=utf-8", include_str!("page.js").to_owned()),
+            ("GET", "/page.js") => ("200 OK", SCRIPT, include_str!("page.js").to_owned()),
+            ("GET", "/page-cluster.js") => ("200 OK", SCRIPT, include_str!("page-cluster.js").to_owned()),
+            ("GET", "/page-map.js") => ("200 OK", SCRIPT, include_str!("page-map.js").to_owned()),
+            ("GET", "/page-tables.js") => ("200 OK", SCRIPT, include_str!("page-tables.js").to_owned()),
             ("GET", "/play.css") => ("200 OK", "text/css", STYLE.to_owned()),
             ("GET", "/cluster") => ("200 OK", JSON, self.cluster().to_string()),
             ("GET", "/groups") => ("200 OK", JSON, self.groups().to_string()),

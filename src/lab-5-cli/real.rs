@@ -339,7 +339,7 @@ fn play_one(
     // Processes get absolute paths.
     let files = std::path::absolute(&files).unwrap_or(files);
     let outcome = play(software, (scenario, variant), simulation, &files, phase);
-    let report = RunReport::on_real_processes((scenario, variant), &outcome, simulated, name);
+    let report = RunReport::on_real_processes(scenario, variant, &outcome, simulated, name);
     // The logs of the processes may explain an unexpected result. Their data takes too much space to keep.
     let removed = match report.verdict {
         Verdict::AsExpected => fs::remove_dir_all(&files),
@@ -456,7 +456,7 @@ mod tests {
         let any = Violation::new(outcome.ended_at, "orders-0", Breach::SequenceStuck { times: 1 });
         outcome.violations.extend(broken.map(|name| Violation { name, ..any }));
         let simulated = RunReport::of(&scenario, 0, &outcome);
-        let real = RunReport::on_real_processes((&scenario, 0), &outcome, &simulated, "Kafka".to_owned());
+        let real = RunReport::on_real_processes(&scenario, 0, &outcome, &simulated, "Kafka".to_owned());
         Pair { simulated, real: Ok(real) }.done()
     }
 

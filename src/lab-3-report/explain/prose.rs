@@ -6,6 +6,7 @@ use std::ops::Range;
 use faultline_protocol::BrokerId;
 
 use super::{Explanation, Moment, Remedy, SameFate};
+use crate::{Look, wrap};
 
 /// `12.345s`
 pub fn seconds(ns: u64) -> String {
@@ -163,7 +164,8 @@ pub fn human(explanations: &[Explanation], color: bool, width: usize) -> String 
 fn write_one(text: &mut String, explanation: &Explanation, color: bool, width: usize) {
     let paint = |code: &str, words: &str| if color { format!("\x1b[{code}m{words}\x1b[0m") } else { words.to_owned() };
     let _ = writeln!(text, "{}", paint("1", &explanation.title()));
-    wrap(text, &explanation.summary, "  ", "  ", width);
+    let look = Look { color, width };
+    wrap(text, &explanation.summary, "  ", look);
     text.push('\n');
     let times: Vec<String> = explanation.timeline.iter().map(|moment| seconds(moment.ns)).collect();
     let time_width = times.iter().map(String::len).max().unwrap_or(0);
@@ -171,9 +173,8 @@ fn write_one(text: &mut String, explanation: &Explanation, color: bool, width: u
     for (moment, time) in explanation.timeline.iter().zip(&times) {
         let mark = if moment.decisive { "▶" } else { " " };
         let lead = format!("  {mark} {time:>time_width$}  {:<name_width$}  ", moment.machine);
-        let indent = " ".repeat(lead.chars().count());
         let before = text.len();
-        wrap(text, &moment.text, &lead, &indent, width);
+        wrap(text, &moment.text, &lead, look);
         if moment.decisive && color {
             let line = text.split_off(before);
             let painted: Vec<String> = line.lines().map(|line| paint("1;33", line)).collect();
@@ -185,32 +186,13 @@ fn write_one(text: &mut String, explanation: &Explanation, color: bool, width: u
         text.push('\n');
     }
     if let Some(line) = explanation.decision_text() {
-        wrap(text, &line, "  ", "  ", width);
+        wrap(text, &line, "  ", look);
     }
-    wrap(text, &explanation.why, "  ", "  ", width);
+    wrap(text, &explanation.why, "  ", look);
     for line in explanation.remedies_text() {
-        wrap(text, &line, "  ", "  ", width);
+        wrap(text, &line, "  ", look);
     }
     if let Some(line) = explanation.same_fate_text() {
-        wrap(text, &line, "  ", "  ", width);
+        wrap(text, &line, "  ", look);
     }
-}
-
-/// Writes `prose` behind `lead`, its continuation lines behind `indent`.
-fn wrap(text: &mut String, prose: &str, lead: &str, indent: &str, width: usize) {
-    let mut line = lead.to_owned();
-    let mut is_empty = true;
-    for word in prose.split_whitespace() {
-        if !is_empty && line.chars().count() + 1 + word.chars().count() > width.max(40) {
-            let _ = writeln!(text, "{line}");
-            indent.clone_into(&mut line);
-            is_empty = true;
-        }
-        if !is_empty {
-            line.push(' ');
-        }
-        line.push_str(word);
-        is_empty = false;
-    }
-    let _ = writeln!(text, "{}", line.trim_end());
 }

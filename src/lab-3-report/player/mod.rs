@@ -1,7 +1,7 @@
-//! The player: a true run that one can watch, moment by moment, in a page of its own or above a report's charts.
+//! The player shows a run moment by moment, in a report, a lesson or the playground.
 //!
-//! Rust makes the data ([`Scene`]), `player.js` plays them. Both go into the page as text, so that it needs no network and
-//! opens from a disk.
+//! Rust makes the data ([`Scene`]), and the modules in `js/` play it. Both are inlined, so the page needs no network
+//! and opens from a disk. `js/data.js` has the JavaScript types of this data.
 
 mod picture;
 mod scene;
@@ -12,10 +12,14 @@ use std::collections::BTreeMap;
 use faultline_trace::outcome::RunOutcome;
 use faultline_world::Time;
 pub use picture::picture;
-pub use scene::{Change, Focus, Scene};
+pub use scene::{Change, Focus, Reader, Removal, Scene};
 use serde::Serialize;
 
 use crate::explain::Explanation;
+use crate::{modules, script};
+
+const MODULES: &[(&str, &str)] = modules!("js": data words run state sentences events view terms lane rows board legend
+    overview questions diagrams address render navigation input main);
 
 /// The languages of lessons.
 pub const LANGUAGES: [&str; 2] = ["en", "zh"];
@@ -46,34 +50,41 @@ pub struct Question {
 pub struct Tab {
     /// `acks=1`
     pub label: String,
-    /// What it is called instead of its label.
+    /// A name that replaces the label.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<Texts>,
     pub scene: Scene,
-    /// The record that the stops describe, and what happened to it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub about: Option<(String, u64)>,
-    /// What each fault of the schedule does.
+    pub about: Option<About>,
+    /// A description of each fault of the schedule.
     pub faults: Vec<Texts>,
-    /// In the order of time. Without any, the page makes its own of the changes.
+    /// The written stops, in the order of time. Except in a lesson, the page adds its own after them.
     pub stops: Vec<Stop>,
     /// The stop that it opens at.
     pub opens: usize,
-    /// The whole run at a glance.
+    /// The data for the charts of the whole run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
 }
 
-/// What producers sent and got, in parts of equal length.
+/// The record that the stops of a tab describe.
+#[derive(Clone, Debug, Serialize)]
+pub struct About {
+    /// The title of its account, for example `the first lost record`.
+    pub title: &'static str,
+    pub value: u64,
+}
+
+/// Counts of records, in intervals of equal length.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Rates {
-    /// Length of a part in microseconds.
+    /// The length of an interval in microseconds.
     pub part: u64,
     pub sent: Vec<u64>,
     pub acked: Vec<u64>,
-    /// Records of which the last copy went then.
+    /// Records whose last copy disappeared in the interval.
     pub lost: Vec<u64>,
-    /// Of what was acknowledged then.
+    /// The 99th percentile of the latency of the records that were acknowledged in the interval.
     #[serde(rename = "p99")]
     pub p99_ms: Vec<u64>,
 }
@@ -118,7 +129,7 @@ impl Story {
 }
 
 impl Story {
-    /// The decisive moment; without one the end of the run.
+    /// The time of the decisive stop, or else the end of the run.
     pub fn decided_at(&self, outcome: &RunOutcome) -> Time {
         let stop = self.stops.get(self.decisive);
         stop.map_or(outcome.ended_at, |stop| Time::from_nanos(outcome.started_at.as_nanos() + stop.at * 1000))
@@ -131,19 +142,19 @@ struct Data<'a> {
     tabs: &'a [Tab],
     /// The tab that is open at first.
     opens: usize,
-    /// What to remember of a lesson. The steps of its tabs belong together.
+    /// The summary, if this is a lesson. The tabs of a lesson have corresponding steps.
     lesson: Option<&'a Texts>,
-    /// What the page itself says, by language; the first one is the default.
+    /// The page's own texts, by language. The first language is the default.
     words: serde_json::Map<String, serde_json::Value>,
     terms: BTreeMap<&'static str, Vec<terms::Term>>,
 }
 
-/// The player as a piece of HTML with its data, styles and script. `opens`: the tab that is open at first.
+/// Renders the player as HTML, with its data, styles and script. Tab number `opens` is open at first.
 pub fn html(tabs: &[Tab], opens: usize) -> String {
     page(tabs, opens, None, &["en"])
 }
 
-/// The same for a lesson, in every language. `summary`: what to remember of it.
+/// Renders the player of a lesson, in every language. It shows `summary` at the last step.
 pub fn lesson_html(tabs: &[Tab], summary: &Texts) -> String {
     page(tabs, 0, Some(summary), &LANGUAGES)
 }
@@ -154,17 +165,12 @@ fn page(tabs: &[Tab], opens: usize, lesson: Option<&Texts>, languages: &[&'stati
     let data = serde_json::to_string(&data).expect("the data have string keys and finite numbers");
     // Nothing in the data may end the script that holds them.
     let data = data.replace("</", "<\\/");
-    let (style, script) = (short(include_str!("player.css")), short(include_str!("player.js")));
+    let style: String = script::code_lines(include_str!("player.css")).flat_map(|line| [line.trim(), "\n"]).collect();
+    let script = script::link(MODULES);
     format!(
         "<style>\n{style}</style>\n<div class=\"player\"><noscript>This picture of the run needs JavaScript.</noscript></div>\n<script type=\"application/json\" id=\"player-data\">{data}</script>\n\
-         <script>\n{script}</script>\n"
+         <script>\n{script}\n</script>\n"
     )
-}
-
-/// A source text without indentation and comments, which are a quarter of it.
-fn short(source: &str) -> String {
-    let lines = source.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//"));
-    lines.flat_map(|line| [line, "\n"]).collect()
 }
 
 fn words(language: &str) -> serde_json::Value {
@@ -179,14 +185,14 @@ fn words(language: &str) -> serde_json::Value {
 mod tests {
     use super::*;
 
-    /// What is missing in one language shows in the other, and so does a reason for a loss, which has no other words.
     #[test]
     fn the_page_speaks_both_languages() {
         let (english, chinese) = (words("en"), words("zh"));
         let (english, chinese) = (english.as_object().expect("a table"), chinese.as_object().expect("a table"));
         let missing: Vec<&String> = english.keys().filter(|key| !chinese.contains_key(*key)).collect();
         assert_eq!(missing, Vec::<&String>::new());
-        let script = include_str!("player.js");
+        assert_eq!(english.len(), chinese.len());
+        let script: String = MODULES.iter().map(|(_, source)| *source).collect();
         let unused: Vec<&String> = english.keys().filter(|key| !script.contains(&format!("'{key}'"))).collect();
         assert_eq!(unused, Vec::<&String>::new());
     }

@@ -1,4 +1,4 @@
-//! One moment of a scene as a picture, for slides and documents: SVG that is legible on light and dark paper.
+//! Draws one moment of a scene as SVG, for slides and documents. It is legible on a light and a dark background.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -23,8 +23,13 @@ struct Row {
     is_down: bool,
     has_no_power: bool,
     high_watermark: i64,
-    /// By offset: the value, its epoch, and whether the broker still has it.
-    log: BTreeMap<i64, (i64, i32, bool)>,
+    log: BTreeMap<i64, Entry>,
+}
+
+struct Entry {
+    value: i64,
+    epoch: i32,
+    is_present: bool,
 }
 
 #[derive(Default)]
@@ -59,11 +64,11 @@ impl Moment {
             Change::Lost(value, _) => drop(self.lost.insert(*value)),
             Change::Back(value) => drop(self.lost.remove(value)),
             Change::Has(broker, from, epoch, values) => {
-                let cells = values.iter().zip(from.0..).map(|(value, offset)| (offset, (*value, epoch.0, true)));
-                self.row(*broker).log.extend(cells);
+                let entries = values.iter().map(|value| Entry { value: *value, epoch: epoch.0, is_present: true });
+                self.row(*broker).log.extend((from.0..).zip(entries));
             }
             Change::Gone(broker, from, to, _) => {
-                self.row(*broker).log.range_mut(from.0..to.0).for_each(|(_, cell)| cell.2 = false);
+                self.row(*broker).log.range_mut(from.0..to.0).for_each(|(_, entry)| entry.is_present = false);
             }
             Change::Hw(broker, offset) => self.row(*broker).high_watermark = offset.0,
             Change::Roles(leader, epoch, isr, _) => {
@@ -78,7 +83,8 @@ impl Moment {
                 let row = self.row(*broker);
                 (row.is_down, row.has_no_power) = (true, *power_lost);
             }
-            Change::Failed(..)
+            Change::NoAck(_)
+            | Change::Failed(..)
             | Change::Unknown(..)
             | Change::Disk(..)
             | Change::Leads(..)
@@ -94,7 +100,7 @@ impl Moment {
     }
 }
 
-/// The scene at `at` microseconds since the workloads began. `title` stands above it.
+/// Draws the scene at `at` microseconds since the workloads began, below `title`.
 pub fn picture(scene: &Scene, title: &str, at: u64) -> String {
     let moment = Moment::of(scene, at);
     let columns = scene.to.0 - scene.from.0;
@@ -129,9 +135,9 @@ pub fn picture(scene: &Scene, title: &str, at: u64) -> String {
         let role = moment.leader.filter(|(leader, _)| leader == broker);
         let role = role.map_or_else(String::new, |(_, epoch)| format!(", leader, epoch {epoch}"));
         name(&mut svg, y, &format!("Broker {broker}"), &format!("{state}{role}"));
-        for (offset, (value, epoch, is_there)) in &row.log {
+        for (offset, Entry { value, epoch, is_present }) in &row.log {
             let color = format!("var(--e{})", epoch.rem_euclid(EPOCHS));
-            let look = match (is_there, *offset < row.high_watermark) {
+            let look = match (is_present, *offset < row.high_watermark) {
                 (false, _) => Look::Dashed("var(--gone)"),
                 (true, true) => Look::Full(&color),
                 (true, false) => Look::Outline(&color),
@@ -193,6 +199,7 @@ mod tests {
     use faultline_protocol::Offset;
 
     use super::*;
+    use crate::player::Removal;
 
     #[test]
     fn a_picture_shows_the_moment_and_not_the_future() {
@@ -210,8 +217,8 @@ mod tests {
                 (20, Change::Has(one, Offset(0), epoch, vec![7])),
                 (30, Change::Acked(7)),
                 (40, Change::Down(one, true)),
-                (40, Change::Gone(one, Offset(0), Offset(1), "lost with power")),
-                (40, Change::Lost(7, "lost with power")),
+                (40, Change::Gone(one, Offset(0), Offset(1), Removal::PowerLoss)),
+                (40, Change::Lost(7, Removal::PowerLoss)),
             ],
             end: 50,
         };

@@ -1,12 +1,12 @@
-//! What the player shows of one run: one partition, some of its records, and every change that can be seen there.
+//! The part of a run that the player shows: one partition, some of its records, and every visible change.
 //!
-//! Only changes are kept, so a scene is small however long its run was. The page plays them from the beginning to any
-//! moment (`player.js` has the other end of [`Change`]).
+//! Only changes are kept, so a scene is small however long its run was. The page applies them from the beginning up to
+//! any moment.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use faultline_protocol::observe::{
-    BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent,
+    BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
@@ -22,18 +22,18 @@ use crate::explain::{Replay, Settings};
 
 /// Offsets that fit into a row beside each other on a laptop.
 const OFFSETS: i64 = 20;
-/// A partition with so many records is shown as a whole.
+/// A partition with at most this many records is shown whole.
 const OFFSETS_MAX: i64 = 24;
-/// How many offsets before the one that matters are shown.
+/// The number of offsets that are shown before the one in focus.
 const BEFORE: i64 = 5;
-/// In a run with more changes than this, of roles that change faster than the page can show only the last ones are kept.
+/// A run with more changes than this drops role changes that follow each other too fast for the page to show.
 const CHANGES_MAX: usize = 2_000;
-/// Moments that can be told apart on the page's line of the whole run.
+/// The number of moments that the page's chart of the whole run can tell apart.
 const MOMENTS: u64 = 1_000;
-/// Records shown that no log ever had.
+/// The most records that are shown although no log ever had them.
 const NEVER_APPENDED_MAX: usize = 24;
 
-/// Which part of a run matters.
+/// The part of a run to show.
 #[derive(Clone, Debug)]
 pub struct Focus {
     pub partition: TopicPartition,
@@ -50,47 +50,71 @@ pub struct Scene {
     /// The first offset that is shown, and the one after the last.
     pub from: Offset,
     pub to: Offset,
-    /// Where the log ended in the whole run.
+    /// The highest log end offset of the whole run.
     pub log_end: Offset,
     /// Every broker that ever was a replica.
     pub brokers: Vec<BrokerId>,
-    /// Consumers that read some of these records, each with its group.
-    pub readers: Vec<(String, Option<String>)>,
-    /// Microseconds since the workloads began, and what changed then; in order.
+    /// The consumers that read some of these records.
+    pub readers: Vec<Reader>,
+    /// The changes in order, each with its time in microseconds since the workloads began.
     pub changes: Vec<(u64, Change)>,
-    /// When the run ended, in microseconds.
+    /// The end of the run, in microseconds.
     pub end: u64,
 }
 
-/// Something that looks different afterwards. A record is named by its value, which is its number within the partition.
+#[derive(Clone, Debug, Serialize)]
+pub struct Reader {
+    pub name: String,
+    pub group: Option<String>,
+}
+
+/// The reason why a log no longer has a record. The files of words have a text under each name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Removal {
+    DivergingEpoch,
+    OutOfRange,
+    HighWatermark,
+    PowerLoss,
+    FlushedAndLost,
+    Restart,
+    Expired,
+    Compacted,
+    TopicDeleted,
+}
+
+/// A visible change. A record is named by its value, which is its number within the partition. The fields are
+/// serialised by position to keep pages small, and `FIELDS` in `js/data.js` names them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Change {
     Sent(u64),
     Acked(u64),
-    /// With the error.
+    /// The producer has acks=0, so it expects no response.
+    NoAck(u64),
+    /// The send failed with this error.
     Failed(u64, String),
-    /// Nobody told the producer how it ended.
+    /// The send ended with this error, and its outcome is unknown.
     Unknown(u64, String),
-    /// The broker's log has these values from this offset on, written in this epoch. -1: no value is known.
+    /// The broker's log has these values from this offset on, written in this epoch. An unknown value is -1.
     Has(BrokerId, Offset, LeaderEpoch, Vec<i64>),
-    /// The broker's log has nothing from the first offset up to the second any more, and why.
-    Gone(BrokerId, Offset, Offset, &'static str),
-    /// No broker has the record any more, and why.
-    Lost(u64, &'static str),
-    /// It was written again after that.
+    /// The broker's log no longer has the records from the first offset up to the second.
+    Gone(BrokerId, Offset, Offset, Removal),
+    /// No broker has the record any more.
+    Lost(u64, Removal),
+    /// A lost record was written again.
     Back(u64),
     /// The broker's view of the high watermark.
     Hw(BrokerId, Offset),
-    /// What is below is on the broker's disk.
+    /// The records below this offset are on the broker's disk.
     Disk(BrokerId, Offset),
-    /// What the controller says: leader (-1: none), epoch, ISR, ELR.
+    /// The controller's view: the leader (-1 for none), the leader epoch, the ISR and the ELR.
     Roles(BrokerId, LeaderEpoch, Vec<BrokerId>, Vec<BrokerId>),
     /// The broker believes that it leads in this epoch.
     Leads(BrokerId, LeaderEpoch),
     Follows(BrokerId, BrokerId),
     Up(BrokerId),
-    /// Whether its power was lost.
+    /// The broker stopped. The flag is set if it lost power.
     Down(BrokerId, bool),
     /// Fault number `.0` of the schedule began to hit these brokers.
     Fault(usize, Vec<BrokerId>),
@@ -110,19 +134,22 @@ pub enum Change {
 impl Scene {
     pub fn of(settings: &Settings, outcome: &RunOutcome, focus: &Focus) -> Scene {
         let (from, to, log_end) = offsets(&outcome.trace, focus);
-        let mut film = Film::new(outcome, &focus.partition, from, to);
-        film.wanted = wanted(&outcome.trace, &focus.partition, &film.values, from, to);
-        let readers = settings.consumers.iter().map(|(name, consumer)| (name.clone(), consumer.group_id.clone()));
-        film.readers = readers.collect();
+        let mut builder = SceneBuilder::new(outcome, &focus.partition, from, to);
+        builder.wanted = wanted(&outcome.trace, &focus.partition, &builder.values, from, to);
+        let readers = settings
+            .consumers
+            .iter()
+            .map(|(name, consumer)| Reader { name: name.clone(), group: consumer.group_id.clone() });
+        builder.readers = readers.collect();
         for at in 0..outcome.trace.len() {
-            film.step(at);
+            builder.step(at);
         }
-        film.read(&outcome.history);
-        film.finish(log_end)
+        builder.record_polls(&outcome.history);
+        builder.finish(log_end)
     }
 }
 
-/// The offsets to show, and where the log ended.
+/// Returns the range of offsets to show, and the highest log end offset.
 fn offsets(trace: &[TraceEvent], focus: &Focus) -> (Offset, Offset, Offset) {
     let (mut end, mut end_then) = (0, 0);
     for event in trace {
@@ -153,7 +180,7 @@ type Values = FxHashMap<u32, SmallVec<[u64; 2]>>;
 
 fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
     let mut by_crc = Values::default();
-    // Producers with a transactional id do not tell their batches. A log has their records in the order in which they were sent.
+    // Transactional producers do not trace their batches. A log has their records in the order of the sends.
     let mut ids: FxHashMap<i64, &str> = FxHashMap::default();
     let mut unwritten: BTreeMap<&str, (Name, VecDeque<u64>)> = BTreeMap::new();
     for event in trace {
@@ -191,8 +218,8 @@ fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
     by_crc
 }
 
-/// The records to follow: those that some log had between the offsets, and those that never arrived and were sent right
-/// after them.
+/// Selects the records to follow: those that some log had between the offsets, and those that were sent right after
+/// them and never arrived.
 fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: Offset, to: Offset) -> BTreeSet<u64> {
     let (mut appended, mut shown) = (Vec::new(), BTreeSet::new());
     for event in trace {
@@ -229,40 +256,50 @@ fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: 
     shown
 }
 
-/// Why `replicas` do not have the record at `offset` any more. What compaction removes, they do not note.
-fn why<'r>(replicas: impl Iterator<Item = &'r Replica>, offset: Offset) -> &'static str {
-    let known = replicas.map(|replica| replica.gone(offset)).filter(|gone| *gone != Gone::NeverHad);
-    known.last().map_or("compacted", Gone::text)
+/// Finds out why `replicas` no longer have the record at `offset`. They note every reason except compaction.
+fn removal<'r>(replicas: impl Iterator<Item = &'r Replica>, offset: Offset) -> Removal {
+    match replicas.map(|replica| replica.gone(offset)).filter(|gone| *gone != Gone::NeverHad).last() {
+        None | Some(Gone::NeverHad) => Removal::Compacted,
+        Some(Gone::Truncated(TruncationReason::DivergingEpoch)) => Removal::DivergingEpoch,
+        Some(Gone::Truncated(TruncationReason::OutOfRange)) => Removal::OutOfRange,
+        Some(Gone::Truncated(TruncationReason::HighWatermark)) => Removal::HighWatermark,
+        Some(Gone::PowerLoss) => Removal::PowerLoss,
+        Some(Gone::FlushedAndLost) => Removal::FlushedAndLost,
+        Some(Gone::Restart) => Removal::Restart,
+        Some(Gone::Expired) => Removal::Expired,
+        Some(Gone::TopicDeleted) => Removal::TopicDeleted,
+    }
 }
 
-/// Follows a run and writes down what changes between the two offsets.
-struct Film<'a> {
+/// Replays a run, and records the changes between the two offsets.
+struct SceneBuilder<'a> {
     outcome: &'a RunOutcome,
     partition: &'a TopicPartition,
     from: Offset,
     to: Offset,
     values: Values,
     wanted: BTreeSet<u64>,
-    readers: Vec<(String, Option<String>)>,
+    readers: Vec<Reader>,
     replay: Replay<'a>,
     /// Value of the record that a leader wrote at an offset in an epoch.
     written: FxHashMap<(i64, LeaderEpoch), u64>,
-    /// Where leaders wrote each record that is followed, and those of which there is no copy now.
+    /// The positions at which leaders wrote each followed record.
     places: BTreeMap<u64, Vec<(Offset, LeaderEpoch)>>,
+    /// The followed records that have no copy now.
     lost: BTreeSet<u64>,
-    /// What was written down last of each broker.
+    /// The last recorded state of each broker's log.
     logs: BTreeMap<BrokerId, Shown>,
     roles: Option<Change>,
     committed: BTreeMap<usize, Offset>,
-    /// Ids of producers that write in transactions, and what each has written in the one that is open here.
-    transactional: BTreeMap<i64, Option<Written>>,
+    /// The ids of transactional producers, each with its open transaction in this partition.
+    transactional: BTreeMap<i64, Option<OpenTransaction>>,
     stable: Option<Offset>,
     brokers: BTreeSet<BrokerId>,
     changes: Vec<(u64, Change)>,
 }
 
-/// What a transaction has written to the partition.
-struct Written {
+/// The writes of one transaction to the partition.
+struct OpenTransaction {
     first: (Offset, LeaderEpoch),
     /// Those of its records that are followed.
     values: Vec<u64>,
@@ -276,9 +313,9 @@ struct Shown {
     flushed: i64,
 }
 
-impl<'a> Film<'a> {
-    fn new(outcome: &'a RunOutcome, partition: &'a TopicPartition, from: Offset, to: Offset) -> Film<'a> {
-        Film {
+impl<'a> SceneBuilder<'a> {
+    fn new(outcome: &'a RunOutcome, partition: &'a TopicPartition, from: Offset, to: Offset) -> SceneBuilder<'a> {
+        SceneBuilder {
             outcome,
             partition,
             from,
@@ -300,7 +337,7 @@ impl<'a> Film<'a> {
         }
     }
 
-    fn note(&mut self, at: Time, change: Change) {
+    fn record(&mut self, at: Time, change: Change) {
         self.changes.push((self.micros(at), change));
     }
 
@@ -314,7 +351,7 @@ impl<'a> Film<'a> {
         self.logs.entry(broker).or_insert_with(nothing)
     }
 
-    fn within(&self, offset: Offset) -> Offset {
+    fn clamp(&self, offset: Offset) -> Offset {
         offset.clamp(self.from, self.to)
     }
 
@@ -325,48 +362,53 @@ impl<'a> Film<'a> {
         match &event.what {
             TraceKind::Observed(observation) => {
                 self.observe(event.at, broker, observation);
-                self.settle(event.at);
+                self.record_last_stable_offset(event.at);
             }
-            TraceKind::Sent { partition, value } => self.of_record(event.at, partition, *value, Change::Sent(*value)),
+            TraceKind::Sent { partition, value } => {
+                self.record_if_followed(event.at, partition, *value, Change::Sent(*value))
+            }
             TraceKind::Acked { partition, value, .. } => {
-                self.of_record(event.at, partition, *value, Change::Acked(*value));
+                self.record_if_followed(event.at, partition, *value, Change::Acked(*value));
             }
             TraceKind::Failed { partition, value, error } => {
-                self.of_record(event.at, partition, *value, Change::Failed(*value, error.clone()));
+                self.record_if_followed(event.at, partition, *value, Change::Failed(*value, error.clone()));
+            }
+            TraceKind::Unknown { partition, value, error } if error == "acks=0" => {
+                self.record_if_followed(event.at, partition, *value, Change::NoAck(*value));
             }
             TraceKind::Unknown { partition, value, error } => {
-                self.of_record(event.at, partition, *value, Change::Unknown(*value, error.clone()));
+                self.record_if_followed(event.at, partition, *value, Change::Unknown(*value, error.clone()));
             }
             TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
                 let value = value.map_or(-1, |value| i64::try_from(value).unwrap_or(-1));
                 let reader = self.reader(&event.machine).filter(|_| (self.from.0..self.to.0).contains(offset));
                 if let Some(reader) = reader {
-                    self.note(event.at, Change::Read(reader, Offset(*offset), vec![value]));
+                    self.record(event.at, Change::Read(reader, Offset(*offset), vec![value]));
                 }
             }
             TraceKind::Committed { partition, offset } if *partition == self.partition.name => {
-                let offset = self.within(Offset(*offset));
+                let offset = self.clamp(Offset(*offset));
                 if let Some(reader) = self.reader(&event.machine)
                     && self.committed.insert(reader, offset) != Some(offset)
                 {
-                    self.note(event.at, Change::Commit(reader, offset));
+                    self.record(event.at, Change::Commit(reader, offset));
                 }
             }
             TraceKind::FaultStarted { index, targets } => {
                 let brokers = targets.iter().filter_map(|target| broker_of(target)).collect();
-                self.note(event.at, Change::Fault(*index, brokers));
+                self.record(event.at, Change::Fault(*index, brokers));
             }
-            TraceKind::FaultEnded { index, .. } => self.note(event.at, Change::Healed(*index)),
+            TraceKind::FaultEnded { index, .. } => self.record(event.at, Change::Healed(*index)),
             TraceKind::Started => {
                 if let Some(broker) = broker {
-                    self.note(event.at, Change::Up(broker));
+                    self.record(event.at, Change::Up(broker));
                 }
             }
             TraceKind::Stopped { power_lost } => {
                 if let Some(broker) = broker {
-                    self.note(event.at, Change::Down(broker, *power_lost));
-                    self.compare(event.at, broker);
-                    self.look(event.at);
+                    self.record(event.at, Change::Down(broker, *power_lost));
+                    self.record_log(event.at, broker);
+                    self.record_losses(event.at);
                 }
             }
             TraceKind::BatchSent { .. }
@@ -385,20 +427,20 @@ impl<'a> Film<'a> {
         }
     }
 
-    fn of_record(&mut self, at: Time, partition: &str, value: u64, change: Change) {
+    fn record_if_followed(&mut self, at: Time, partition: &str, value: u64, change: Change) {
         if *partition == *self.partition.name && self.wanted.contains(&value) {
-            self.note(at, change);
+            self.record(at, change);
         }
     }
 
     fn reader(&self, machine: &str) -> Option<usize> {
-        self.readers.iter().position(|(name, _)| name == machine)
+        self.readers.iter().position(|reader| reader.name == machine)
     }
 
     fn observe(&mut self, at: Time, broker: Option<BrokerId>, observation: &Observation) {
         if self.replay.is_deleted && observation.partition() == Some(*self.partition) {
             if matches!(observation, Observation::Controller(ControllerEvent::PartitionDeleted { .. })) {
-                self.delete(at);
+                self.topic_deleted(at);
             }
             return;
         }
@@ -406,43 +448,43 @@ impl<'a> Film<'a> {
             (Observation::Log(partition, event), Some(broker)) if partition == self.partition => {
                 if let LogEvent::Appended { as_leader, batches, sequences, .. } = event {
                     if *as_leader {
-                        batches.iter().for_each(|batch| self.write(at, batch));
+                        batches.iter().for_each(|batch| self.leader_appended(at, batch));
                         if let Some(sequences) = sequences {
-                            batches.iter().for_each(|batch| self.join(at, sequences.producer_id, batch));
+                            batches.iter().for_each(|batch| self.add_to_transaction(at, sequences.producer_id, batch));
                         }
                     } else {
-                        self.arrive(batches);
+                        self.follower_appended(batches);
                     }
                     let is_outside =
                         batches.iter().all(|batch| batch.last_offset < self.from || batch.base_offset >= self.to);
                     if !is_outside {
-                        self.compare(at, broker);
+                        self.record_log(at, broker);
                     }
                     return;
                 }
                 if let LogEvent::TransactionEnded { offset, producer_id, is_commit } = event {
-                    self.end(at, broker, (*offset, *producer_id, *is_commit));
+                    self.end_transaction(at, broker, *offset, *producer_id, *is_commit);
                     return;
                 }
                 if let LogEvent::Loaded { high_watermark, .. } = event {
                     self.high_watermark(at, broker, *high_watermark);
                 }
-                self.compare(at, broker);
+                self.record_log(at, broker);
                 if !matches!(event, LogEvent::Flushed { .. }) {
-                    self.look(at);
+                    self.record_losses(at);
                 }
             }
             (Observation::Replica(partition, event), Some(broker)) if partition == self.partition => match event {
                 ReplicaEvent::HighWatermark { offset, .. } => self.high_watermark(at, broker, *offset),
                 ReplicaEvent::BecameLeader { leader_epoch, .. } => {
-                    self.note(at, Change::Leads(broker, *leader_epoch));
-                    self.compare(at, broker);
-                    self.look(at);
+                    self.record(at, Change::Leads(broker, *leader_epoch));
+                    self.record_log(at, broker);
+                    self.record_losses(at);
                 }
                 ReplicaEvent::BecameFollower { leader, .. } => {
-                    self.note(at, Change::Follows(broker, *leader));
-                    self.compare(at, broker);
-                    self.look(at);
+                    self.record(at, Change::Follows(broker, *leader));
+                    self.record_log(at, broker);
+                    self.record_losses(at);
                 }
                 ReplicaEvent::IsrView { .. } | ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {}
             },
@@ -454,7 +496,7 @@ impl<'a> Film<'a> {
                 let roles = Change::Roles(*leader, *leader_epoch, isr.clone(), elr.clone());
                 if self.roles.as_ref() != Some(&roles) {
                     self.roles = Some(roles.clone());
-                    self.note(at, roles);
+                    self.record(at, roles);
                 }
             }
             (
@@ -465,40 +507,38 @@ impl<'a> Film<'a> {
                 _,
             ) => drop(self.transactional.entry(*producer_id).or_default()),
             (Observation::Broker(BrokerEvent::CleanShutdown), Some(broker)) => {
-                self.note(at, Change::Down(broker, false))
+                self.record(at, Change::Down(broker, false))
             }
             _ => {}
         }
     }
 
-    /// The topic was deleted.
-    fn delete(&mut self, at: Time) {
+    fn topic_deleted(&mut self, at: Time) {
         for replica in self.replay.replicas.values_mut() {
             replica.remove_from(Offset::ZERO, Gone::TopicDeleted);
         }
         for broker in self.brokers.clone() {
-            self.compare(at, broker);
+            self.record_log(at, broker);
         }
-        self.look(at);
-        self.note(at, Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()));
+        self.record_losses(at);
+        self.record(at, Change::Roles(BrokerId::NONE, self.replay.leader_epoch, Vec::new(), Vec::new()));
     }
 
-    /// A leader appended a batch.
-    fn write(&mut self, at: Time, batch: &BatchInfo) {
+    fn leader_appended(&mut self, at: Time, batch: &BatchInfo) {
         let held = self.values.get(&batch.crc).cloned().unwrap_or_default();
         for (value, offset) in held.iter().zip(batch.base_offset.0..) {
             if self.wanted.contains(value) {
                 self.written.insert((offset, batch.leader_epoch), *value);
                 self.places.entry(*value).or_default().push((Offset(offset), batch.leader_epoch));
                 if self.lost.remove(value) {
-                    self.note(at, Change::Back(*value));
+                    self.record(at, Change::Back(*value));
                 }
             }
         }
     }
 
-    /// A follower got copies of these batches. A record that no log had shortly before was on its way, and not lost.
-    fn arrive(&mut self, batches: &[BatchInfo]) {
+    /// A follower appended these batches. If one of their records was recorded as lost, it was only in flight.
+    fn follower_appended(&mut self, batches: &[BatchInfo]) {
         let is_there = |(offset, epoch): &(Offset, LeaderEpoch)| {
             let mut of_epoch = batches.iter().filter(|batch| batch.leader_epoch == *epoch);
             of_epoch.any(|batch| (batch.base_offset..=batch.last_offset).contains(offset))
@@ -512,30 +552,30 @@ impl<'a> Film<'a> {
         }
     }
 
-    /// A producer's batch is part of its transaction, if it has one.
-    fn join(&mut self, at: Time, producer_id: i64, batch: &BatchInfo) {
+    /// Adds a producer's batch to its transaction, if it has one.
+    fn add_to_transaction(&mut self, at: Time, producer_id: i64, batch: &BatchInfo) {
         let Some(open) = self.transactional.get_mut(&producer_id) else { return };
         let held = self.values.get(&batch.crc).cloned().unwrap_or_default();
         let values: Vec<u64> = held.iter().copied().filter(|value| self.wanted.contains(value)).collect();
         let first = (batch.base_offset, batch.leader_epoch);
-        open.get_or_insert_with(|| Written { first, values: Vec::new() }).values.extend(&values);
+        open.get_or_insert_with(|| OpenTransaction { first, values: Vec::new() }).values.extend(&values);
         if !values.is_empty() {
-            self.note(at, Change::Open(values));
+            self.record(at, Change::Open(values));
         }
     }
 
     /// The leader appended the marker of a producer's transaction.
-    fn end(&mut self, at: Time, leader: BrokerId, (offset, producer_id, is_commit): (Offset, i64, bool)) {
+    fn end_transaction(&mut self, at: Time, leader: BrokerId, offset: Offset, producer_id: i64, is_commit: bool) {
         let values = self.transactional.get_mut(&producer_id).and_then(Option::take).map_or(Vec::new(), |of| of.values);
         let marker = self.replay.replicas.get(&leader).and_then(|replica| covering(&replica.batches, offset));
         let is_shown = !values.is_empty() || (self.from..self.to).contains(&offset);
         if let Some(epoch) = marker.filter(|_| is_shown).map(|batch| batch.leader_epoch) {
-            self.note(at, Change::Ended(offset, epoch, is_commit, values));
+            self.record(at, Change::Ended(offset, epoch, is_commit, values));
         }
     }
 
-    /// Notes where the leader's last stable offset is: at the high watermark, or at the first record of an open transaction.
-    fn settle(&mut self, at: Time) {
+    /// Records the leader's last stable offset: the high watermark, or the first record of an open transaction.
+    fn record_last_stable_offset(&mut self, at: Time) {
         if self.transactional.is_empty() {
             return;
         }
@@ -546,14 +586,14 @@ impl<'a> Film<'a> {
         let open =
             self.transactional.values().flatten().map(|of| of.first).filter(holds).map(|(offset, _)| offset).min();
         let high_watermark = Offset(self.shown(self.replay.leader).high_watermark);
-        let stable = open.map_or(high_watermark, |open| self.within(open).min(high_watermark));
+        let stable = open.map_or(high_watermark, |open| self.clamp(open).min(high_watermark));
         if self.stable.replace(stable) != Some(stable) {
-            self.note(at, Change::Stable(stable));
+            self.record(at, Change::Stable(stable));
         }
     }
 
-    /// Looks for records of which the last copy has just gone.
-    fn look(&mut self, at: Time) {
+    /// Records the loss of each record whose last copy has just disappeared.
+    fn record_losses(&mut self, at: Time) {
         let replicas = &self.replay.replicas;
         let holds = |(offset, epoch): &(Offset, LeaderEpoch)| {
             let covers = |replica: &Replica| {
@@ -562,28 +602,28 @@ impl<'a> Film<'a> {
             };
             replicas.values().any(covers)
         };
-        let gone: Vec<(u64, &'static str)> = self
+        let gone: Vec<(u64, Removal)> = self
             .places
             .iter()
             .filter(|(value, places)| !self.lost.contains(value) && !places.iter().any(holds))
-            .map(|(value, places)| (*value, places.last().map_or("", |(offset, _)| why(replicas.values(), *offset))))
+            .filter_map(|(value, places)| Some((*value, removal(replicas.values(), places.last()?.0))))
             .collect();
         for (value, why) in gone {
             self.lost.insert(value);
-            self.note(at, Change::Lost(value, why));
+            self.record(at, Change::Lost(value, why));
         }
     }
 
     fn high_watermark(&mut self, at: Time, broker: BrokerId, offset: Offset) {
-        let offset = self.within(offset);
+        let offset = self.clamp(offset);
         let shown = self.shown(broker);
         if std::mem::replace(&mut shown.high_watermark, offset.0) != offset.0 {
-            self.note(at, Change::Hw(broker, offset));
+            self.record(at, Change::Hw(broker, offset));
         }
     }
 
-    /// Writes down what differs between the broker's log and what was written down of it.
-    fn compare(&mut self, at: Time, broker: BrokerId) {
+    /// Records the differences between the broker's log and its last recorded state.
+    fn record_log(&mut self, at: Time, broker: BrokerId) {
         let Some(replica) = self.replay.replicas.get(&broker) else { return };
         let mut epochs = vec![None; (self.to.0 - self.from.0) as usize];
         for batch in range(&replica.batches, self.from, self.to) {
@@ -593,7 +633,7 @@ impl<'a> Film<'a> {
                 epochs[(offset - self.from.0) as usize] = Some(batch.leader_epoch);
             }
         }
-        let flushed = self.within(replica.flushed());
+        let flushed = self.clamp(replica.flushed());
         let shown = self.shown(broker);
         let before = std::mem::replace(&mut shown.epochs, epochs.clone());
         let is_flushed = std::mem::replace(&mut shown.flushed, flushed.0) != flushed.0;
@@ -606,7 +646,7 @@ impl<'a> Film<'a> {
             let run = (index..epochs.len()).take_while(|i| (before[*i], epochs[*i]) == (old, now)).count();
             if old != now {
                 if old.is_some() {
-                    let why = why(std::iter::once(replica), offsets(index));
+                    let why = removal(std::iter::once(replica), offsets(index));
                     new.push(Change::Gone(broker, offsets(index), offsets(index + run), why));
                 }
                 if let Some(epoch) = now {
@@ -619,16 +659,16 @@ impl<'a> Film<'a> {
             index += run;
         }
         new.extend(is_flushed.then_some(Change::Disk(broker, flushed)));
-        new.into_iter().for_each(|change| self.note(at, change));
+        new.into_iter().for_each(|change| self.record(at, change));
     }
 
-    /// What consumers without a group read is in the history only.
-    fn read(&mut self, history: &[HistoryEvent]) {
+    /// Adds the reads of consumers without a group, which only the history has.
+    fn record_polls(&mut self, history: &[HistoryEvent]) {
         let mut readers: FxHashMap<i64, usize> = FxHashMap::default();
         for event in &self.outcome.trace {
             if let TraceKind::Process { process } = event.what
                 && let Some(reader) = self.reader(&event.machine)
-                && self.readers[reader].1.is_none()
+                && self.readers[reader].group.is_none()
             {
                 readers.insert(process, reader);
             }
@@ -645,7 +685,7 @@ impl<'a> Film<'a> {
                     let shown = offset.filter(|offset| (self.from.0..self.to.0).contains(offset));
                     if let Some(offset) = shown {
                         let value = value.as_i64().unwrap_or(-1);
-                        self.note(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
+                        self.record(Time::from_nanos(event.time), Change::Read(*reader, Offset(offset), vec![value]));
                     }
                 }
             }
@@ -654,7 +694,7 @@ impl<'a> Film<'a> {
     }
 
     fn finish(mut self, log_end: Offset) -> Scene {
-        // Those that read nothing of this are not shown, so the others get new numbers.
+        // Consumers that read none of these records are not shown, so the others are renumbered.
         let reads: BTreeSet<usize> = self
             .changes
             .iter()
@@ -688,7 +728,7 @@ impl<'a> Film<'a> {
     }
 }
 
-/// Removes changes of roles that others follow within `micros`.
+/// Removes each role change that another one follows within `micros`.
 fn thin_out(changes: &mut Vec<(u64, Change)>, micros: u64) {
     let mut next = u64::MAX;
     changes.reverse();
@@ -720,7 +760,7 @@ mod tests {
         faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)))
     }
 
-    /// What the page would show at the end, against what the last reader of the run found.
+    /// Compares the page's last moment with the run's final read.
     #[test]
     fn the_last_moment_is_what_the_run_ended_with() {
         for acks in ["1", "all"] {
@@ -758,7 +798,7 @@ mod tests {
         }
     }
 
-    /// In the playground, with these faults.
+    /// Runs the playground's scenario with these faults.
     fn played(faults: &str) -> (RunOutcome, Scene) {
         let text = format!("{}\n{faults}", include_str!("../../lab-4-apps/playground/playground.toml"));
         let scenario =

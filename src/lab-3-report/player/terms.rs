@@ -9,12 +9,12 @@ use crate::glossary;
 
 const TERMS: &str = include_str!("terms.toml");
 
-/// A term as the player has it.
+/// A term with its explanation in one language.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Term {
     pub name: String,
     pub meaning: String,
-    /// A regular expression of the page's script: how texts write it.
+    /// A JavaScript regular expression that finds the term in a text.
     pub pattern: String,
 }
 
@@ -39,8 +39,8 @@ fn term(table: &Table, language: &str) -> Term {
 
 /// The first two sentences about a concept.
 fn meaning(term: &str) -> Option<String> {
-    let is_meant = |concept: &glossary::Concept| concept.name == term || concept.names().any(|name| name == term);
-    let text = glossary::concepts().find(is_meant)?.meaning();
+    let has_name = |concept: &glossary::Concept| concept.name == term || concept.names().any(|name| name == term);
+    let text = glossary::concepts().find(has_name)?.meaning();
     let end = text.match_indices(". ").nth(1).map_or(text.len(), |(at, _)| at + 1);
     Some(text[..end].to_owned())
 }

@@ -1,4 +1,4 @@
-//! What came of the runs of one incident under one set of settings.
+//! The results of the runs of one incident under one set of settings.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Fewer runs say too little about pauses and latencies.
 pub const RUNS_MIN: usize = 12;
 
-/// What counts of a run.
+/// The figures of one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Run {
     pub seed: u64,
@@ -18,17 +18,17 @@ pub struct Run {
     pub lost: u64,
     /// Records that the producers reported as failed.
     pub failed: u64,
-    /// Whether Kafka should not have lost them with these settings.
+    /// Whether Kafka should have kept the lost records with these settings.
     pub is_bug: bool,
     /// The longest time in which no record could be written.
     pub pause_ms: u64,
-    /// From the application's send to the acknowledgement.
+    /// The median time from the application's send to the acknowledgement.
     pub p50_us: u64,
     pub p99_us: u64,
 }
 
 impl Run {
-    /// `None` if it did not reach its end.
+    /// Returns `None` if the run did not reach its end.
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Run> {
         if outcome.end != End::Complete {
             return None;
@@ -55,9 +55,10 @@ impl Run {
     }
 }
 
-/// How many of the first runs are enough to print the share of those that lose records. `None`: not yet.
+/// Returns how many of the first runs are enough to estimate the share that loses records, or `None` if more are
+/// needed.
 ///
-/// It depends on the runs alone, not on the order in which they end, so that a page can be made again.
+/// The result does not depend on the order in which runs finish, so a page can be reproduced.
 pub fn enough(runs: impl Iterator<Item = Run>) -> Option<usize> {
     let (mut hits, mut count) = (0, 0);
     for run in runs {
@@ -70,13 +71,13 @@ pub fn enough(runs: impl Iterator<Item = Run>) -> Option<usize> {
     None
 }
 
-/// Up to ten points wide where losses are rare, and up to six tenths of the share where they are not.
+/// The interval may be ten percentage points wide, or six tenths of the share if that is more.
 fn is_narrow(share: Share) -> bool {
     let (low, high) = share.interval;
     high - low <= f64::max(0.1, 0.6 * share.hits as f64 / share.runs as f64)
 }
 
-/// What other settings change in the same incidents: the median over the runs with the same seeds.
+/// The effect of other settings on the same incident: the median difference between runs with the same seed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Difference {
     pub pause_ms: i64,
@@ -98,20 +99,20 @@ impl Difference {
     }
 }
 
-/// The sum of many runs.
+/// The statistics of many runs.
 #[derive(Clone, Debug, Serialize)]
 pub struct Figures {
-    /// Of the incident and the settings: its scenario file without the ending, and the folder of its worst run.
+    /// The name of its scenario file without the ending, and of the folder of its worst run.
     pub name: String,
-    /// Shows the worst run: the one that lost most, or had the longest pause.
+    /// The command that shows the worst run, which lost the most records or had the longest pause.
     pub command: String,
     #[serde(flatten)]
     pub share: Share,
     pub most_lost: u64,
     pub mean_lost: f64,
-    /// Whether Kafka should not have lost any of them with these settings.
+    /// Whether a bug lost records in any of the runs.
     pub has_bug: bool,
-    /// Of the longest pause of each run.
+    /// The median of the longest pause of each run.
     pub pause_median_ms: u64,
     pub pause_longest_ms: u64,
     pub mean_pause_ms: f64,
@@ -121,12 +122,12 @@ pub struct Figures {
     /// Records that producers reported as failed, in all runs.
     pub failed: u64,
     pub worst_seed: u64,
-    /// Against the user's own settings.
+    /// The difference from the user's own settings.
     pub change: Difference,
 }
 
 impl Figures {
-    /// `directory`: where its scenario file is. `own`: the runs under the user's own settings.
+    /// `directory` holds the scenario file, and `own` has the runs under the user's own settings.
     pub fn of(name: &str, directory: &Path, runs: &[Run], own: &[Run]) -> Figures {
         let hits = runs.iter().filter(|run| run.lost > 0).count() as u64;
         let count = runs.len().max(1) as f64;

@@ -1,16 +1,16 @@
-//! What happens to clusters: each incident as the faults of a scenario. Their times are ranges, so that every run has another
-//! moment.
+//! The incidents that happen to clusters, each as the faults of a scenario. Their times are ranges, so every run hits
+//! another moment.
 
 /// Something that happens to a cluster now and then.
 #[derive(Debug)]
 pub struct Incident {
-    /// On the command line, in tables and in names of files.
+    /// Its name on the command line, in tables and in file names.
     pub name: &'static str,
     /// Completes "when …".
     pub title: &'static str,
-    /// How often it happens in a year, unless the user says otherwise. These are guesses for a cluster of three machines.
+    /// The default number of times a year. These are guesses for a cluster of three machines.
     pub per_year: f64,
-    /// For how many seconds producers send: from before the incident until writes succeed again.
+    /// The duration of the load in seconds, from before the incident until writes succeed again.
     pub load_s: u64,
     /// It needs a topic with this many replicas.
     pub replicas_min: i16,
@@ -23,7 +23,7 @@ impl Incident {
         (self.faults)(partition, brokers)
     }
 
-    /// Nothing happens: what a setting costs on ordinary days.
+    /// Whether this is the incident without faults, which shows the cost of a setting on ordinary days.
     pub fn is_quiet(&self) -> bool {
         self.name == "ordinary-day"
     }
@@ -31,7 +31,7 @@ impl Incident {
 
 pub(super) const ROLLING_RESTART: &str = "rolling-restart";
 
-/// From the most common one to the rarest.
+/// All incidents, from the most common one to the rarest.
 pub const INCIDENTS: &[Incident] = &[
     Incident {
         name: "ordinary-day",
@@ -192,7 +192,7 @@ fn two_away(partition: &str) -> String {
     stopped + &once("1s..2s", "isolate", &format!("follower({partition}, 2)"), "25s..30s")
 }
 
-/// An orderly restart of one broker, once the one before is back in sync. A broker that returns sooner may not register
+/// Restarts one broker cleanly, once the previous one is back in sync. A broker that returns sooner may not register
 /// until its old session has expired (`broker.session.timeout.ms`, `ClusterControlManager.registerBroker`).
 fn restart(broker: u32) -> String {
     let start = match broker {

@@ -1,4 +1,4 @@
-//! How often a cluster loses acknowledged records, which setting prevents it, and what that costs.
+//! Estimates how often a cluster loses acknowledged records, which setting prevents that, and what the setting costs.
 //!
 //! Everyday incidents hit the user's cluster, in every run at another moment, under the user's settings and under others.
 //! [`Plan`] makes the scenarios, the command line runs them, and [`Assessment`] sums up the runs for people and programs.
@@ -27,7 +27,7 @@ use toml_edit::{DocumentMut, Item, Table, value};
 /// The release that is assessed unless the user names another one.
 const RELEASE: &str = "4.4";
 
-/// What the user has.
+/// The user's description of their cluster.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cluster<'a> {
     /// A release of Apache Kafka, with its defaults and its defects.
@@ -41,7 +41,7 @@ pub struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    /// The cluster as a scenario without faults, and its release.
+    /// Returns the cluster as a scenario without faults, and its release.
     ///
     /// # Errors
     /// Every mistake in the files.
@@ -75,7 +75,7 @@ impl Cluster<'_> {
                 }
             }
         }
-        // The claim may have stood before a key that is gone.
+        // The claim may have been attached to a key that was removed above.
         let mut base = faultline_scenario::parse("assess", &file, &format!("# The cluster.\n{document}"))?;
         base.variants.truncate(1);
         let variant = &mut base.variants[0];
@@ -89,7 +89,7 @@ impl Cluster<'_> {
     }
 }
 
-/// Relative paths in a scenario start at its folder, those of the command line do not.
+/// A relative path in a scenario starts at the scenario's folder, so paths from the command line are made absolute.
 fn absolute(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
@@ -102,20 +102,20 @@ pub struct Cell {
     pub name: String,
     /// The file that repeats its runs.
     pub text: String,
-    /// The same, read.
+    /// The same file, parsed.
     pub scenario: Scenario,
 }
 
 /// Everything that is to be run.
 pub struct Plan {
-    /// The release that it has the rules and defects of.
+    /// The release of Kafka whose rules and defects apply.
     pub kafka: String,
     pub settings: Vec<Settings>,
     pub incidents: Vec<&'static Incident>,
-    /// Incident by incident, and within one in the order of the settings.
+    /// The cells, ordered by incident and then by settings.
     pub cells: Vec<Cell>,
     pub notes: Vec<String>,
-    /// The settings that decide about losses, as the user has them.
+    /// The user's values of the settings that decide about losses.
     decisive: String,
 }
 
@@ -131,18 +131,19 @@ impl Plan {
         let mut cells = Vec::new();
         for (incident, of) in incidents.iter().enumerate() {
             for (number, settings) in settings.iter().enumerate() {
-                cells.push(cell(&base, (incident, of), (number, settings))?);
+                let (text, scenario) = incident_scenario(&base, of, settings)?;
+                cells.push(Cell { incident, settings: number, name: scenario.name.clone(), text, scenario });
             }
         }
         Ok(Plan { kafka, decisive: settings::decisive(variant), notes: base.notes.clone(), settings, incidents, cells })
     }
 
-    /// Names the defects of the release that have lost records. `runs`: of each cell.
+    /// Names the defects of the release that lost records. `runs` has the runs of each cell.
     pub fn defects(&self, runs: &[Vec<Run>]) -> Vec<String> {
         let mut notes = BTreeMap::new();
         for (cell, runs) in self.cells.iter().zip(runs) {
             let Some(run) = runs.iter().find(|run| run.is_bug) else { continue };
-            for defect in guilty(&cell.scenario, run.seed) {
+            for defect in responsible_defects(&cell.scenario, run.seed) {
                 notes.entry(defect).or_insert_with(|| {
                     let (kafka, when) = (&self.kafka, self.incidents[cell.incident].title);
                     format!("A bug of Kafka {kafka} loses records when {when}: {defect}. {}", defect.sentence())
@@ -159,12 +160,9 @@ impl Plan {
     }
 }
 
-/// The scenario of one incident under some settings, written as a file and read again, so that the file gives the same runs.
-fn cell(
-    base: &Scenario,
-    (incident, of): (usize, &Incident),
-    (number, settings): (usize, &Settings),
-) -> Result<Cell, ScenarioError> {
+/// Builds the scenario of one incident under some settings. It is rendered and parsed again, so that its file gives the
+/// same runs.
+fn incident_scenario(base: &Scenario, of: &Incident, settings: &Settings) -> Result<(String, Scenario), ScenarioError> {
     let mut scenario = base.clone();
     let with = if settings.changes.is_empty() { String::new() } else { format!(", with {}", settings.text()) };
     scenario.title = format!("What happens when {}{with}.", of.title);
@@ -181,12 +179,12 @@ fn cell(
     let text = faultline_scenario::render(&scenario, &[]) + &faults;
     let name = format!("{}-{}", of.name, settings.name.replace('=', "-"));
     let scenario = faultline_scenario::parse(&name, "", &text)?;
-    Ok(Cell { incident, settings: number, name, text, scenario })
+    Ok((text, scenario))
 }
 
-/// The defects that a run needs to lose records that Kafka should keep. They are removed one by one, because either of two may
-/// be enough.
-fn guilty(scenario: &Scenario, seed: u64) -> Vec<Defect> {
+/// Finds the defects without which the run's bug disappears. They are removed one by one, because either of two may be
+/// enough.
+fn responsible_defects(scenario: &Scenario, seed: u64) -> Vec<Defect> {
     let reached = run_one(scenario, 0, seed).asked;
     let mut needed: Vec<Defect> =
         scenario.variants[0].cluster.defects.iter().filter(|defect| reached.contains(*defect)).collect();
@@ -209,7 +207,7 @@ fn loaded_topic(variant: &Variant) -> &str {
     topic.unwrap_or(&variant.topics[0].name)
 }
 
-/// What came of an incident under each of the settings.
+/// The results of an incident under each of the settings.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
     pub name: &'static str,
@@ -218,7 +216,7 @@ pub struct Row {
     pub cells: Vec<Figures>,
 }
 
-/// What a year with all incidents adds up to under one of the settings.
+/// The expected totals of a year with all incidents, under one of the settings.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Year {
     /// Incidents that lose acknowledged records.
@@ -230,24 +228,24 @@ pub struct Year {
     pub pause_s: f64,
 }
 
-/// The answer.
+/// The result of an assessment.
 #[derive(Clone, Debug, Serialize)]
 pub struct Assessment {
     pub schema: u32,
-    /// For the boss.
+    /// The conclusion in a sentence or two.
     pub sentence: String,
     /// There are too few runs for an answer.
     pub is_interrupted: bool,
     pub kafka: String,
-    /// What the user has: `acks=all, min.insync.replicas=1, 3 replicas`.
+    /// The user's settings: `acks=all, min.insync.replicas=1, 3 replicas`.
     pub current: String,
     pub settings: Vec<Settings>,
     pub incidents: Vec<Row>,
-    /// In the order of the settings.
+    /// One year for each of the settings.
     pub year: Vec<Year>,
-    /// The rolling restart under the user's own settings, from its beginning on: the worst run.
+    /// The steps of the worst rolling restart under the user's own settings.
     pub restart: Vec<Step>,
-    /// Defects of the release that lost records, and what else a reader should know.
+    /// Defects of the release that lost records, and other notes for the reader.
     pub notes: Vec<String>,
 }
 
@@ -256,8 +254,8 @@ const YOURS: usize = 0;
 const SAFER: usize = 1;
 
 impl Assessment {
-    /// `runs`: of each cell of the plan, in the order of the seeds. `per_year`: how often an incident happens.
-    /// `directory`: where the scenario files are. `is_interrupted`: runs are missing.
+    /// `runs` has the runs of each cell of the plan, in the order of the seeds. `per_year` says how often an incident
+    /// happens, and `directory` holds the scenario files. `is_interrupted` means that runs are missing.
     pub fn of(
         plan: &Plan,
         runs: &[Vec<Run>],
@@ -299,7 +297,7 @@ impl Assessment {
         !self.is_interrupted && self.losing(SAFER).len() < self.losing(YOURS).len()
     }
 
-    /// What loses acknowledged records, and what to set.
+    /// Says which incidents lose acknowledged records, and what to set.
     fn advice(&self) -> String {
         let (now, then) = (self.losing(YOURS), self.losing(SAFER));
         if now.is_empty() {
@@ -349,15 +347,15 @@ fn year(incidents: &[Row], settings: usize) -> Year {
         incidents.iter().map(|row| row.per_year * figure(&row.cells[settings])).sum()
     };
     let losses = sum(&|of| of.loss());
-    // The interval of a sum from those of its parts (MOVER: Zou and Donner, 2008). All of them at their ends at once is
-    // much less likely than 5 %.
-    let far = |end: fn(&Figures) -> f64| -> f64 {
+    // The interval of the sum follows from those of its parts (MOVER: Zou and Donner, 2008). Adding their ends would be
+    // too wide, because it is much less likely than 5 % that all are at their ends at once.
+    let margin = |end: fn(&Figures) -> f64| -> f64 {
         let parts = incidents.iter().map(|row| row.per_year * (end(&row.cells[settings]) - row.cells[settings].loss()));
         parts.map(|part| part * part).sum::<f64>().sqrt()
     };
     Year {
         losses,
-        losses_95: ((losses - far(|of| of.share.interval.0)).max(0.0), losses + far(|of| of.share.interval.1)),
+        losses_95: ((losses - margin(|of| of.share.interval.0)).max(0.0), losses + margin(|of| of.share.interval.1)),
         records_lost: sum(&|of| of.mean_lost),
         pause_s: sum(&|of| of.mean_pause_ms / 1_000.0),
     }

@@ -1,5 +1,6 @@
 //! The assessment as one self-contained page.
 
+use faultline_report::{modules, script};
 use minijinja::value::Serde;
 use minijinja::{Environment, Value, context};
 use serde::Serialize;
@@ -17,14 +18,14 @@ struct PageRow<'a> {
 #[derive(Serialize)]
 struct PageCell<'a> {
     class: &'static str,
-    /// In how many runs records were lost, and how certain that is.
+    /// The share of runs that lost records, and its interval.
     loss: [String; 2],
     pause: String,
-    /// How long no record could be written.
+    /// The time in which no record could be written.
     waits: String,
     p50: String,
     p99: String,
-    /// Against the user's settings: pause, median and 99th percentile.
+    /// The differences from the user's settings in the pause, the median and the 99th percentile.
     changes: [String; 3],
     is_changed: bool,
     command: &'a str,
@@ -33,7 +34,7 @@ struct PageCell<'a> {
 }
 
 impl Assessment {
-    /// What the safer settings cost, in two sentences: on an ordinary day, and in the incident where it is most.
+    /// Says what the safer settings cost: on an ordinary day, and in the incident where they cost most.
     fn price(&self) -> String {
         let change = |row: &Row| row.cells[1].change;
         let day = self.incidents.iter().find(|row| row.is_quiet()).map_or(0, |row| change(row).p99_us);
@@ -54,22 +55,23 @@ impl Assessment {
         }
     }
 
-    /// `command`: makes the page again.
+    /// Renders the page. `command` is the command line that reproduces it.
     ///
     /// # Errors
-    /// None, as long as the template fits.
+    /// Only if the built-in template is broken.
     pub fn page(&self, command: &str) -> Result<String, minijinja::Error> {
         let rows: Vec<PageRow<'_>> = self.incidents.iter().map(page_row).collect();
         let (quiet, mut rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|page| page.row.is_quiet());
-        // What loses records with the user's settings comes first.
+        // Incidents that lose records with the user's settings come first.
         rows.sort_by_key(|page| page.row.cells[0].most_lost == 0);
         let labels: Vec<String> = self.settings.iter().map(|settings| settings.text()).collect();
         let years: Vec<[String; 4]> = self.year.iter().map(|year| year.texts()).collect();
-        // For the script that adds up another year.
+        // `year.js` computes the year again from this data.
         let data = serde_json::to_string(&self.incidents).expect("figures are finite").replace('<', "\\u003c");
         let mut environment = Environment::new();
         environment.add_template("assess.html", include_str!("assess.html"))?;
         environment.get_template("assess.html")?.render(context! {
+            script => script::link(modules!(".": year)),
             palette => include_str!("../../lab-3-report/templates/palette.css").trim_end(),
             assessment => Value::from(Serde(self)),
             rows => Value::from(Serde(rows)),

@@ -14,7 +14,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What to compare with the settings of `variant`. Nothing appears twice.
+    /// Lists the settings of `variant`, and the different ones to compare them with.
     pub fn of(variant: &Variant) -> Vec<Settings> {
         let mut all = vec![Settings { name: "yours", changes: Vec::new() }];
         all.push(Settings { name: "safer", changes: safer(variant) });
@@ -46,8 +46,8 @@ impl Settings {
     }
 }
 
-/// What Kafka's documentation recommends for durable records, as far as it is not set yet. Where all of it is, the next step:
-/// a flush for each record.
+/// The settings that Kafka's documentation recommends for durability and that are not set yet. If all are set, the next
+/// step is a flush after each record.
 fn safer(variant: &Variant) -> Vec<(&'static str, String)> {
     let mut changes = Vec::new();
     if acks(variant) != Some(Acks::All) {
@@ -60,7 +60,7 @@ fn safer(variant: &Variant) -> Vec<(&'static str, String)> {
         replicas = 3;
         changes.push(("replication.factor", replicas.to_string()));
     }
-    // With as many as there are replicas, one broker that is away stops all writes.
+    // If min.insync.replicas equals the replication factor, one missing broker stops all writes.
     if replicas >= 3 && (config.min_insync_replicas < 2 || config.min_insync_replicas >= replicas) {
         changes.push(("min.insync.replicas", "2".to_owned()));
     }
@@ -73,7 +73,7 @@ fn safer(variant: &Variant) -> Vec<(&'static str, String)> {
     changes
 }
 
-/// Of the first producer.
+/// The acks setting of the first producer.
 fn acks(variant: &Variant) -> Option<Acks> {
     variant.workloads.iter().find_map(|workload| match workload {
         Workload::Produce { config, .. } => Some(config.acks),
@@ -91,7 +91,7 @@ fn set_acks(variant: &mut Variant, value: &str) {
     }
 }
 
-/// The settings that decide about losses, as `variant` has them.
+/// Describes the settings of `variant` that decide about losses.
 pub fn decisive(variant: &Variant) -> String {
     let topic: &Topic = &variant.topics[0];
     let config = topic.effective_config(&variant.cluster.config);

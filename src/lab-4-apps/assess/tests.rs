@@ -74,7 +74,7 @@ fn settings_against_themselves_differ_by_nothing() {
 }
 
 #[test]
-fn runs_go_on_until_the_share_is_known() {
+fn runs_continue_until_the_share_is_known() {
     let run = |lost| Run { seed: 1, lost, failed: 0, is_bug: false, pause_ms: 0, p50_us: 0, p99_us: 0 };
     assert_eq!(enough((0..100).map(|_| run(0))), Some(35));
     assert_eq!(enough((0..100).map(|_| run(1))), Some(12));

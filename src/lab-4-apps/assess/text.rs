@@ -86,7 +86,7 @@ impl Assessment {
 }
 
 impl Year {
-    /// Losses, at most as many, records lost, and the time without writes.
+    /// Formats the losses, their upper bound, the records lost, and the time without writes.
     pub fn texts(&self) -> [String; 4] {
         let records = format!("{:.0}", self.records_lost);
         [often(self.losses), often(self.losses_95.1), records, format!("{:.0} s", self.pause_s)]

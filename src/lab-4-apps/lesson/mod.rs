@@ -1,4 +1,4 @@
-//! Lessons: scenarios with moments to stop at, what to say there, and a question, in English and Chinese.
+//! A lesson is a scenario with stops, a text for each stop, and a question, in English and Chinese.
 //!
 //! `[lesson]` and `[[stop]]` of a scenario file are read here, because a run does not need them. [`Lesson::play`] runs
 //! every variant and fills the numbers of the run into the sentences, so a lesson cannot say what did not happen.
@@ -27,32 +27,32 @@ pub struct LessonError(String);
 pub struct Lesson {
     pub scenario: Scenario,
     pub title: Texts,
-    /// What to remember, shown after the last step.
+    /// The summary, which is shown after the last step.
     summary: Texts,
-    /// What to try afterwards.
+    /// A task to try afterwards.
     pub exercise: Texts,
-    /// Of the exercise. The page hides it until the student opens it.
+    /// The solution of the exercise. The page hides it until the student opens it.
     solution: Option<Texts>,
-    /// A name for each variant; without any, its settings are its name.
+    /// A name for each variant. If it is empty, the variants are named by their settings.
     tabs: Vec<Texts>,
-    /// What each fault of the schedule is called.
+    /// A name for each fault of the schedule.
     faults: Vec<Texts>,
     /// The partition to show.
     partition: String,
-    stops: Vec<Moment>,
+    stops: Vec<StopSpec>,
 }
 
 #[derive(Clone, Debug)]
-struct Moment {
-    /// `None`: the end of the run.
+struct StopSpec {
+    /// The condition, and a delay after it. `None` is the end of the run.
     when: Option<(When, Duration)>,
-    /// `acks=1`: only in this variant.
+    /// Limits the stop to variants with these settings, for example `acks=1`.
     variant: Option<String>,
     say: Texts,
     ask: Option<Question>,
 }
 
-/// Where a lesson leads to on a site.
+/// The links of a lesson that is part of a site.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Place {
     /// Links to the other pages, as HTML.
@@ -69,7 +69,7 @@ pub fn shipped(shipped: Shipped) -> impl Iterator<Item = &'static ShippedScenari
 }
 
 impl Lesson {
-    /// Reads the scenario and what is taught with it.
+    /// Reads the scenario and the tables of its lesson.
     ///
     /// # Errors
     /// Names the table, and what is missing, unknown or wrong in it.
@@ -81,11 +81,12 @@ impl Lesson {
         let lesson = document.get("lesson").and_then(Item::as_table_like);
         let lesson = lesson.ok_or_else(|| error("it has no [lesson]".to_owned()))?;
         let place = |what: String| error(format!("[lesson]: {what}"));
-        known(lesson, &["title", "summary", "exercise", "solution", "tabs", "faults", "partition"]).map_err(place)?;
+        reject_unknown_keys(lesson, &["title", "summary", "exercise", "solution", "tabs", "faults", "partition"])
+            .map_err(place)?;
         let list = |key: &str| lesson.get(key).map_or(Ok(Vec::new()), lists).map_err(place);
         let tables = document.get("stop").and_then(Item::as_array_of_tables);
         let tables = tables.into_iter().flatten().enumerate();
-        let stop = |(at, table)| moment(table).map_err(|what| error(format!("[[stop]] {}: {what}", at + 1)));
+        let stop = |(at, table)| parse_stop(table).map_err(|what| error(format!("[[stop]] {}: {what}", at + 1)));
         let lesson = Lesson {
             title: texts(lesson, "title").map_err(place)?,
             summary: texts(lesson, "summary").map_err(place)?,
@@ -127,13 +128,13 @@ impl Lesson {
         let label = point.label();
         let outcome = run_one(&self.scenario, variant, self.scenario.seed);
         let report = RunReport::of(&self.scenario, variant, &outcome);
-        let is_meant = |stop: &&Moment| {
+        let applies = |stop: &&StopSpec| {
             let is_set = |pin: &str| label.split(',').any(|setting| setting == pin);
             stop.variant.as_ref().is_none_or(|variant| variant.split(',').all(is_set))
         };
         let mut progress = Progress::of(&outcome);
         let mut stops = Vec::new();
-        for (number, stop) in self.stops.iter().filter(is_meant).enumerate() {
+        for (number, stop) in self.stops.iter().filter(applies).enumerate() {
             let error =
                 |what: String| LessonError(format!("{} {label}, step {}: {what}", self.scenario.name, number + 1));
             let at = progress.reach(stop.when.as_ref()).ok_or_else(|| error("the run does not reach it".to_owned()))?;
@@ -154,7 +155,7 @@ impl Lesson {
         Ok(Tab { label, name, scene, about: None, faults: self.faults.clone(), stops, opens: 0, rates: None })
     }
 
-    /// The lesson as a page. `number`: of a shipped one, and how many there are. `site`: if the page is part of one.
+    /// Renders the lesson as a page. A shipped lesson has a `number`: its own, and the count of lessons.
     ///
     /// # Errors
     /// As [`Lesson::play`].
@@ -177,8 +178,8 @@ impl Lesson {
     }
 }
 
-fn moment(table: &toml_edit::Table) -> Result<Moment, String> {
-    known(table, &["at", "when", "after", "variant", "say", "ask", "answers", "right"])?;
+fn parse_stop(table: &toml_edit::Table) -> Result<StopSpec, String> {
+    reject_unknown_keys(table, &["at", "when", "after", "variant", "say", "ask", "answers", "right"])?;
     let text = |key: &str| table.get(key).and_then(Item::as_str);
     let after = text("after").map_or(Ok(Duration::ZERO), faultline_scenario::parse_duration)?;
     let when = match (text("at"), text("when")) {
@@ -196,20 +197,20 @@ fn moment(table: &toml_edit::Table) -> Result<Moment, String> {
             Some(Question { ask: texts(table, "ask")?, answers, right })
         }
     };
-    Ok(Moment { when, variant: text("variant").map(str::to_owned), say: texts(table, "say")?, ask })
+    Ok(StopSpec { when, variant: text("variant").map(str::to_owned), say: texts(table, "say")?, ask })
 }
 
-fn known(table: &dyn TableLike, keys: &[&str]) -> Result<(), String> {
+fn reject_unknown_keys(table: &dyn TableLike, keys: &[&str]) -> Result<(), String> {
     match table.iter().find(|(key, _)| !keys.contains(key)) {
         Some((key, _)) => Err(format!("unknown key `{key}`")),
         None => Ok(()),
     }
 }
 
-/// `say.en`, `say.zh`: the same in every language.
+/// Reads a text in every language, such as `say.en` and `say.zh`.
 fn texts(table: &dyn TableLike, key: &str) -> Result<Texts, String> {
     let of = table.get(key).and_then(Item::as_table_like).ok_or_else(|| format!("`{key}` is missing"))?;
-    known(of, &LANGUAGES)?;
+    reject_unknown_keys(of, &LANGUAGES)?;
     let text = |language: &'static str| {
         let text = of.get(language).and_then(Item::as_str).filter(|text| !text.trim().is_empty());
         Ok((language, text.ok_or_else(|| format!("`{key}.{language}` is missing"))?.to_owned()))
@@ -217,11 +218,11 @@ fn texts(table: &dyn TableLike, key: &str) -> Result<Texts, String> {
     LANGUAGES.into_iter().map(text).collect()
 }
 
-/// `answers.en`, `answers.zh`: lists of equal length.
+/// Reads a list in every language, such as `answers.en` and `answers.zh`. The lists must have equal lengths.
 fn lists(item: &Item) -> Result<Vec<Texts>, String> {
     let mut all: Vec<Texts> = Vec::new();
     let of = item.as_table_like().ok_or("a list is needed for each language")?;
-    known(of, &LANGUAGES)?;
+    reject_unknown_keys(of, &LANGUAGES)?;
     for language in LANGUAGES {
         let list =
             of.get(language).and_then(Item::as_array).ok_or_else(|| format!("the list in `{language}` is missing"))?;
@@ -236,7 +237,7 @@ fn lists(item: &Item) -> Result<Vec<Texts>, String> {
     }
 }
 
-/// Replaces `{name}` by what `number` says.
+/// Replaces each `{name}` by the result of `number`.
 fn filled(texts: &Texts, number: &dyn Fn(&str) -> Option<String>) -> Result<Texts, String> {
     let fill = |text: &str| -> Result<String, String> {
         let mut filled = String::new();

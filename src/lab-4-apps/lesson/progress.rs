@@ -1,4 +1,4 @@
-//! How far a run has come: the conditions of stops, and the numbers in their sentences.
+//! Tracks the progress of a run, for the conditions of stops and the numbers in their sentences.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub struct Progress<'a> {
     partitions: BTreeMap<TopicPartition, Partition>,
     /// Whether each fault, by its index, has ended.
     faults: BTreeMap<usize, bool>,
-    /// The active one; 0: none. A single controller is always active.
+    /// The active controller, or 0 if there is none. A single controller is always active.
     controller: u32,
 }
 
@@ -40,8 +40,8 @@ impl<'a> Progress<'a> {
         Progress { outcome, next: 0, now, partitions, faults, controller: 1 }
     }
 
-    /// Continues until the stop, and returns its time in microseconds since the workloads began. `None`: the end of the
-    /// run. Nothing if the run ends before.
+    /// Continues until the stop, and returns its time in microseconds since the workloads began. Without `when`, the
+    /// stop is the end of the run. Returns `None` if the run does not reach the stop.
     pub fn reach(&mut self, when: Option<&(When, Duration)>) -> Option<u64> {
         let due = match when {
             None => self.outcome.ended_at,
@@ -103,7 +103,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// As the faults' own conditions, which `lab::nemesis` follows while a run continues.
+    /// Evaluates a condition as the nemesis does for faults during a run.
     fn holds(&self, condition: &Condition) -> bool {
         let one = |name: &str| self.partitions.iter().find(|(partition, _)| partition.is_of(name)).map(|(_, of)| of);
         match condition {
@@ -133,7 +133,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// `leader`, `epoch`, `isr`, `sent`, `acked`, `committed` of a partition at this moment.
+    /// Looks up a partition's current `leader`, `epoch`, `isr`, `sent`, `acked` or `committed`.
     pub fn number(&self, partition: &str, name: &str) -> Option<String> {
         let (_, of) = self.partitions.iter().find(|(known, _)| known.is_of(partition))?;
         match name {

@@ -29,15 +29,15 @@ say.en = "The end."
 say.zh = "结束。"
 "#;
 
-fn played(change: (&str, &str)) -> Result<Vec<Tab>, String> {
-    assert!(LESSON.contains(change.0), "{}", change.0);
-    let lesson = Lesson::parse("a", &LESSON.replacen(change.0, change.1, 1)).map_err(|error| error.to_string())?;
+fn played(from: &str, to: &str) -> Result<Vec<Tab>, String> {
+    assert!(LESSON.contains(from), "{}", from);
+    let lesson = Lesson::parse("a", &LESSON.replacen(from, to, 1)).map_err(|error| error.to_string())?;
     lesson.play().map_err(|error| error.to_string())
 }
 
 #[test]
 fn numbers_in_sentences_come_from_the_run() {
-    let tabs = played(("A title", "A title")).expect("the lesson plays");
+    let tabs = played("A title", "A title").expect("the lesson plays");
     let [tab] = tabs.as_slice() else { panic!("one variant") };
     let said: Vec<&str> = tab.stops.iter().map(|stop| stop.say["en"].as_str()).collect();
     let [first, last] = said.as_slice() else { panic!("two stops: {said:?}") };
@@ -55,8 +55,8 @@ fn a_lesson_cannot_say_what_did_not_happen() {
         (("title.zh", "title.de"), "unknown key `de`"),
         (("acked(orders) >= 3", "acked(orders) > many"), "a whole number is needed"),
     ];
-    for (change, message) in mistakes {
-        let error = played(change).expect_err(message);
+    for ((from, to), message) in mistakes {
+        let error = played(from, to).expect_err(message);
         assert!(error.contains(message), "{error}");
     }
 }

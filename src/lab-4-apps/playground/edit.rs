@@ -1,4 +1,4 @@
-//! What a click changes in the text of a scenario. Everything else in the text stays as it was written.
+//! Applies a click to the text of a scenario. The rest of the text stays as it was written.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use toml_edit::{Array, ArrayOfTables, DocumentMut, InlineTable, Item, Table, Value, value};
 
-/// In the order in which the text gets them.
+/// Keys and values, in the order in which they are written.
 type Keys = IndexMap<String, Json>;
 
 /// One click.
@@ -17,17 +17,17 @@ type Keys = IndexMap<String, Json>;
 pub enum Edit {
     /// Adds a `[[fault]]` with these keys.
     Fault(Keys),
-    /// Fault number `fault`, from 0 on, lasts only so many microseconds.
+    /// Ends fault number `fault`, counted from 0, after `lasts` microseconds.
     End { fault: usize, lasts: u64 },
     /// Removes a fault.
     Remove(usize),
     /// Adds a `[[workload]]` with these keys.
     Workload(Keys),
-    /// Gives a setting one value, whatever the text says about it so far. `null`: Kafka's default.
+    /// Replaces every value of a setting by this one. `null` restores Kafka's default.
     Set { key: String, value: Json },
 }
 
-/// What the first producer sends.
+/// The load of the first producer.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize)]
 pub struct Load {
     pub records: Option<i64>,
@@ -36,7 +36,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// As the text has it: producers that share a load are one workload there.
+    /// Reads it from the text, where producers that share a load are still one workload.
     pub fn of(text: &str) -> Load {
         let document = text.parse::<DocumentMut>().unwrap_or_default();
         let workloads = document.get("workload").and_then(Item::as_array_of_tables);
@@ -49,14 +49,14 @@ impl Load {
     }
 }
 
-/// What a scenario says about itself as it was written. It need not hold after a change.
+/// These tables describe the original scenario, and need not hold after a change.
 const CLAIMS: [&str; 3] = ["expect", "lesson", "stop"];
 
 impl Edit {
     /// The changed text.
     ///
     /// # Errors
-    /// If the text is not TOML, or writes its tables in a form that cannot be added to.
+    /// If the text is not TOML, or has its tables in a form that cannot be extended.
     pub fn apply(&self, text: &str) -> Result<String, String> {
         let mut document: DocumentMut = text.parse().map_err(|error| format!("this is not TOML: {error}"))?;
         for claim in CLAIMS {
@@ -80,7 +80,7 @@ impl Edit {
             Edit::Set { key, value } => set(&mut document, key, value)?,
         }
         let changed = document.to_string();
-        // The claim stands before the first table, and goes with it.
+        // The claim is attached to the first table, so removing that table also removes the claim.
         let claim = text.lines().next().filter(|line| line.starts_with('#') && !changed.starts_with(line));
         Ok(claim.map_or(changed.clone(), |claim| format!("{claim}\n{}", changed.trim_start())))
     }
@@ -127,7 +127,7 @@ fn put(table: &mut Table, key: &str, to: Option<Value>) {
     }
 }
 
-/// `[[name]]`, which need not be there yet.
+/// Returns the tables `[[name]]`, and creates the list if it is missing.
 fn tables<'a>(document: &'a mut DocumentMut, name: &str) -> Result<&'a mut ArrayOfTables, String> {
     let item = document.entry(name).or_insert_with(|| Item::ArrayOfTables(ArrayOfTables::new()));
     item.as_array_of_tables_mut().ok_or_else(|| format!("write each `{name}` as a table of its own, [[{name}]]"))

@@ -1,8 +1,8 @@
 //! The playground: a cluster to break with the mouse.
 //!
-//! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the run follows from the text,
-//! from its beginning. [`respond`] does both. It does not know HTTP: the server of `faultline play` does.
-//! On a site, the page calls the same function in a WebAssembly module (`web`).
+//! The text of a scenario is its only state. Each click changes the text ([`Edit`]), and the scenario runs again from
+//! its beginning. [`respond`] does both, and knows nothing of HTTP. The server of `faultline play` calls it, and on a
+//! site the page calls it in a WebAssembly module (`web`). `js/data.js` has the JavaScript types.
 
 mod edit;
 
@@ -11,7 +11,7 @@ use std::io::Write as _;
 pub use edit::Edit;
 use faultline_report::explain::Settings;
 use faultline_report::player::{self, Tab};
-use faultline_report::{RunReport, tab};
+use faultline_report::{Account, RunReport, modules, script, tab};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Subject, Target, Workload};
 use faultline_world::Time;
@@ -27,7 +27,7 @@ pub const PLAYGROUND: &str = include_str!("playground.toml");
 /// More records, over all variants, would keep the page waiting for seconds.
 const RECORDS_MAX: u64 = 50_000;
 
-/// What the page asks for.
+/// A request of the page.
 #[derive(Clone, PartialEq, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlayRequest {
@@ -41,10 +41,10 @@ pub struct PlayRequest {
     pub at: Option<u64>,
 }
 
-/// What the page shows.
+/// The response to the page.
 #[derive(Clone, Debug, Serialize)]
 pub struct PlayResponse {
-    /// The scenario, changed.
+    /// The scenario after the edit.
     pub text: String,
     #[serde(flatten)]
     pub result: Outcome,
@@ -54,7 +54,7 @@ pub struct PlayResponse {
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Played(Played),
-    /// Why there is no run, as the command line says it, and the line of the first mistake.
+    /// The errors as the command line prints them, and the line of the first one.
     Mistakes {
         text: String,
         line: usize,
@@ -69,34 +69,36 @@ pub struct Played {
     pub seed: u64,
     /// Records and rate of the first producer, as the text has them.
     pub load: edit::Load,
-    /// Names of producers and consumers, with whether it produces.
-    pub clients: Vec<(String, bool)>,
+    /// The names of the producers and consumers.
+    pub clients: Vec<String>,
     pub faults: Vec<Fault>,
 }
 
-/// What the page says about a run beside the player.
+/// The result of a run, which the page shows beside the player.
 #[derive(Clone, Debug, Serialize)]
 pub struct Run {
     pub headline: String,
     pub is_harmless: bool,
     /// The headline names a bug that the scenario does not claim.
     pub is_bug: bool,
-    /// The worst that happened, and what would have prevented it: a title and sentences.
-    pub account: Option<(&'static str, Vec<String>)>,
+    /// The worst thing that happened, and the settings that would have prevented it.
+    pub account: Option<Account>,
     pub settings: Settings,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Fault {
-    /// `power-loss broker(1)`
-    pub text: String,
+    /// For example `power-loss`.
+    pub action: String,
+    /// For example `broker(1)`.
+    pub target: String,
     pub line: usize,
-    /// What is at both ends of the links that it hits, if the scenario does not name roles there.
+    /// The machines at both ends of the links that it hits, unless the scenario names roles there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ends: Option<[String; 2]>,
 }
 
-/// Changes the scenario, and runs it. `name` and `file`: as in [`faultline_scenario::parse`].
+/// Changes the scenario, and runs it. `name` and `file` are passed to [`faultline_scenario::parse`].
 pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
     let text = match &request.edit {
         None => request.text.clone(),
@@ -122,7 +124,7 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
             Outcome::Mistakes { text, line: 0 }
         }
         Ok(mut scenario) => {
-            // The page says what became of the records. Whether that was claimed is for `faultline run`.
+            // The page shows only the outcome of the records. `faultline run` checks the claims.
             scenario.variants.iter_mut().for_each(|variant| variant.expect.clear());
             Outcome::Played(play(&scenario, &text, request.at))
         }
@@ -130,7 +132,7 @@ pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
     PlayResponse { text, result }
 }
 
-/// Of all variants together.
+/// Counts the records of all variants together.
 fn records(scenario: &Scenario) -> u64 {
     let of = |workload: &Workload| match workload {
         Workload::Produce { load, .. } => load.records,
@@ -148,26 +150,24 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>) -> Played {
         let at = at.map(|at| Time::from_nanos(outcome.started_at.as_nanos() + at * 1000));
         tabs.extend(tab(&report, &outcome, at).map(|tab| match tab.about {
             Some(_) => tab,
-            // Sentences on a pause or a group are hard to follow without the account that they are from. The page has its own
-            // for every moment.
+            // Sentences on a pause or a group are hard to follow without their account, so the page uses its own.
             None => Tab { stops: Vec::new(), opens: 0, ..tab },
         }));
-        let account = report.accounts.first().map(|account| (account.title, account.lines.clone()));
         runs.push(Run {
             headline: report.headline(),
             is_harmless: report.is_harmless(),
             is_bug: report.unexpected_bug().is_some(),
-            account,
+            account: report.accounts.first().cloned(),
             settings: report.settings,
         });
     }
     let first = &scenario.variants[0];
     let clients = first.workloads.iter().map(|workload| match workload {
-        Workload::Produce { name, .. } => (name.clone(), true),
-        Workload::Consume { name, .. } => (name.clone(), false),
+        Workload::Produce { name, .. } | Workload::Consume { name, .. } => name.clone(),
     });
     let faults = first.faults.iter().map(|fault| Fault {
-        text: [fault.text.0.as_str(), fault.text.1.as_str()].join(" ").trim_end().to_owned(),
+        action: fault.text.0.clone(),
+        target: fault.text.1.clone(),
         line: fault.line,
         ends: ends(fault.action.subject()),
     });
@@ -207,7 +207,7 @@ fn ends(subject: Subject<'_>) -> Option<[String; 2]> {
     }
 }
 
-/// What the page needs on a site, where no binary responds to its requests.
+/// The extra data of a page on a site, where no server responds to its requests.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Site {
     /// Address of the simulator: the WebAssembly module, compressed with gzip.
@@ -216,7 +216,7 @@ pub struct Site {
     pub navigation: String,
 }
 
-/// The part of the page's address that opens it with this scenario. `play.js` reads and writes it.
+/// The part of the page's address that opens it with this scenario. `js/packing.js` reads and writes it.
 pub fn address(text: &str) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::best());
@@ -228,13 +228,13 @@ pub fn address(text: &str) -> String {
     format!("#//{}", letters.collect::<String>())
 }
 
-/// The whole page, with the run that it begins with. `name`: of the file that it saves. Without a `site`, the server that
-/// the page comes from computes its runs.
+/// Renders the page with its first run. `name` is the name of the file that it saves. Without a `site`, the page asks
+/// its server for runs.
 ///
 /// # Errors
-/// None, as long as the template fits.
+/// Only if the built-in template is broken.
 pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<String, minijinja::Error> {
-    // The player has them already.
+    // The player embeds the tabs, so they are not sent twice.
     let tabs = match &mut first.result {
         Outcome::Played(played) => std::mem::take(&mut played.tabs),
         Outcome::Mistakes { .. } => Vec::new(),
@@ -246,9 +246,8 @@ pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<
         palette => include_str!("../../lab-3-report/templates/palette.css").trim_end(),
         style => include_str!("play.css").trim_end(),
         site => site.map(Serde),
-        worker => include_str!("worker.js").trim_end(),
-        source => if site.is_some() { include_str!("module.js") } else { include_str!("server.js") },
-        script => include_str!("play.js").trim_end(),
+        worker => script::link(modules!("js": wasm worker)),
+        script => script::link(modules!("js": data server module packing scenario faults map settings result main)),
         player => player::html(&tabs, 0),
         // Nothing in the data may end the script that holds them.
         first => first.replace("</", "<\\/"),

@@ -15,7 +15,7 @@ fn played(response: &PlayResponse) -> &Played {
     }
 }
 
-/// When brokers stopped and started, in microseconds.
+/// The times at which brokers stopped and started, in microseconds.
 fn stops(played: &Played) -> Vec<(u64, &'static str)> {
     let changes = played.tabs[0].scene.changes.iter().filter(|(at, _)| *at > 0);
     let kinds = changes.filter_map(|(at, change)| match change {

@@ -1,0 +1,113 @@
+// The board has a row for the producer, each broker and each consumer. This module lays it out and scrolls it.
+import { findAll, make } from '../../script/dom.js';
+import { Lane } from './lane.js';
+import { brokerBars, brokerRow, producerRow, readerBars, readerRow } from './rows.js';
+import { range } from './run.js';
+import { labelWithTerm } from './terms.js';
+import { $, root, view } from './view.js';
+import { t } from './words.js';
+/** @import { State } from './state.js' */
+
+const board = $('.board');
+/** @type {{ producer: Lane, brokers: Lane[], readers: Lane[] }} */
+let lanes;
+// The length of the longest number in a cell.
+let digits = 1;
+
+// On a phone, the name of a row stands above it.
+const isNarrow = () => innerWidth <= 640;
+
+export function buildBoard() {
+  const { partition, from, to, changes, brokers, readers } = view.run;
+  board.style.setProperty('--n', String(to - from));
+  board.setAttribute('aria-label', t('board', partition, from, to - 1));
+  digits = String(changes.reduce((most, c) => (c.kind === 'sent' ? Math.max(most, c.value) : most), to)).length;
+  board.classList.toggle('long', digits > 3);
+  lanes = {
+    producer: new Lane('sends'),
+    brokers: brokers.map(() => new Lane('')),
+    readers: readers.map(() => new Lane('reader')),
+  };
+  board.replaceChildren(lanes.producer.row, ruler(), ...[...lanes.brokers, ...lanes.readers].map(lane => lane.row));
+  fitCells();
+}
+
+function ruler() {
+  const { from, to } = view.run;
+  const stride = to > 999 ? 5 : to > 99 ? 2 : 1;
+  const name = make('div', 'who');
+  name.append(labelWithTerm(t('offset')));
+  const numbers = make('div', 'lane');
+  numbers.append(...range(from, to).map(offset => make('i', '', offset % stride ? '' : offset)));
+  const row = make('div', 'row ruler');
+  row.setAttribute('aria-hidden', 'true');
+  row.append(name, numbers);
+  return row;
+}
+
+/** @param {State} state @param {boolean} isAnimated */
+export function drawBoard(state, isAnimated) {
+  lanes.producer.setCells(producerRow(lanes.producer, state), isAnimated);
+  lanes.brokers.forEach((lane, i) => {
+    lane.setCells(brokerRow(lane, state, view.run.brokers[i]), isAnimated);
+    brokerBars(lane, state, view.run.brokers[i]);
+  });
+  lanes.readers.forEach((lane, i) => {
+    lane.setCells(readerRow(lane, state, i), isAnimated);
+    readerBars(lane, state, i);
+  });
+  const marked = String(view.record ?? view.run.about?.value);
+  const cells = findAll('.c', board);
+  for (const cell of cells) cell.classList.toggle('chosen', cell.dataset.value === marked);
+  // Tab reaches one record, and the arrow keys reach the others.
+  if (!isAnimated && cells.length && !cells.some(cell => cell.tabIndex === 0)) cells[0].tabIndex = 0;
+}
+
+/** Makes the cells as wide as the page allows, but wide enough for their numbers. */
+export function fitCells() {
+  const names = isNarrow() ? 0 : 10.5 * parseFloat(getComputedStyle(document.documentElement).fontSize);
+  const width = Math.floor((board.clientWidth - 10 - names) / (view.run.to - view.run.from)) - 3;
+  root.style.setProperty(
+    '--c',
+    `${Math.max(width < 22 ? 27 : Math.min(44, width), digits > 3 ? digits * 7 + 5 : 0)}px`,
+  );
+}
+
+/** Fades the right edge if there are more cells behind it. */
+export function fadeEdge() {
+  board.classList.toggle('more', board.scrollLeft + board.clientWidth < board.scrollWidth - 8);
+}
+
+/** Scrolls to the marked record, or else to the newest one. */
+export function scrollBoard() {
+  const cells = findAll('.row:not(.sends) .c', board).sort((a, b) => b.offsetLeft - a.offsetLeft);
+  const cell = cells.find(cell => cell.matches('.chosen')) ?? cells[0];
+  if (cell && board.scrollWidth > board.clientWidth) {
+    const names = isNarrow() ? 0 : lanes.producer.header.offsetWidth;
+    const least = cell.offsetLeft + 2 * cell.offsetWidth - (board.clientWidth - names);
+    board.scrollLeft = Math.max(least, Math.min(board.scrollLeft, cell.offsetLeft - cell.offsetWidth));
+  }
+  fadeEdge();
+}
+
+/**
+ * Focuses the nearest cell in a direction.
+ * @param {Element} cell
+ * @param {{ x: number, y: number }} direction
+ */
+export function focusNeighbour(cell, direction) {
+  const cells = findAll('.c', board);
+  const here = cell.getBoundingClientRect();
+  const candidates = cells.flatMap(other => {
+    const there = other.getBoundingClientRect();
+    const [x, y] = [there.x - here.x, there.y - here.y];
+    const ahead = x * direction.x + y * direction.y;
+    // A step to the side stays in its row if it can.
+    const aside = direction.x ? Math.abs(y) * 99 : Math.abs(x);
+    return ahead > 4 ? { other, distance: ahead + aside } : [];
+  });
+  const next = candidates.sort((a, b) => a.distance - b.distance)[0]?.other;
+  if (!next) return;
+  for (const other of cells) other.tabIndex = other === next ? 0 : -1;
+  next.focus();
+}

@@ -1,0 +1,116 @@
+// The data that Rust writes into the page. The types have the names of those in ../mod.rs and ../scene.rs.
+// All times are microseconds since the workloads began.
+import { embedded } from '../../script/dom.js';
+
+/**
+ * @typedef {Record<string, string>} Texts A text in several languages, by language code.
+ * @typedef {{ ask: Texts, answers: Texts[], right: number }} Question
+ * @typedef {{ at: number, say?: Texts, ask?: Question }} Stop
+ * @typedef {{ part: number, sent: number[], acked: number[], lost: number[], p99: number[] }} Rates
+ * @typedef {{ name: string, meaning: string, pattern: string }} Term
+ *
+ * @typedef {'divergingEpoch' | 'outOfRange' | 'highWatermark' | 'powerLoss' | 'flushedAndLost' | 'restart'
+ *   | 'expired' | 'compacted' | 'topicDeleted'} Removal Also the key of its text in the files of words.
+ *
+ * @typedef {{ at: number } & (
+ *   | { kind: 'sent' | 'acked' | 'noack' | 'back', value: number }
+ *   | { kind: 'failed' | 'unknown', value: number, error: string }
+ *   | { kind: 'has', broker: number, offset: number, epoch: number, values: number[] }
+ *   | { kind: 'gone', broker: number, from: number, to: number, removal: Removal }
+ *   | { kind: 'lost', value: number, removal: Removal }
+ *   | { kind: 'hw' | 'disk', broker: number, offset: number }
+ *   | { kind: 'roles', leader: number, epoch: number, isr: number[], elr: number[] }
+ *   | { kind: 'leads', broker: number, epoch: number }
+ *   | { kind: 'follows', broker: number, leader: number }
+ *   | { kind: 'up', broker: number }
+ *   | { kind: 'down', broker: number, powerLost: boolean }
+ *   | { kind: 'fault', fault: number, brokers: number[] }
+ *   | { kind: 'healed', fault: number }
+ *   | { kind: 'read', reader: number, offset: number, values: number[] }
+ *   | { kind: 'commit', reader: number, offset: number }
+ *   | { kind: 'open', values: number[] }
+ *   | { kind: 'ended', offset: number, epoch: number, isCommit: boolean, values: number[] }
+ *   | { kind: 'stable', offset: number }
+ * )} Change
+ *
+ * @typedef {[at: number, change: Record<string, unknown>]} PackedChange For example `[1500, { hw: [1, 7] }]`.
+ */
+
+/**
+ * @typedef {object} Scene
+ * @property {string} partition
+ * @property {number} from The first offset that is shown.
+ * @property {number} to The offset after the last one that is shown.
+ * @property {number} log_end
+ * @property {number[]} brokers
+ * @property {{ name: string, group: string | null }[]} readers
+ * @property {PackedChange[]} changes
+ * @property {number} end
+ */
+
+/**
+ * @typedef {object} Tab
+ * @property {string} label
+ * @property {Texts} [name]
+ * @property {Scene} scene
+ * @property {{ title: string, value: number }} [about]
+ * @property {Texts[]} faults
+ * @property {Stop[]} stops
+ * @property {number} opens
+ * @property {Rates} [rates]
+ */
+
+/**
+ * @typedef {object} Data
+ * @property {Tab[]} tabs
+ * @property {number} opens
+ * @property {Texts | null} lesson
+ * @property {Record<string, Record<string, string>>} words
+ * @property {Record<string, Term[]>} terms
+ */
+
+/** @type {Data} */
+export const data = embedded('#player-data');
+
+/**
+ * A page has thousands of changes, so Rust sends their fields by position. Only this table knows the positions.
+ * @type {Record<Change['kind'], string[]>}
+ */
+const FIELDS = {
+  sent: ['value'],
+  acked: ['value'],
+  noack: ['value'],
+  failed: ['value', 'error'],
+  unknown: ['value', 'error'],
+  has: ['broker', 'offset', 'epoch', 'values'],
+  gone: ['broker', 'from', 'to', 'removal'],
+  lost: ['value', 'removal'],
+  back: ['value'],
+  hw: ['broker', 'offset'],
+  disk: ['broker', 'offset'],
+  roles: ['leader', 'epoch', 'isr', 'elr'],
+  leads: ['broker', 'epoch'],
+  follows: ['broker', 'leader'],
+  up: ['broker'],
+  down: ['broker', 'powerLost'],
+  fault: ['fault', 'brokers'],
+  healed: ['fault'],
+  read: ['reader', 'offset', 'values'],
+  commit: ['reader', 'offset'],
+  open: ['values'],
+  ended: ['offset', 'epoch', 'isCommit', 'values'],
+  stable: ['offset'],
+};
+
+/** @param {PackedChange} packed @returns {Change} */
+export function unpackChange([at, packed]) {
+  const [kind, content] = /** @type {[Change['kind'], unknown[]]} */ (Object.entries(packed)[0]);
+  const names = FIELDS[kind];
+  // Serde writes a single field without a list around it.
+  const values = names.length === 1 ? [content] : content;
+  if (values.length !== names.length) throw new Error(`a change of kind ${kind} has ${values.length} fields`);
+  return /** @type {Change} */ ({ at, kind, ...Object.fromEntries(names.map((name, i) => [name, values[i]])) });
+}
+
+/** Whether Kafka removed the record on purpose. @param {Removal} removal */
+export const isDeletion = removal => removal === 'expired' || removal === 'compacted' || removal === 'topicDeleted';

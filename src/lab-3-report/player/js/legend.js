@@ -1,0 +1,45 @@
+// The legend explains the symbols that are on the board now.
+import { findAll, make } from '../../script/dom.js';
+import { epochClass } from './rows.js';
+import { $ } from './view.js';
+import { t } from './words.js';
+
+/** @type {{ key: string, selector: string, className: string, text?: string, badge?: string }[]} */
+const SYMBOLS = [
+  { key: 'lWait', selector: '.r:not(.ok, .lost, .failed)', className: 'c r sent' },
+  { key: 'lFailed', selector: '.r.failed', className: 'c r failed', badge: '✗' },
+  { key: 'lAck', selector: '.r.ok:not(.lost)', className: 'c r ok', badge: '✓' },
+  { key: 'lLost', selector: '.r.lost', className: 'c r lost', badge: '✓' },
+  { key: 'lDone', selector: '.lane > [class^="c e"]:not(.open, .marker, .tx-open, .tx-aborted)', className: 'c e0' },
+  { key: 'lOpen', selector: '.open:not(.unaware)', className: 'c e0 open' },
+  { key: 'lUnaware', selector: '.unaware', className: 'c e0 open unaware' },
+  { key: 'lMoved', selector: '.moved', className: 'c e0' },
+  { key: 'lEpoch', selector: '.row:not(.reader) sup', className: 'c' },
+  { key: 'lGhost', selector: '.row:not(.reader) .ghost', className: 'c ghost' },
+  { key: 'lSkipped', selector: '.reader .ghost', className: 'c ghost' },
+  { key: 'lDisk', selector: '.disk', className: 'c e0 disk' },
+  { key: 'lOpenTx', selector: '[class^="c e"].tx-open', className: 'c e0 tx-open' },
+  { key: 'lAborted', selector: '[class^="c e"].tx-aborted', className: 'c e0 tx-aborted' },
+  { key: 'lMarker', selector: '.marker', className: 'c e0 marker', text: '✓' },
+  { key: 'lHw', selector: '.hw.late', className: 'bar hw', text: '' },
+  { key: 'lLso', selector: '.lso', className: 'bar lso', text: '' },
+];
+
+export function drawLegend() {
+  const board = $('.board');
+  const epoch = Math.max(0, ...findAll('.row:not(.reader) sup', board).map(mark => Number(mark.textContent.slice(1))));
+  const present = SYMBOLS.filter(({ selector }) => board.querySelector(selector));
+  const items = present.map(({ key, className, text = '7', badge }) => {
+    const symbol = make('span', className, text);
+    symbol.setAttribute('aria-hidden', 'true');
+    if (badge) symbol.append(make('u', '', badge));
+    if (key === 'lEpoch') {
+      symbol.classList.add(epochClass(epoch));
+      symbol.append(make('sup', '', `e${epoch}`));
+    }
+    const item = make('li');
+    item.append(symbol, t(key, epoch));
+    return item;
+  });
+  $('.legend').replaceChildren(...items);
+}

@@ -1,0 +1,36 @@
+// Starts the player, which plays the scenes of ../scene.rs. It fetches nothing, and stores nothing except the address.
+import { linkTimes, readAddress } from './address.js';
+import { fadeEdge, fitCells } from './board.js';
+import { drawLifeLines, drawMessages } from './diagrams.js';
+import { listenToInput } from './input.js';
+import { controls, go, openAt, replaceRuns, revealText } from './navigation.js';
+import { moveCursor } from './overview.js';
+import { drawRun } from './render.js';
+import { frameAt } from './run.js';
+import { $, root, view } from './view.js';
+
+root.go = at => go(frameAt(view.run, at));
+root.play = replaceRuns;
+
+listenToInput();
+$('.messages').ontoggle = drawMessages;
+$('.board').addEventListener('scroll', fadeEdge);
+new ResizeObserver(() => {
+  fitCells();
+  fadeEdge();
+  moveCursor();
+  drawLifeLines();
+  drawMessages();
+}).observe($('.board'));
+addEventListener('hashchange', () => {
+  if (!readAddress()) return;
+  drawRun(controls);
+  root.scrollIntoView({ block: 'nearest' });
+  revealText();
+});
+addEventListener('DOMContentLoaded', () => {
+  linkTimes();
+  revealText();
+});
+
+openAt();

@@ -1,0 +1,141 @@
+// Turns a state into the contents of the rows: the producer's, a broker's and a consumer's.
+import { isDeletion } from './data.js';
+import { position, range } from './run.js';
+import { view } from './view.js';
+import { t } from './words.js';
+/** @import { Cell, Lane, Note } from './lane.js' */
+/** @import { SentRecord, State } from './state.js' */
+
+/** The style sheet has six colours for leader epochs. @param {number} epoch */
+export const epochClass = epoch => `e${epoch % 6}`;
+
+/** @param {(string | false | undefined)[]} names */
+const classes = (...names) => names.filter(Boolean).join(' ');
+
+/** @param {SentRecord} [record] */
+function transactionOf(record) {
+  if (record?.transaction === 'open') return { className: 'tx-open', label: ` ${t('lOpenTx')}` };
+  if (record?.transaction === 'aborted') return { className: 'tx-aborted', label: ` ${t('lAborted')}` };
+  return { className: '', label: '' };
+}
+
+const BADGES = { sent: '', ok: '✓', none: '', failed: '✗', unknown: '?' };
+const LABELS = { sent: 'lWait', ok: 'lAck', none: 'lWait', failed: 'lFailed', unknown: 'lWait' };
+
+/** @param {Lane} lane @param {State} state @returns {Cell[]} */
+export function producerRow(lane, state) {
+  lane.setHeader(t('producer'), [{ text: t('sends') }]);
+  const records = [...state.records].sort(([a], [b]) => a - b);
+  return records.flatMap(([value, record]) => {
+    const { outcome, removal } = record;
+    if (!outcome) return [];
+    const isLost = removal && !isDeletion(removal) && (outcome === 'ok' || outcome === 'none');
+    const transaction = transactionOf(record);
+    return {
+      key: String(value),
+      value,
+      text: value,
+      className: classes('r', outcome, isLost && 'lost', transaction.className),
+      badge: BADGES[outcome],
+      label: `${t('life', value)}: ${t(isLost ? 'lLost' : LABELS[outcome])}${transaction.label}`,
+    };
+  });
+}
+
+/** @param {Lane} lane @param {State} state @param {number} id @returns {Cell[]} */
+export function brokerRow(lane, state, id) {
+  const { up, power, believesItLeads } = state.brokers[id];
+  const leads = state.leader === id;
+  const isInSync = state.isr.includes(id);
+  /** @type {Note[]} */
+  const notes = [];
+  if (up) {
+    notes.push({ text: t(isInSync ? 'insync' : state.elr.includes(id) ? 'elr' : 'behind') });
+    if (believesItLeads && !leads) notes.push({ text: t('believes'), className: 'warn' });
+  } else {
+    notes.push({ text: t(power ? 'stopped' : 'dark'), className: 'warn' });
+    if (isInSync && !leads) notes.push({ text: t('still') });
+  }
+  const pill = { text: `${t('leader')} · ${t('epoch', state.epoch)}`, className: epochClass(state.epoch) };
+  lane.setHeader(t('broker', id), notes, leads ? [pill] : []);
+  lane.row.classList.toggle('down', !up);
+  return logCells(state, id);
+}
+
+/** @param {State} state @param {number} id @returns {Cell[]} */
+function logCells(state, id) {
+  const { log, hw, disk } = state.brokers[id];
+  const entries = Object.values(state.brokers).flatMap(broker => [...broker.log.values()]);
+  const hasSeveralEpochs = entries.some(entry => entry.epoch !== state.epoch);
+  return [...log].map(([offset, { value, epoch, removal }]) => {
+    const key = position(offset, epoch);
+    const isMarker = state.markers.has(key);
+    const text = isMarker ? (state.markers.get(key) ? '✓' : '✗') : value < 0 ? '·' : value;
+    const place = `${t('life', value < 0 ? text : value)}, ${t('offset')} ${offset}, ${t('epoch', epoch)}`;
+    if (removal) {
+      const className = classes('ghost', isDeletion(removal) && 'mild');
+      return { key: `removed ${key}`, offset, value, text, className, label: `${place}: ${t(removal)}` };
+    }
+    const isOpen = offset >= hw;
+    const isUnaware = isOpen && state.committed.has(key);
+    const transaction = transactionOf(state.records.get(value));
+    const className = classes(
+      epochClass(epoch),
+      isOpen && 'open',
+      isUnaware && 'unaware',
+      offset < disk && 'disk',
+      value >= 0 && value !== offset && 'moved',
+      isMarker ? 'marker' : transaction.className,
+    );
+    const superscript = hasSeveralEpochs && log.get(offset - 1)?.epoch !== epoch ? `e${epoch}` : '';
+    const status = isOpen ? t(isUnaware ? 'lUnaware' : 'lOpen') : '';
+    const label = `${isMarker ? t('lMarker') : `${place}.`} ${status}${transaction.label}`;
+    return { key, offset, value, text, className, superscript, label };
+  });
+}
+
+/** @param {Lane} lane @param {State} state @param {number} id */
+export function brokerBars(lane, { brokers, leader, stable }, id) {
+  const { up, hw } = brokers[id];
+  const { from } = view.run;
+  lane.setBar('lso', up && leader === id && stable != null && stable < hw ? stable : null, t('lso'));
+  const bar = lane.setBar('hw', up ? hw : null, `${from && hw === from ? '◂ ' : ''}${leader === id ? t('hw') : ''}`);
+  bar?.classList.toggle('late', hw < (brokers[leader]?.hw ?? 0));
+}
+
+/** @param {Lane} lane @param {State} state @param {number} index @returns {Cell[]} */
+export function readerRow(lane, state, index) {
+  const { name, group } = view.run.readers[index];
+  const { log, commit } = state.readers[index];
+  lane.setHeader(name, [{ text: group ? t('group', group) : t('reads') }]);
+  const read = [...log].map(([offset, { value, times }]) => ({
+    key: `${offset}/${value}`,
+    offset,
+    value,
+    text: value,
+    className: classes('read', times > 1 && 'again'),
+    superscript: times > 1 ? `×${times}` : '',
+    label: t('read', name, t('one', value)),
+  }));
+  // A group never returns to records before its committed offset, so the unread ones among them are skipped.
+  const passed = group ? range(view.run.from, Math.min(commit ?? 0, Math.max(-1, ...log.keys()))) : [];
+  const skipped = passed
+    .filter(offset => !log.has(offset))
+    .map(offset => {
+      const value = state.brokers[state.leader]?.log.get(offset)?.value ?? /** @type {const} */ ('');
+      return {
+        key: `skipped ${offset}`,
+        offset,
+        value,
+        text: value,
+        className: 'ghost',
+        label: t('skipped', name, value),
+      };
+    });
+  return [...read, ...skipped];
+}
+
+/** @param {Lane} lane @param {State} state @param {number} index */
+export function readerBars(lane, state, index) {
+  lane.setBar('commit', view.run.readers[index].group ? state.readers[index].commit : null, t('commit'));
+}

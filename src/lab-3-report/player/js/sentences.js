@@ -1,0 +1,117 @@
+// Sentences about changes. They describe the life of a record, and the frames that have no written text.
+import { isDeletion } from './data.js';
+import { position, range } from './run.js';
+import { apply, stateAt } from './state.js';
+import { localized, t } from './words.js';
+/** @import { Change } from './data.js' */
+/** @import { Run } from './run.js' */
+/** @import { State } from './state.js' */
+
+// These changes follow from others, so a caption has them only if nothing else happened.
+const MINOR = ['hw', 'disk', 'leads', 'follows', 'stable'];
+
+/** @param {Run} run @param {number} frame */
+export function caption(run, frame) {
+  const written = run.stops.find(stop => stop.frame === frame && stop.say)?.say;
+  if (written) return localized(written);
+  if (frame === 0) return t('start');
+  if (frame === run.times.length - 1 && run.ends[frame] === run.ends[frame - 1]) return t('end');
+  const state = stateAt(run, frame - 1);
+  const major = new Set();
+  const minor = new Set();
+  for (const change of run.changes.slice(run.ends[frame - 1], run.ends[frame])) {
+    const text = sentence(run, change, state);
+    if (text) (MINOR.includes(change.kind) ? minor : major).add(text);
+    apply(state, change);
+  }
+  const texts = [...(major.size ? major : minor)];
+  return texts.length > 4 ? `${texts.slice(0, 3).join(' ')} (${t('more', texts.length - 3)})` : texts.join(' ');
+}
+
+/**
+ * @param {Run} run
+ * @param {Change} change
+ * @param {State} state The state before the change.
+ * @returns {string} It is empty if there is nothing to say.
+ */
+export function sentence(run, change, state) {
+  switch (change.kind) {
+    case 'sent':
+    case 'acked':
+      return t(change.kind, change.value);
+    case 'noack':
+      return t('nothing', change.value);
+    case 'failed':
+    case 'unknown':
+      return t(change.kind, change.value, change.error);
+    case 'lost':
+      return t(isDeletion(change.removal) ? 'deleted' : 'lost', change.value);
+    case 'back':
+      return t('back1', change.value);
+    case 'has': {
+      const { broker, offset, epoch, values } = change;
+      const isMarker = values.every(value => value < 0) && run.markers.has(position(offset, epoch));
+      // The sentence about the end of the transaction already names the leader's marker.
+      if (isMarker) return state.leader === broker ? '' : t('copied', broker, t('marker'), offset);
+      return t(state.leader === broker ? 'wrote' : 'copied', broker, records(values), offset);
+    }
+    case 'gone': {
+      const { log } = state.brokers[change.broker];
+      const values = range(change.from, change.to).map(offset => log.get(offset)?.value ?? -1);
+      return t('gone', change.broker, records(values), t(change.removal));
+    }
+    case 'roles': {
+      const { leader, epoch, isr } = change;
+      if (leader < 0) return t('nobody');
+      if (leader === state.leader && epoch === state.epoch) return t('isr', isr.join(', '));
+      return `${t('leads', leader, epoch, electionReason(state, leader, epoch))} ${t('isr', isr.join(', '))}`;
+    }
+    case 'down':
+      return t(change.powerLost ? 'power' : 'stopped1', change.broker);
+    case 'up':
+      return t('up', change.broker);
+    case 'fault':
+    case 'healed':
+      return t(change.kind, localized(run.faults[change.fault]));
+    case 'read':
+      return t('read', run.readers[change.reader].name, records(change.values));
+    case 'commit':
+      return t('commits', run.readers[change.reader].name, change.offset);
+    case 'open':
+      return '';
+    case 'ended': {
+      const written = change.values.length ? records(change.values) : t('others');
+      return t(change.isCommit ? 'txCommitted' : 'txAborted', written, change.offset);
+    }
+    case 'hw':
+      if (change.offset < state.brokers[change.broker].hw) return t('forgot', change.broker, change.offset);
+      return t(state.leader === change.broker ? 'reached' : 'learned', change.broker, change.offset);
+    case 'disk':
+      return t('flushed', change.broker, change.offset);
+    case 'leads':
+      return t('begins', change.broker, change.epoch);
+    case 'follows':
+      return change.leader < 0 ? t('nobody') : t('follows', change.broker, change.leader);
+    case 'stable':
+      return t('stable', change.offset);
+  }
+}
+
+/**
+ * Says why a broker could be elected (PartitionChangeBuilder.electAnyLeader). A new partition needs no reason.
+ * @param {State} state
+ * @param {number} leader
+ * @param {number} newEpoch
+ */
+function electionReason({ isr, elr, epoch, lastLeader }, leader, newEpoch) {
+  if (epoch < 0 || newEpoch <= epoch) return '';
+  if (isr.includes(leader)) return t('wasInSync');
+  if (elr.includes(leader)) return t('wasEligible');
+  return t(!isr.length && leader === lastLeader ? 'wasLast' : 'wasBehind');
+}
+
+/** @param {number[]} values */
+function records(values) {
+  const known = values.filter(value => value >= 0);
+  return known.length > 1 ? t('many', known[0], known[known.length - 1]) : t('one', known[0] ?? '?');
+}

@@ -1,0 +1,67 @@
+// Explains Kafka's terms, in tooltips and in a glossary.
+import { make } from '../../script/dom.js';
+import { data } from './data.js';
+import { $, root } from './view.js';
+import { language, t } from './words.js';
+
+const terms = () => data.terms[language()];
+
+/**
+ * Makes a label, with a tooltip if it contains a term.
+ * @param {string} text
+ * @param {string} [className]
+ */
+export function labelWithTerm(text, className) {
+  const label = make('span', className, text);
+  const term = terms().find(({ pattern }) => new RegExp(pattern, 'i').test(text));
+  if (term) label.dataset.term = term.name;
+  return label;
+}
+
+/**
+ * Marks the first use of each term, unless an earlier text has it.
+ * @param {Element} parent
+ * @param {string[]} earlier
+ */
+export function markTerms(parent, earlier) {
+  for (const { name, pattern } of terms()) {
+    const regex = new RegExp(language() === 'zh' ? pattern : `(?<![.-])\\b(?:${pattern})\\b(?![-(]|\\.\\w)`, 'i');
+    if (earlier.some(text => regex.test(text))) continue;
+    const node = [...parent.childNodes].filter(node => node instanceof Text).find(node => regex.test(node.data));
+    const match = node && regex.exec(node.data);
+    if (!node || !match) continue;
+    const word = node.splitText(match.index);
+    word.splitText(match[0].length);
+    const mark = make('button', 'term', match[0]);
+    mark.dataset.term = name;
+    word.replaceWith(mark);
+  }
+}
+
+export function drawGlossary() {
+  const list = make('dl');
+  for (const { name, meaning } of terms()) list.append(make('dt', '', name), make('dd', '', meaning));
+  $('.signs summary').textContent = t('keys');
+  $('.signs').replaceChildren($('.signs summary'), make('p', '', t('keysText')), list);
+}
+
+/** Returns whether there was a tooltip. */
+export function hideTooltip() {
+  const tooltip = root.querySelector('.tip');
+  tooltip?.remove();
+  return tooltip != null;
+}
+
+/** @param {Element} mark */
+export function showTooltip(mark) {
+  hideTooltip();
+  const term = terms().find(term => term.name === mark.getAttribute('data-term'));
+  if (!term) return;
+  const tooltip = make('div', 'tip', term.meaning);
+  tooltip.setAttribute('role', 'tooltip');
+  root.append(tooltip);
+  const at = mark.getBoundingClientRect();
+  const box = root.getBoundingClientRect();
+  tooltip.style.left = `${Math.max(8, Math.min(at.left - box.left, box.width - tooltip.offsetWidth - 8))}px`;
+  tooltip.style.top = `${at.bottom - box.top + 4}px`;
+}

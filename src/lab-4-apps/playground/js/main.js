@@ -1,0 +1,81 @@
+// Starts the playground. Every click requests the same scenario with one edit, and the player shows the new run.
+// The text of the scenario is the only state. It is part of the page's address, so a link repeats the run.
+import { find, make } from '../../../lab-3-report/script/dom.js';
+import { current } from './data.js';
+import { drawMap } from './map.js';
+import { unpack } from './packing.js';
+import { drawResult, drawSchedule } from './result.js';
+import { change, editor, player, run, setText, stopRun } from './scenario.js';
+import { drawSettings, listenToSettings } from './settings.js';
+
+/** @param {string} name */
+const button = name => find(`[name=${name}]`, HTMLButtonElement);
+
+function draw() {
+  drawMap();
+  drawResult();
+  drawSchedule();
+  drawSettings();
+  button('seed').textContent = `Seed ${current.played.seed}: try the next`;
+  button('undo').disabled = !history.state?.depth;
+}
+
+let restTimer = 0;
+let loadedAt = -1;
+
+/** A long run has only the records around one time. This loads others when the slider rests outside of them. */
+function loadRecordsInView() {
+  clearTimeout(restTimer);
+  const { state, at } = player.moment;
+  const { from, to, log_end } = player.moment.run;
+  const log = state.brokers[state.leader]?.log;
+  if (!log || at === loadedAt) return;
+  const isOutside = (from > 0 && !log.has(from)) || (to < log_end && log.has(to - 1));
+  if (!isOutside) return;
+  restTimer = setTimeout(() => {
+    loadedAt = at;
+    run({ text: current.text, at });
+  }, 300);
+}
+
+/**
+ * Shows a scenario from a link or from the history.
+ * @param {string} text
+ * @param {number} [at]
+ */
+function restore(text, at) {
+  if (text === current.text) return;
+  setText(text);
+  run({ text, at });
+}
+
+listenToSettings();
+button('seed').onclick = () => change({ set: { key: 'seed', value: current.played.seed + 1 } });
+button('stop').onclick = stopRun;
+button('undo').onclick = () => history.back();
+button('save').onclick = () => {
+  const link = make('a');
+  link.download = `${document.body.dataset.name}.toml`;
+  link.href = URL.createObjectURL(new Blob([editor.value], { type: 'application/toml' }));
+  link.click();
+  URL.revokeObjectURL(link.href);
+};
+let typingTimer = 0;
+editor.oninput = () => {
+  clearTimeout(typingTimer);
+  typingTimer = setTimeout(() => run({ text: editor.value, at: player.moment.at }), 400);
+};
+addEventListener('popstate', ({ state }) => {
+  if (state?.text != null) restore(state.text, state.at);
+});
+player.addEventListener('moment', () => {
+  draw();
+  loadRecordsInView();
+});
+
+editor.value = current.text;
+// At the very start there is nothing to break yet.
+if (!location.hash && !player.moment.run.about) player.go(2e6);
+draw();
+const linked = location.hash.split('/')[2];
+if (linked) unpack(linked).then(restore);

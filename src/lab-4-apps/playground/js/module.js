@@ -1,0 +1,53 @@
+// A simulator that runs the WebAssembly module in a worker, so the page never freezes.
+import { find } from '../../../lab-3-report/script/dom.js';
+/** @import { Simulator } from './data.js' */
+
+/** @param {string} url */
+async function load(url) {
+  const response = await fetch(url);
+  if (!response.ok || !response.body) throw new Error(`status ${response.status}`);
+  const unpacked = response.body.pipeThrough(new DecompressionStream('gzip'));
+  return WebAssembly.compile(await new Response(unpacked).arrayBuffer());
+}
+
+/** @param {string} url The address of the module, which is compressed with gzip. @returns {Simulator} */
+export function moduleSimulator(url) {
+  const script = URL.createObjectURL(new Blob([find('#worker', HTMLScriptElement).text], { type: 'text/javascript' }));
+  const loading = load(url).catch(error => error);
+  /** @type {Worker | null} */
+  let worker = null;
+  let isBusy = false;
+
+  // A run cannot be interrupted, so this ends its worker.
+  function stop() {
+    if (!isBusy) return;
+    worker?.terminate();
+    worker = null;
+    isBusy = false;
+  }
+
+  return {
+    async respond(request) {
+      const module = await loading;
+      if (module instanceof Error) {
+        const advice =
+          location.protocol === 'file:'
+            ? 'The playground works only on a web server.'
+            : 'Reload the page to try again.';
+        throw new Error(`The simulator could not be loaded (${module.message}). ${advice}`);
+      }
+      stop();
+      return new Promise((resolve, reject) => {
+        worker ??= new Worker(script);
+        isBusy = true;
+        worker.onmessage = ({ data: { response, error } }) => {
+          isBusy = false;
+          if (error == null) resolve(JSON.parse(response));
+          else reject(new Error(`The simulator failed. Please report this with the scenario.\n${error}`));
+        };
+        worker.postMessage({ module, request: JSON.stringify(request) });
+      });
+    },
+    stop,
+  };
+}
