@@ -2,13 +2,14 @@
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use faultline_fuzz::shrink::{fewest_faults, unexpected_in};
 use faultline_fuzz::{reparsed, single};
 use faultline_judge::{Failure, Signature};
 use faultline_report::{Detail, Look, RunReport, human};
+use faultline_runner::pool::{self, lock};
 use faultline_runner::programs::Programs;
 use faultline_runner::run::run_with;
 use faultline_scenario::{Scenario, Workload, render};
@@ -96,29 +97,18 @@ impl Test {
             Ok(Err(_)) => panic!("{SEED} is no whole number"),
             Err(_) => self.seeds.clone(),
         };
-        let (next, failed) = (AtomicU64::new(*seeds.start()), Mutex::new(None::<(u64, usize)>));
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-        std::thread::scope(|scope| {
-            for _ in 0..jobs {
-                scope.spawn(|| {
-                    loop {
-                        let seed = next.fetch_add(1, Ordering::Relaxed);
-                        if !seeds.contains(&seed) || failed.lock().expect("nobody panics").is_some() {
-                            return;
-                        }
-                        for variant in 0..self.scenario.variants.len() {
-                            let outcome = run_with(&self.programs, &self.scenario, variant, seed);
-                            if self.failure(&self.scenario, variant, &outcome).is_some() {
-                                let mut failed = failed.lock().expect("nobody panics");
-                                *failed = Some(failed.map_or((seed, variant), |first| first.min((seed, variant))));
-                                return;
-                            }
-                        }
-                    }
-                });
-            }
+        let (seeds, failed) = (Mutex::new(seeds), Mutex::new(BTreeSet::new()));
+        let next = || lock(&seeds).next().filter(|_| lock(&failed).is_empty());
+        pool::for_each(pool::cores(), next, |seed| {
+            let fails = |variant: &usize| {
+                let outcome = run_with(&self.programs, &self.scenario, *variant, seed);
+                self.failure(&self.scenario, *variant, &outcome).is_some()
+            };
+            let variant = (0..self.scenario.variants.len()).find(fails);
+            lock(&failed).extend(variant.map(|variant| (seed, variant)));
         });
-        if let Some((seed, variant)) = failed.into_inner().expect("nobody panics") {
+        let first = lock(&failed).pop_first();
+        if let Some((seed, variant)) = first {
             panic!("\n{}", self.account(seed, variant));
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use faultline_config::ConsumerConfig;
 use faultline_protocol::rpc::{Completion, PeerId, RpcClient};
-use faultline_protocol::wire::Ask;
+use faultline_protocol::wire::EncodeRequest;
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_world::{Endpoint, Event, HostPort, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -110,7 +110,7 @@ impl NetworkClient {
         self.rpc.peer(address)
     }
 
-    pub fn send(&mut self, step: &mut Step<'_>, peer: PeerId, version: i16, request: &impl Ask, call: Call) {
+    pub fn send(&mut self, step: &mut Step<'_>, peer: PeerId, version: i16, request: &impl EncodeRequest, call: Call) {
         self.send_with_timeout(step, peer, version, request, call, self.request_timeout);
     }
 
@@ -119,7 +119,7 @@ impl NetworkClient {
         step: &mut Step<'_>,
         peer: PeerId,
         version: i16,
-        request: &impl Ask,
+        request: &impl EncodeRequest,
         call: Call,
         timeout: Duration,
     ) {

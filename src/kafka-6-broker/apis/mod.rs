@@ -7,7 +7,7 @@ pub(crate) mod security;
 use bytes::Bytes;
 use faultline_protocol::fetch::FetchRequest;
 use faultline_protocol::markers::WriteMarkers;
-use faultline_protocol::primitives::DecodeError;
+use faultline_protocol::codec::DecodeError;
 use faultline_protocol::produce::{ProduceRequest, TopicData};
 use faultline_protocol::wire::{RequestFrame, WireError};
 use faultline_server::{Node, Rejectable, ReplyTo};

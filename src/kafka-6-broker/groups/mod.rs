@@ -6,7 +6,7 @@ mod responses;
 
 use std::collections::BTreeSet;
 
-use faultline_coordinator::{GroupCoordinator, GroupNews, Response, Ticket, TopicMetadata};
+use faultline_coordinator::{GroupCoordinator, GroupObservation, Response, Ticket, TopicMetadata};
 use faultline_protocol::Offset;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
 use faultline_protocol::observe::{GroupEvent, Observation};
@@ -116,7 +116,7 @@ impl Groups {
         let done = replicas.with_logs(cx, OFFSETS_TOPIC, self.topic, ACKS_LEADER, |logs| {
             act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
         });
-        for (group, event) in self.coordinator.take_news().into_iter().filter_map(|event| event_of(cx, event)) {
+        for (group, event) in self.coordinator.take_observations().into_iter().filter_map(|event| event_of(cx, event)) {
             cx.observe(Observation::Group(group.to_string(), event));
         }
         done
@@ -210,19 +210,19 @@ impl Groups {
 }
 
 /// Translates an event of the coordinator into the group's id and an event of the trace.
-fn event_of(cx: &Context, event: GroupNews) -> Option<(StrBytes, GroupEvent)> {
+fn event_of(cx: &Context, event: GroupObservation) -> Option<(StrBytes, GroupEvent)> {
     Some(match event {
-        GroupNews::Deleted(group) => (group, GroupEvent::Deleted),
-        GroupNews::UnawaitedSync(group) => (group, GroupEvent::UnawaitedSync),
-        GroupNews::RefusedJoin(group) => (group, GroupEvent::RefusedJoin),
-        GroupNews::ExpiredEarly(group) => (group, GroupEvent::ExpiredEarly),
-        GroupNews::AssignmentAwaitsClock(group) => (group, GroupEvent::AssignmentAwaitsClock),
-        GroupNews::Downgraded { group, generation } => (group, GroupEvent::Downgraded { generation }),
-        GroupNews::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
+        GroupObservation::Deleted(group) => (group, GroupEvent::Deleted),
+        GroupObservation::UnawaitedSync(group) => (group, GroupEvent::UnawaitedSync),
+        GroupObservation::RefusedJoin(group) => (group, GroupEvent::RefusedJoin),
+        GroupObservation::ExpiredEarly(group) => (group, GroupEvent::ExpiredEarly),
+        GroupObservation::AssignmentAwaitsClock(group) => (group, GroupEvent::AssignmentAwaitsClock),
+        GroupObservation::Downgraded { group, generation } => (group, GroupEvent::Downgraded { generation }),
+        GroupObservation::OffsetExpired { group, topic, partition, offset, is_rebalancing } => {
             let partition = cx.intern_partition(&topic, partition)?;
             (group, GroupEvent::OffsetExpired { partition, offset: Offset(offset), is_rebalancing })
         }
-        GroupNews::Unclaimed { group, topic, partition } => {
+        GroupObservation::Unclaimed { group, topic, partition } => {
             (group, GroupEvent::Unclaimed { partition: cx.intern_partition(&topic, partition)? })
         }
     })

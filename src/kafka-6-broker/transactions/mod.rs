@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use faultline_config::features::TRANSACTION_VERSION;
 use faultline_coordinator::{
-    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionNews, TransactionStep,
+    Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation, TransactionStep,
 };
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::observe::{EndedBy, Observation, TransactionEvent};
@@ -124,7 +124,7 @@ impl Transactions {
             }
             done
         });
-        for TransactionNews { transactional_id, step } in self.coordinator.take_news() {
+        for TransactionObservation { transactional_id, step } in self.coordinator.take_observations() {
             host.cx.observe(Observation::Transaction(transactional_id.to_string(), event_of(step)));
         }
         done

@@ -32,10 +32,9 @@ use controllers::Controllers;
 use episodes::Episode;
 use faultline_config::ReplicaSelector;
 use faultline_protocol::topic_of;
-use faultline_scenario::{Cluster, Fault, Scenario, Topic, Variant, When, Workload};
+use faultline_scenario::{Cluster, Scenario, Topic, Variant, When, Workload};
 use faults::{Kind, Regime};
 use kafka_protocol::messages::ApiKey;
-use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::strategy::ValueTree as _;
@@ -74,8 +73,6 @@ impl Pace {
 }
 
 /// The most faults in a schedule.
-const FAULTS_MAX: usize = 32;
-
 /// The choices that all parts of a scenario share.
 #[derive(Clone, Debug)]
 struct Shape {
