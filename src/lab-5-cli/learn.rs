@@ -27,7 +27,7 @@ pub struct LearnArgs {
     /// Number of the lesson, or a scenario file with stops.
     #[arg(value_name = "NUMBER|FILE")]
     lesson: Option<String>,
-    /// Write the page here, and do not open it [default: reports/lessons/<name>.html]
+    /// Write the page here, and do not open it [default: reports/lessons/NAME.html]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Print the scenario file of the lesson instead.

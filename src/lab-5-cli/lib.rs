@@ -136,7 +136,7 @@ struct RunArgs {
     #[arg(long)]
     open: bool,
     /// Directory for the reports; with several scenarios, a directory below it for each
-    /// [default: reports/<scenario>]
+    /// [default: reports/NAME]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Also run the scenarios on real processes, and show both verdicts. A run takes a minute, and --jobs is 1 unless
