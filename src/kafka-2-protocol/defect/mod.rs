@@ -197,7 +197,8 @@ mod tests {
     fn the_scenario_of_a_defect_shows_it_with_and_without() {
         for defect in Defect::ALL {
             let Some(name) = defect.scenario() else { continue };
-            let text = std::fs::read_to_string(format!("scenarios/{name}.toml")).expect(name);
+            let text = std::fs::read_to_string(format!("{}/../../scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR")))
+                .expect(name);
             let axis = text.lines().find(|line| line.starts_with("defects = ")).unwrap_or_default();
             assert!(axis.contains("\"none\"") && axis.contains(&format!("\"{defect}\"")), "{name} lacks {defect}");
         }
