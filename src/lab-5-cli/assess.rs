@@ -16,9 +16,10 @@ use faultline_runner::run::run_one;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pool::{self, Task, lock};
+use super::pool::{self, Task};
 use super::shard::Log;
-use super::{Exit, HumanOrJson, open_page, print, stdout_look, stop_on_signal, tell_mistakes};
+use super::{Exit, HumanOrJson, open_page, print, print_errors, stdout_look, stop_on_signal};
+use faultline_runner::pool::lock;
 
 /// Length of a step of the rolling restart, in seconds.
 const STEP_S: u64 = 5;
@@ -180,7 +181,7 @@ fn plan(args: &Options) -> Option<Plan> {
         producer: args.producer.as_deref(),
         scenario: args.scenario.as_deref(),
     };
-    let plan = Plan::of(&cluster).inspect_err(tell_mistakes).ok()?;
+    let plan = Plan::of(&cluster).inspect_err(print_errors).ok()?;
     for note in &plan.notes {
         let _ = writeln!(io::stderr(), "note: {note}");
     }

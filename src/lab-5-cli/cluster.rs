@@ -34,41 +34,41 @@ pub(super) struct Connection {
 }
 
 /// The reason why a request has no result.
-pub(super) enum Trouble {
+pub(super) enum RequestError {
     Rejected(String),
     /// No broker has responded, or none is ready to.
     NotReady(String),
     Other(anyhow::Error),
 }
 
-impl From<anyhow::Error> for Trouble {
-    fn from(error: anyhow::Error) -> Trouble {
-        Trouble::Other(error)
+impl From<anyhow::Error> for RequestError {
+    fn from(error: anyhow::Error) -> RequestError {
+        RequestError::Other(error)
     }
 }
 
 /// Turns a result into an exit code. A rejection or a timeout is printed on stderr.
-pub(super) fn exit(result: Result<(), Trouble>) -> anyhow::Result<Exit> {
+pub(super) fn exit(result: Result<(), RequestError>) -> anyhow::Result<Exit> {
     match result {
         Ok(()) => Ok(Exit::AsExpected),
-        Err(Trouble::Rejected(message)) => {
+        Err(RequestError::Rejected(message)) => {
             complain(&message);
             Ok(Exit::Unexpected)
         }
-        Err(Trouble::NotReady(message)) => {
+        Err(RequestError::NotReady(message)) => {
             complain(&message);
             Ok(Exit::Broken)
         }
-        Err(Trouble::Other(error)) => Err(error),
+        Err(RequestError::Other(error)) => Err(error),
     }
 }
 
-pub(super) fn rejected(what: &str, error: ErrorCode) -> Trouble {
-    Trouble::Rejected(format!("{what}: {}", ErrorName(error)))
+pub(super) fn rejected(what: &str, error: ErrorCode) -> RequestError {
+    RequestError::Rejected(format!("{what}: {}", ErrorName(error)))
 }
 
-pub(super) fn unexpected(outcome: &AdminOutcome) -> Trouble {
-    Trouble::Other(anyhow!("a response to another request: {outcome:?}"))
+pub(super) fn unexpected(outcome: &AdminOutcome) -> RequestError {
+    RequestError::Other(anyhow!("a response to another request: {outcome:?}"))
 }
 
 pub(super) fn name_of(topic: &str) -> TopicName {
@@ -87,12 +87,12 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Connects to the cluster, and waits a few seconds for a broker to listen.
-    pub fn connect(to: &Connection) -> Result<Cluster, Trouble> {
+    pub fn connect(to: &Connection) -> Result<Cluster, RequestError> {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime does not start")?;
         let mut bootstrap = to.bootstrap_server.clone();
         let Some(first) = runtime.block_on(listening(&bootstrap)) else {
-            return Err(Trouble::NotReady(format!(
+            return Err(RequestError::NotReady(format!(
                 "nothing listens on {}: is a broker running there?",
                 list(&bootstrap)
             )));
@@ -106,28 +106,28 @@ impl Cluster {
     }
 
     /// Prints a result as text or as JSON.
-    pub fn print(&self, human: impl FnOnce() -> String, json: &Value) -> Result<(), Trouble> {
+    pub fn print(&self, human: impl FnOnce() -> String, json: &Value) -> Result<(), RequestError> {
         let text = match self.format {
             HumanOrJson::Human => human(),
             HumanOrJson::Json => format!("{json}\n"),
         };
-        print(&text).context("stdout").map_err(Trouble::Other)
+        print(&text).context("stdout").map_err(RequestError::Other)
     }
 
-    fn timed_out(&self) -> Trouble {
+    fn timed_out(&self) -> RequestError {
         let (brokers, timeout) = (list(&self.bootstrap), self.timeout.as_secs());
-        Trouble::NotReady(format!("no response from {brokers} within {timeout} s: is a broker running there?"))
+        RequestError::NotReady(format!("no response from {brokers} within {timeout} s: is a broker running there?"))
     }
 
     /// Makes one call of the admin client.
-    pub fn call(&self, call: impl FnOnce(&mut Admin, Time, &mut Endpoint)) -> Result<AdminOutcome, Trouble> {
+    pub fn call(&self, call: impl FnOnce(&mut Admin, Time, &mut Endpoint)) -> Result<AdminOutcome, RequestError> {
         let admin = Admin::new(&self.world, "faultline", self.bootstrap.clone());
         let (world, deadline) = (self.world.clone(), self.deadline);
         let process = OneCall { admin, call: Some(call), world, deadline, outcome: None };
         let outcome = self.run(process).outcome.context("the process ended without an outcome")?;
         outcome.map_err(|error| match error {
             ClientError::Timeout => self.timed_out(),
-            error => Trouble::Rejected(format!("the cluster rejected the request: {error}")),
+            error => RequestError::Rejected(format!("the cluster rejected the request: {error}")),
         })
     }
 
@@ -139,7 +139,7 @@ impl Cluster {
     }
 
     /// Returns the metadata of all brokers, and of one topic or of all topics.
-    pub fn metadata(&self, topic: Option<TopicName>) -> Result<MetadataResponse, Trouble> {
+    pub fn metadata(&self, topic: Option<TopicName>) -> Result<MetadataResponse, RequestError> {
         let outcome = self.call(move |admin, now, net| {
             admin.describe(now, topic.as_ref().map(std::slice::from_ref), net);
         })?;
@@ -149,13 +149,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to one broker; without one, to a broker that the user named.
-    pub fn ask<R: Request>(
-        &self,
-        broker: Option<&HostPort>,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, Trouble> {
+    /// Sends a request to the first broker that the user named.
+    pub fn ask<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, RequestError> {
         let config = RpcConfig {
             client_id: StrBytes::from_static_str("faultline"),
             reconnect_backoff: RECONNECT_BACKOFF,
@@ -166,14 +161,14 @@ impl Cluster {
         };
         let rpc = RpcClient::new(config, self.world.rng("cluster"));
         let (world, deadline) = (self.world.clone(), self.deadline);
-        let broker = broker.unwrap_or(&self.bootstrap[0]);
+        let broker = &self.bootstrap[0];
         let process = OneRequest { rpc, world, broker, request, version, deadline, result: None };
         match self.run(process).result.context("the process ended without an outcome")? {
             Ok(reply) => Ok(reply.decode::<R>().context("a response that is not understood")?),
             Err(RpcError::UnsupportedVersion) => Err(rejected("the cluster is too old", ErrorCode::UnsupportedVersion)),
             Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => {
                 let HostPort { host, port } = broker;
-                Err(Trouble::NotReady(format!("no response from {host}:{port}")))
+                Err(RequestError::NotReady(format!("no response from {host}:{port}")))
             }
         }
     }

@@ -12,7 +12,7 @@ use faultline_scenario::{Scenario, Shipped};
 use serde::Serialize;
 
 use super::pool::{self, Task};
-use super::{Exit, HumanOrJson, note_new_name, print, stdout_look, tell_mistakes};
+use super::{Exit, HumanOrJson, note_new_name, print, print_errors, stdout_look};
 
 /// Run two scenarios with the same seeds, and say what differs.
 ///
@@ -85,7 +85,7 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         match shipped.find(path)?.load() {
             Ok(scenario) => scenarios.push(scenario),
             Err(error) => {
-                tell_mistakes(&error);
+                print_errors(&error);
                 return Ok(Exit::Usage);
             }
         }

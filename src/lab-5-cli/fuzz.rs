@@ -18,9 +18,9 @@ use faultline_protocol::defect::Defect;
 use faultline_scenario::{ScenarioError, parse_duration};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::pool::{cores, lock};
 use super::shard::Log;
-use super::{Exit, HumanOrJson, print, stop_on_signal, tell_mistakes};
+use super::{Exit, HumanOrJson, print, print_errors, stop_on_signal};
+use faultline_runner::pool::{cores, lock};
 
 /// Generate scenarios, run them, and shrink those that fail.
 ///
@@ -124,7 +124,7 @@ pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
         None => None,
         Some(Ok(own)) => Some(own),
         Some(Err(error)) => {
-            tell_mistakes(&error);
+            print_errors(&error);
             return Ok(Exit::Usage);
         }
     };

@@ -84,6 +84,8 @@ pub fn replacement(mut arguments: impl Iterator<Item = OsString>) -> Option<&'st
     Some(match command.to_str()? {
         "cluster" => "`faultline cluster` was removed: use Kafka's own tools, which docs/administration.md lists",
         "transactions" => "`faultline transactions` was removed: use Kafka's kafka-transactions.sh",
+        "broker" => "`faultline broker crash 2` is now `faultline node crash broker-2`",
+        "controller" => "`faultline controller crash 2` is now `faultline node crash controller-2`",
         "site" => "`faultline site` is now `cargo xtask site`, in Faultline's repository",
         "bench" => "`faultline bench` is now `cargo xtask bench`, in Faultline's repository",
         "fuzz" if has("--defects-table") => "--defects-table is now `cargo xtask defects`, in Faultline's repository",

@@ -1,7 +1,478 @@
-//! The program `faultline`. It chooses the allocator, which a library must leave to its user.
+//! The command line. Scenario files describe behaviour, and flags only choose seeds and output.
+//!
+//! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 
+mod assess;
+mod check;
+mod cluster;
+mod compare;
+mod defects;
+mod explain;
+mod export;
+mod fuzz;
+mod help;
+mod learn;
 mod memory;
+mod merge;
+mod play;
+mod pool;
+mod real;
+mod replay;
+mod run;
+mod saved;
+mod scenarios;
+mod schema;
+mod serve;
+mod shard;
+mod shell;
+mod shrink;
+mod topics;
 
-fn main() -> std::process::ExitCode {
-    faultline_cli::main(memory::keep_memory)
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::process::{self, ExitCode, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
+use faultline_fuzz::shard::Shard;
+use faultline_report::{Look, RunReport, Verdict, files};
+use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
+
+const EXIT_CODES: &str = "\
+Exit codes:
+  0  every claim holds, and nothing is a bug
+  1  a claim does not hold, or there is a bug that the scenario does not name
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish";
+
+const EXAMPLES: &str = "\
+Examples:
+  faultline scenarios power
+  faultline run leader-power-loss
+  faultline run scenarios --seeds 20 --jobs 4
+  faultline replay reports/leader-power-loss/report.json
+  faultline explain reports/leader-power-loss/report.json
+  faultline check history.jsonl --format json";
+
+/// A deterministic simulation testbed for a Kafka-style log: what is lost, duplicated, reordered or
+/// unavailable when things break, and why.
+#[derive(Parser, Debug)]
+#[command(name = "faultline", version, disable_help_subcommand = true)]
+#[command(after_help = format!("{EXAMPLES}\n\n{EXIT_CODES}"))]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    Run(RunArgs),
+    Assess(assess::AssessArgs),
+    Compare(compare::CompareArgs),
+    Scenarios(scenarios::ScenariosArgs),
+    Learn(learn::LearnArgs),
+    Play(play::PlayArgs),
+    Replay(ReplayArgs),
+    Fuzz(fuzz::FuzzArgs),
+    Merge(merge::MergeArgs),
+    Shrink(shrink::ShrinkArgs),
+    Check(CheckArgs),
+    Explain(ExplainArgs),
+    Export(export::ExportArgs),
+    Defects(DefectsArgs),
+    Serve(serve::ServeArgs),
+    Node(serve::NodeArgs),
+    #[command(hide = true)]
+    ServeNode(serve::ServeNodeArgs),
+    Topics(topics::TopicsArgs),
+    Schema(SchemaArgs),
+    Completions(shell::CompletionsArgs),
+    Man(shell::ManArgs),
+    Help(help::HelpArgs),
+}
+
+/// Run scenarios, and check what happened to their records.
+///
+/// A scenario file holds a cluster, workloads, faults and what is expected of them. Each point of its
+/// matrix is one variant; acks is an axis unless the workloads set it. Without --seed the scenario's own
+/// seed is used. The same scenario, seed and build give the same run, event by event.
+#[derive(Args, Debug)]
+#[command(after_help = format!("\
+Examples:
+  faultline run leader-power-loss                  a shipped scenario; `faultline scenarios` lists them
+  faultline run scenarios                          every *.toml below the directory
+  faultline run my/a.toml --seed 42                another seed
+  faultline run my/a.toml --seeds 100              seeds 1 to 100: a row per variant, details of the unexpected
+  faultline run scenarios --format junit > junit.xml
+
+Reports are written to reports/<scenario>/: report.html and report.json. Several scenarios also get an
+index.html and a report.json of all runs, one directory above. With --seeds, the page shows one run of each
+variant: the first unexpected one, or the first that lost something. `replay` and `explain` need no more
+than the report, because they run again what they need. Ctrl-C ends the runs, and reports what is done.
+
+{EXIT_CODES}"))]
+struct RunArgs {
+    /// Scenario files, directories with *.toml files below them, or names of shipped scenarios or their folders.
+    #[arg(required = true, value_name = "FILE|DIR|NAME")]
+    paths: Vec<PathBuf>,
+    /// The seed, or the first of --seeds [default: the scenario's]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Run every variant under this many consecutive seeds.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    seeds: u64,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = RunFormat::Human)]
+    format: RunFormat,
+    /// Also save the trace of all events, or the history of client operations, for the runs that a page shows.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT")]
+    keep: Vec<Keep>,
+    /// Print every figure and every explanation, however long.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Open the report in the browser.
+    #[arg(long)]
+    open: bool,
+    /// Directory for the reports; with several scenarios, a directory below it for each
+    /// [default: reports/NAME]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Also run the scenarios on real processes, and show both verdicts. A run takes a minute, and --jobs is 1 unless
+    /// you set it.
+    #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["seeds", "keep", "open", "shard"])]
+    on: Option<real::On>,
+    /// With --on kafka: the release to run on, from 4.0 to 4.4 [default: 4.4]
+    #[arg(long, value_name = "RELEASE", requires = "on", value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
+    kafka: Option<String>,
+    /// Run one part of the scenarios, to share them between machines: 3/8 is the third of eight. A part that was killed
+    /// continues after the last scenario that it completed. `faultline merge` joins all parts.
+    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["keep", "format", "verbose", "open"])]
+    shard: Option<Shard>,
+}
+
+/// Repeat the runs of a report, and compare their digests.
+///
+/// Every run is repeated from its scenario file, variant and seed. If a digest differs, the output names the first
+/// block of a thousand events that differs, or the event itself if the trace was saved (--keep trace). Paths of
+/// scenario files are relative to the current directory.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline replay reports/leader-power-loss/report.json
+
+Exit codes:
+  0  every run gave the same digest
+  1  a run differs
+  2  wrong usage, or a bad file
+  3  a run panicked or could not finish although it did before")]
+struct ReplayArgs {
+    /// A report.json that `faultline run` wrote, or its directory.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// Runs at the same time [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+}
+
+/// Check a history of client operations for anomalies.
+///
+/// A history is JSON Lines, one event per line, as Jepsen's Kafka workload has it: {"index", "process",
+/// "type": invoke|ok|fail|info, "f": send|poll|txn|assign|subscribe|crash, "time", "value"}. The first line
+/// may be {"config": {"acks": "1", ...}}: it decides what is allowed, never what is found (only ww_deps
+/// makes writes that follow each other count for cycles). The history may come from a real cluster. The
+/// format is described in docs/history-format.md.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline run leader-power-loss --keep history
+  faultline check reports/leader-power-loss/history-acks=1-1.jsonl
+  faultline check history.jsonl --format json
+  my-tool | faultline check -
+  kafka-verifiable-producer … >sent.json; kafka-verifiable-consumer --verbose … >read.json
+  faultline check sent.json read.json --group billing
+
+Exit codes:
+  0  no anomaly, or only allowed ones
+  1  an anomaly that is not allowed, or a group that skipped records
+  2  wrong usage, or a bad file")]
+struct CheckArgs {
+    /// The histories of clients of one cluster; - is stdin. A file can also be the output of kafka-verifiable-producer,
+    /// kafka-verifiable-consumer (with --verbose), kcat (with -J) or kafka-console-consumer (with print.partition and
+    /// print.offset).
+    #[arg(value_name = "HISTORY", required = true)]
+    histories: Vec<PathBuf>,
+    /// The consumer group of these tools, which do not print it.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// A setting of the clients or the cluster, such as acks=1, as in the first line of a history.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = check::setting)]
+    config: Vec<(String, String)>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Explain why a record was lost, duplicated or reordered.
+///
+/// This also explains wrong reads and transactions. The run is repeated, and the output shows the events that mattered
+/// and the decisive one. It says why the configuration allowed the outcome or which rule was broken, and which setting
+/// would have prevented it. Without --record, it explains the first record of every kind of anomaly and partition, in
+/// every variant of the report.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline explain reports/leader-power-loss/report.json
+  faultline explain reports/a --variant acks=1 --record orders-0@151
+  faultline explain reports/a --transaction job-1
+  faultline explain reports/a/report.json --all --format json
+
+Exit codes:
+  0  explained, or there is nothing to explain
+  2  wrong usage, a bad file, or a record or transaction that the run does not know")]
+struct ExplainArgs {
+    /// A report.json that `faultline run` wrote, or its directory.
+    #[arg(value_name = "REPORT")]
+    report: PathBuf,
+    /// Explain this record, whatever happened to it.
+    #[arg(long, value_name = "PARTITION@OFFSET", conflicts_with = "all")]
+    record: Option<String>,
+    /// Explain a transaction of this transactional.id: the one in this producer epoch, or the one that was open
+    /// longest.
+    #[arg(long, value_name = "ID[@EPOCH]", conflicts_with_all = ["all", "record"])]
+    transaction: Option<String>,
+    /// Explain every case, not only the first of each kind and partition.
+    #[arg(long)]
+    all: bool,
+    /// Only the variants with these values.
+    #[arg(long, value_name = "K=V,…")]
+    variant: Option<String>,
+    /// The run with this seed [default: of each variant the one that the page shows]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// List the known defects that a scenario can switch on.
+///
+/// Each defect breaks one of Kafka's rules in one place: it undoes a fix, or removes a guard. A scenario switches
+/// defects on with `defects = ["NAME"]` in its cluster table, or runs with and without them with `defects = ["none",
+/// "NAME"]` in its matrix. None is on by default.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline defects
+  faultline defects --format json")]
+struct DefectsArgs {
+    /// What to print on stdout.
+    #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]
+    format: HumanOrJson,
+}
+
+/// Print the JSON Schema of scenario files, for editors.
+///
+/// Editors with a TOML language server (Taplo; VS Code's Even Better TOML) complete and check scenario files
+/// with it: save it, and begin a file with the line `#:schema <path or URL>`, before the claim.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  faultline schema > scenario.schema.json
+  #:schema ../scenario.schema.json                 the first line of a scenario file")]
+struct SchemaArgs {}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum RunFormat {
+    Human,
+    Json,
+    Junit,
+}
+
+/// A part of a run that can be saved beside its report.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum Keep {
+    Trace,
+    History,
+}
+
+impl RunArgs {
+    fn keep(&self) -> files::Keep {
+        files::Keep { trace: self.keep.contains(&Keep::Trace), history: self.keep.contains(&Keep::History) }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+enum HumanOrJson {
+    Human,
+    Json,
+}
+
+/// The exit code.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Exit {
+    AsExpected = 0,
+    Unexpected = 1,
+    Usage = 2,
+    Broken = 3,
+}
+
+impl Exit {
+    fn of_verdict(verdict: Verdict) -> Exit {
+        match verdict {
+            Verdict::AsExpected => Exit::AsExpected,
+            Verdict::Unexpected => Exit::Unexpected,
+            Verdict::Unfinished | Verdict::Panicked => Exit::Broken,
+        }
+    }
+
+    /// Returns the exit code of the worst verdict.
+    fn of_runs(runs: &[RunReport]) -> Exit {
+        runs.iter().map(|run| Exit::of_verdict(run.verdict)).max().unwrap_or(Exit::AsExpected)
+    }
+}
+
+/// The scenarios that the program contains. `build.rs` lists them.
+const SHIPPED: Shipped = Shipped {
+    scenarios: include!(concat!(env!("OUT_DIR"), "/scenarios.rs")),
+    former_names: include_str!("../../scenarios/former-names.tsv"),
+};
+
+/// Parses the arguments and runs the command.
+fn main() -> ExitCode {
+    let shipped = SHIPPED;
+    let command = match help::cli().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
+        Ok(cli) => cli.command,
+        Err(error) => {
+            let Some(replacement) = help::replacement(std::env::args_os()) else { error.exit() };
+            complain(replacement);
+            return ExitCode::from(Exit::Usage as u8);
+        }
+    };
+    // A server must return unused memory to the system.
+    if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
+        memory::keep_memory();
+    }
+    let result = match command {
+        Command::Run(args) => run::run(args, shipped),
+        Command::Assess(args) => assess::assess(&args),
+        Command::Compare(args) => compare::compare(&args, shipped),
+        Command::Scenarios(args) => scenarios::scenarios(&args, shipped),
+        Command::Learn(args) => learn::learn(&args, shipped),
+        Command::Play(args) => play::play(&args, shipped),
+        Command::Replay(args) => replay::replay(args, shipped),
+        Command::Fuzz(args) => fuzz::fuzz(&args),
+        Command::Merge(args) => merge::merge(&args),
+        Command::Shrink(args) => shrink::shrink(&args, shipped),
+        Command::Check(args) => check::check(&args),
+        Command::Explain(args) => explain::explain(args, shipped),
+        Command::Export(args) => export::export(&args, shipped),
+        Command::Defects(args) => defects::defects(&args),
+        Command::Serve(args) => serve::serve(&args),
+        Command::Node(args) => serve::node(&args),
+        Command::ServeNode(args) => serve::serve_node(&args),
+        Command::Topics(args) => topics::topics(&args),
+        Command::Schema(SchemaArgs {}) => schema::run(),
+        Command::Completions(args) => shell::completions(&args),
+        Command::Man(shell::ManArgs {}) => shell::man(),
+        Command::Help(args) => help::help(&args),
+    };
+    let exit = result.unwrap_or_else(|error| {
+        complain(&format!("{error:#}"));
+        Exit::Usage
+    });
+    ExitCode::from(exit as u8)
+}
+
+/// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
+fn print(text: &str) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        result => result,
+    }
+}
+
+/// Prints an error on stderr. If stderr is closed, that cannot be reported anywhere.
+fn complain(message: &str) {
+    let _ = writeln!(io::stderr(), "error: {message}");
+}
+
+/// Prints the errors in a scenario, each with its position.
+fn print_errors(error: &ScenarioError) {
+    let look = stderr_look();
+    let _ = writeln!(io::stderr(), "{}", error.render(look.color, look.width));
+}
+
+/// Says what a shipped scenario is called now, if `path` is its former name.
+fn note_new_name(path: &Path, shipped: Shipped) {
+    if let Some(scenario) = shipped.renamed(path) {
+        let _ = writeln!(io::stderr(), "note: `{}` is now called `{}`", path.display(), scenario.name);
+    }
+}
+
+/// Returns a flag that the first Ctrl-C or SIGTERM sets, so that work can end cleanly. A second signal exits at once.
+fn stop_on_signal() -> &'static AtomicBool {
+    static STOP: AtomicBool = AtomicBool::new(false);
+    std::thread::spawn(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let Ok(runtime) = runtime else { return };
+        while runtime.block_on(serve::stop_signal()).is_ok() {
+            if STOP.swap(true, Ordering::Relaxed) {
+                std::process::exit(Exit::Broken as i32);
+            }
+        }
+    });
+    &STOP
+}
+
+/// Opens a page in the browser. A missing browser is not an error, because the path was printed.
+fn open_page(path: &Path) {
+    let opener = match std::env::consts::OS {
+        "macos" => "open",
+        "windows" => "explorer",
+        _ => "xdg-open",
+    };
+    let _ = process::Command::new(opener).arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+}
+
+/// Uses colours only on a terminal, and only if `NO_COLOR` is not set (<https://no-color.org>).
+fn look(is_terminal: bool) -> Look {
+    let color = is_terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    Look { color, width: width(is_terminal) }
+}
+
+/// Returns the width of the terminal, or 80 in a pipe. It is at most 100, because longer lines are hard to read.
+fn width(is_terminal: bool) -> usize {
+    let columns = console::Term::stderr().size_checked().map(|(_, columns)| usize::from(columns));
+    columns.filter(|_| is_terminal).map_or(80, |columns| columns.clamp(40, 100))
+}
+
+fn stdout_look() -> Look {
+    look(io::stdout().is_terminal())
+}
+
+fn stderr_look() -> Look {
+    look(io::stderr().is_terminal())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_worst_verdict_decides_the_exit_code() {
+        let order = [Verdict::AsExpected, Verdict::Unexpected, Verdict::Unfinished].map(Exit::of_verdict);
+        assert_eq!(order, [Exit::AsExpected, Exit::Unexpected, Exit::Broken]);
+        assert!(order.is_sorted());
+    }
 }

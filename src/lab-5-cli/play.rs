@@ -8,7 +8,7 @@ use clap::Args;
 use faultline_apps::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 use faultline_scenario::{Shipped, Source};
 
-use super::{Exit, open_page, tell_mistakes, note_new_name};
+use super::{Exit, note_new_name, open_page, print_errors};
 use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// Break a cluster with the mouse, and see what happens to its records.
@@ -49,7 +49,7 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         }
     };
     if let Err(error) = faultline_scenario::parse(&name, &file, &text) {
-        tell_mistakes(&error);
+        print_errors(&error);
         return Ok(Exit::Usage);
     }
     let (listener, address) = http::listen(args.port)?;

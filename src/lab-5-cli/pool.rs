@@ -4,8 +4,7 @@ use std::io::{self, IsTerminal};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use faultline_runner::pool::for_each;
-pub use faultline_runner::pool::{cores, lock};
+use faultline_runner::pool::{cores, for_each, lock};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 /// One run. `scenario` and `variant` are indexes into the scenarios and their variants.

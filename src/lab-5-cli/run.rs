@@ -17,11 +17,12 @@ use faultline_trace::outcome::RunOutcome;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pool::{self, Task, lock};
+use super::pool::{self, Task};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, note_new_name, open_page, print, real, stdout_look, stop_on_signal, tell_mistakes,
+    Exit, RunArgs, RunFormat, note_new_name, open_page, print, print_errors, real, stdout_look, stop_on_signal,
 };
+use faultline_runner::pool::lock;
 
 /// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -127,7 +128,7 @@ fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenar
             }
             Err(error) => {
                 is_good = false;
-                tell_mistakes(&error);
+                print_errors(&error);
             }
         }
     }

@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use serde::Deserialize;
 
 use super::pool::Task;
-use super::tell_mistakes;
+use super::print_errors;
 
 #[derive(Deserialize)]
 pub struct SavedReport {
@@ -79,7 +79,7 @@ pub fn prepare<'a>(
             match shipped.find(Path::new(&run.file))?.load() {
                 Ok(scenario) => scenarios.insert(&run.file, scenario),
                 Err(error) => {
-                    tell_mistakes(&error);
+                    print_errors(&error);
                     return Ok(None);
                 }
             };

@@ -11,8 +11,8 @@ use anyhow::{Context as _, bail};
 use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pool::lock;
 use super::{Exit, print};
+use faultline_runner::pool::lock;
 
 /// The file of a shard.
 pub struct Log<P: Plan> {

@@ -16,7 +16,7 @@ use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use serde::Serialize;
 
-use super::{Exit, HumanOrJson, note_new_name, print, tell_mistakes};
+use super::{Exit, HumanOrJson, note_new_name, print, print_errors};
 
 /// Make a failing scenario small.
 ///
@@ -66,7 +66,7 @@ pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut scenario = match shipped.find(&args.scenario)?.load() {
         Ok(scenario) => scenario,
         Err(error) => {
-            tell_mistakes(&error);
+            print_errors(&error);
             return Ok(Exit::Usage);
         }
     };

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{DescribeTopicPartitionsRequest, TopicName};
 use serde_json::{Value, json};
 
 use super::Exit;
-use super::cluster::{self, Cluster, Connection, Trouble, name_of, rejected, unexpected};
+use super::cluster::{self, Cluster, Connection, RequestError, name_of, rejected, unexpected};
 
 /// The `DescribeConfigsResponse.ConfigSource` of a value that nobody has set.
 const DEFAULT_CONFIG: i8 = 5;
@@ -120,7 +120,7 @@ pub fn topics(args: &TopicsArgs) -> anyhow::Result<Exit> {
     cluster::exit(run(args.verb.clone()))
 }
 
-fn run(verb: Verb) -> Result<(), Trouble> {
+fn run(verb: Verb) -> Result<(), RequestError> {
     match verb {
         Verb::Create { to, topic, partitions, replication_factor, config, if_not_exists } => {
             let topic = NewTopic {
@@ -145,7 +145,7 @@ fn run(verb: Verb) -> Result<(), Trouble> {
     }
 }
 
-fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<(), Trouble> {
+fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<(), RequestError> {
     let wanted = topic.clone();
     let outcome = cluster.call(move |admin, now, net| {
         admin.create_topics(now, std::slice::from_ref(&wanted), net);
@@ -159,7 +159,7 @@ fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<()
     }
 }
 
-fn alter(cluster: &Cluster, topic: &str, partitions: i32, if_exists: bool) -> Result<(), Trouble> {
+fn alter(cluster: &Cluster, topic: &str, partitions: i32, if_exists: bool) -> Result<(), RequestError> {
     let wanted = BTreeMap::from([(name_of(topic), partitions)]);
     let outcome = cluster.call(move |admin, now, net| {
         admin.create_partitions(now, &wanted, net);
@@ -177,7 +177,7 @@ fn alter(cluster: &Cluster, topic: &str, partitions: i32, if_exists: bool) -> Re
     }
 }
 
-fn delete(cluster: &Cluster, topic: &str, if_exists: bool) -> Result<(), Trouble> {
+fn delete(cluster: &Cluster, topic: &str, if_exists: bool) -> Result<(), RequestError> {
     let wanted = [name_of(topic)];
     let outcome = cluster.call(move |admin, now, net| {
         admin.delete_topics(now, &wanted, net);
@@ -190,11 +190,11 @@ fn delete(cluster: &Cluster, topic: &str, if_exists: bool) -> Result<(), Trouble
     }
 }
 
-fn done(cluster: &Cluster, what: &str, topic: &str, human: &str) -> Result<(), Trouble> {
+fn done(cluster: &Cluster, what: &str, topic: &str, human: &str) -> Result<(), RequestError> {
     cluster.print(|| human.to_owned(), &json!({ what: topic }))
 }
 
-fn list(cluster: &Cluster, exclude_internal: bool) -> Result<(), Trouble> {
+fn list(cluster: &Cluster, exclude_internal: bool) -> Result<(), RequestError> {
     let metadata = cluster.metadata(None)?;
     let mut names: Vec<&str> = metadata
         .topics
@@ -226,12 +226,12 @@ impl Only {
     }
 }
 
-fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only: Only) -> Result<(), Trouble> {
+fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only: Only) -> Result<(), RequestError> {
     let mut metadata = cluster.metadata(topic.map(name_of))?;
     if let Some(topic) = topic
         && metadata.topics.iter().any(|found| found.error_code == ErrorCode::UnknownTopicOrPartition.code())
     {
-        return Err(Trouble::Rejected(format!("topic `{topic}` does not exist")));
+        return Err(RequestError::Rejected(format!("topic `{topic}` does not exist")));
     }
     metadata.topics.retain(|topic| !(exclude_internal && topic.is_internal));
     metadata.topics.sort_by(|a, b| a.name.cmp(&b.name));
@@ -245,8 +245,7 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
 /// Adds the eligible leader replicas (KIP-966). A broker before Kafka 3.8 does not report them.
 fn add_eligible(cluster: &Cluster, topic: &mut Value) {
     let wanted = TopicRequest::default().with_name(name_of(topic["topic"].as_str().unwrap_or_default()));
-    let Ok(response) = cluster.ask(None, &DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0)
-    else {
+    let Ok(response) = cluster.ask(&DescribeTopicPartitionsRequest::default().with_topics(vec![wanted]), 0) else {
         return;
     };
     for partition in topic["partitions"].as_array_mut().into_iter().flatten() {
@@ -323,7 +322,10 @@ fn human(topic: &Value, only: Only) -> String {
 }
 
 /// Returns the properties of each topic that the topic or the broker sets.
-fn configs(cluster: &Cluster, topics: Vec<TopicName>) -> Result<BTreeMap<String, BTreeMap<String, String>>, Trouble> {
+fn configs(
+    cluster: &Cluster,
+    topics: Vec<TopicName>,
+) -> Result<BTreeMap<String, BTreeMap<String, String>>, RequestError> {
     let outcome = cluster.call(move |admin, now, net| {
         admin.describe_configs(now, &topics, net);
     })?;

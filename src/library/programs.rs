@@ -1,8 +1,8 @@
 //! Async Rust programs as clients of a simulated cluster, on madsim.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use faultline_fuzz::shrink::{fewest_faults, unexpected_in};

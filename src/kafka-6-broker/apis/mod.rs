@@ -5,9 +5,9 @@ pub(crate) mod quotas;
 pub(crate) mod security;
 
 use bytes::Bytes;
+use faultline_protocol::codec::DecodeError;
 use faultline_protocol::fetch::FetchRequest;
 use faultline_protocol::markers::WriteMarkers;
-use faultline_protocol::codec::DecodeError;
 use faultline_protocol::produce::{ProduceRequest, TopicData};
 use faultline_protocol::wire::{RequestFrame, WireError};
 use faultline_server::{Node, Rejectable, ReplyTo};

@@ -72,7 +72,6 @@ impl Pace {
     }
 }
 
-/// The most faults in a schedule.
 /// The choices that all parts of a scenario share.
 #[derive(Clone, Debug)]
 struct Shape {

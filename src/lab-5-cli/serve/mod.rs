@@ -17,7 +17,7 @@ use faultline_world::HostPort;
 use futures_util::future::{Either, select};
 use tokio::sync::oneshot;
 
-use super::{Exit, complain, print, tell_mistakes};
+use super::{Exit, complain, print, print_errors};
 
 /// Serve real Kafka clients on this machine: the brokers that are simulated elsewhere, on real sockets and files.
 #[derive(Args, Clone, Debug)]
@@ -154,7 +154,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
     match ending {
         Ok(ending) => report(ending),
         Err(error) => {
-            tell_mistakes(&error.downcast::<ScenarioError>()?);
+            print_errors(&error.downcast::<ScenarioError>()?);
             Ok(Exit::Usage)
         }
     }
