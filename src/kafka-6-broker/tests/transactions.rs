@@ -80,8 +80,8 @@ impl Client {
         panic!("the transaction does not end");
     }
 
-    /// Reads from the start with read_committed. Returns last stable offset, numbers, aborted transactions. Nothing
-    /// of a leader that has just died.
+    /// Reads from the start with read_committed. Returns the last stable offset, the numbers and the count of
+    /// aborted transactions. A leader that has just died yields nothing.
     async fn read_committed(&mut self) -> (i64, Vec<i64>, usize) {
         let (topic_id, partition) = self.partition_when(|p| p.error_code == 0 && p.leader_id.0 >= 0).await;
         let request = fetch_request(topic_id, 0).with_isolation_level(1);
