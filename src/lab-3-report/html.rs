@@ -10,7 +10,7 @@ use minijinja::{Environment, context};
 use serde::{Deserialize, Serialize};
 
 use super::columns::{Column, columns};
-use super::model::{Report, RunReport, Verdict};
+use super::model::{FaultReport, Report, RunReport, Verdict};
 use super::run::lost_times;
 use super::service::rates;
 use crate::player::{self, About, Focus, Scene, Story, Tab, Texts};
@@ -38,9 +38,7 @@ struct RunPage<'a> {
 #[derive(Serialize)]
 struct FaultRow<'a> {
     when: String,
-    what: &'a str,
-    target: &'a str,
-    resolved: &'a str,
+    fault: &'a FaultReport,
 }
 
 #[derive(Serialize)]
@@ -173,20 +171,12 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
 }
 
 fn fault_rows(run: &RunReport) -> Vec<FaultRow<'_>> {
-    let row = |fault: &'_ super::model::FaultReport| match (fault.at_ms, fault.ended_ms) {
+    let when = |fault: &FaultReport| match (fault.at_ms, fault.ended_ms) {
         (None, _) => "never".to_owned(),
         (Some(at), None) => seconds(at),
         (Some(at), Some(ended)) => format!("{} to {}", seconds(at), seconds(ended)),
     };
-    let faults = run.faults.iter();
-    faults
-        .map(|fault| FaultRow {
-            when: row(fault),
-            what: &fault.action,
-            target: &fault.target,
-            resolved: &fault.resolved,
-        })
-        .collect()
+    run.faults.iter().map(|fault| FaultRow { when: when(fault), fault }).collect()
 }
 
 /// Anomalies and violations that were found, each with how it is judged.

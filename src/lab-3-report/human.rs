@@ -5,6 +5,7 @@ use std::path::Path;
 
 use comfy_table::{CellAlignment, LineStyle, Table, presets};
 use faultline_judge::{Cause, Ruling};
+use indexmap::{IndexMap, IndexSet};
 
 use super::columns::columns;
 use super::model::{Account, RunReport, Verdict};
@@ -179,17 +180,11 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
 /// Writes as much of the worst run's account as there is room for. Returns whether anything was left out.
 fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a RunReport>, look: Look) -> bool {
     let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
-    let Some(worst) = with_account.iter().rev().max_by_key(|run| {
-        (
-            run.verdict,
-            run.destroyed(),
-            run.groups.map(|groups| groups.skipped),
-            run.broken_rule().is_some(),
-            run.counts.failed,
-        )
-    }) else {
-        return false;
+    let harm = |run: &RunReport| {
+        let skipped = run.groups.map(|groups| groups.skipped);
+        (run.verdict, run.destroyed(), skipped, run.broken_rule().is_some(), run.counts.failed)
     };
+    let Some(worst) = with_account.iter().rev().max_by_key(|run| harm(run)) else { return false };
     // These lines follow the account: the note on omissions, the command to reproduce it, and the summary.
     const TAIL_LINES: usize = 5;
     let room = LINES_MAX.saturating_sub(text.lines().count() + TAIL_LINES);
@@ -243,27 +238,16 @@ fn narrow(runs: &[RunReport], look: Look) -> (Table, bool) {
     if width(&whole) <= look.width {
         return (whole, true);
     }
-    let candidates = (0..=DISPENSABLE.len()).map(|count| table(runs, &DISPENSABLE[..count], folded));
-    let (mut narrowest, mut is_whole) = (whole, true);
-    for candidate in candidates {
-        (narrowest, is_whole) = (candidate, false);
-        if width(&narrowest) <= look.width {
-            break;
-        }
-    }
-    (narrowest, is_whole)
+    let without = |count: usize| table(runs, &DISPENSABLE[..count], folded);
+    let fitting = (0..DISPENSABLE.len()).map(without).find(|table| width(table) <= look.width);
+    (fitting.unwrap_or_else(|| without(DISPENSABLE.len())), false)
 }
 
 /// Runs by variant, in order of first appearance.
 fn variants(runs: &[RunReport]) -> Vec<(&str, Vec<&RunReport>)> {
-    let mut variants: Vec<(&str, Vec<&RunReport>)> = Vec::new();
-    for run in runs {
-        match variants.iter_mut().find(|(label, _)| *label == run.label) {
-            Some((_, of_variant)) => of_variant.push(run),
-            None => variants.push((&run.label, vec![run])),
-        }
-    }
-    variants
+    let mut variants: IndexMap<&str, Vec<&RunReport>> = IndexMap::new();
+    runs.iter().for_each(|run| variants.entry(&run.label).or_default().push(run));
+    variants.into_iter().collect()
 }
 
 fn table(runs: &[RunReport], left_out: &[&str], label: fn(&str) -> String) -> Table {
@@ -370,21 +354,17 @@ fn write_account(text: &mut String, run: &RunReport, account: &Account, look: Lo
 
 /// Writes one line for each allowed cause, with the variants and rules that share it.
 fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look) {
-    let mut causes: Vec<(Cause, Vec<&str>, Vec<&str>)> = Vec::new();
+    let mut causes: Vec<(Cause, IndexSet<&str>, IndexSet<&str>)> = Vec::new();
     for (label, runs) in variants {
         for finding in runs.iter().flat_map(|run| &run.findings) {
             let Ruling::Expected(cause) = finding.ruling else { continue };
             let at = causes.iter().position(|(known, ..)| *known == cause).unwrap_or_else(|| {
-                causes.push((cause, Vec::new(), Vec::new()));
+                causes.push((cause, IndexSet::new(), IndexSet::new()));
                 causes.len() - 1
             });
             let (_, labels, rules) = &mut causes[at];
-            if !labels.contains(label) {
-                labels.push(label);
-            }
-            if !rules.contains(&finding.rule) {
-                rules.push(finding.rule);
-            }
+            labels.insert(label);
+            rules.insert(finding.rule);
         }
     }
     if causes.is_empty() {
@@ -392,6 +372,7 @@ fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look:
     }
     let _ = writeln!(text, "{}", look.bold("Found, and expected"));
     for (cause, labels, rules) in causes {
+        let (labels, rules) = (Vec::from_iter(labels), Vec::from_iter(rules));
         let who = if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
         let (setting, reason) = (cause.setting(), cause.reason());
         wrap(text, &format!("{who}{}, with {setting}: {reason}", rules.join(", ")), "  - ", look);

@@ -304,17 +304,9 @@ impl Account {
             _ => "the longest pause",
         };
         let ((lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
-        let (key_events, value) = (explanation.key_events(), explanation.value.unwrap_or_default());
-        Account {
-            title,
-            partition: explanation.partition,
-            offset: explanation.offset,
-            value,
-            lines,
-            events,
-            key_events,
-            story,
-        }
+        let key_events = explanation.key_events();
+        let Explanation { partition, offset, value, .. } = explanation;
+        Account { title, partition, offset, value: value.unwrap_or_default(), lines, events, key_events, story }
     }
 }
 
@@ -330,8 +322,7 @@ fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
 /// Summarises the loss of the first lost record.
 fn account(facts: &Facts<'_>) -> Option<Account> {
     let (explanation, all) = explain::first_lost(facts)?;
-    let ((mut lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
-    let (key_events, partition) = (explanation.key_events(), explanation.partition);
+    let partition = &explanation.partition;
     let is_kept = explanation.ruling == Some(Ruling::Unknown);
     let deleted = match explanation.ruling {
         Some(Ruling::Expected(faultline_judge::Cause::Expired)) => Some("Deleted"),
@@ -343,7 +334,7 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
         (None, true) => "the first unreadable record",
         (None, false) => "the first lost record",
     };
-    lines.push(match (all.text(), is_kept) {
+    let total = match (all.text(), is_kept) {
         (Some(offsets), _) if let Some(deleted) = deleted => {
             format!("{deleted}: offsets {offsets} of {partition}.")
         }
@@ -356,9 +347,10 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
         (None, true) => {
             format!("It is the only acknowledged record of {partition} that the final read did not return.")
         }
-    });
-    let (offset, value) = (explanation.offset, explanation.value.unwrap_or_default());
-    Some(Account { title, partition, offset, value, lines, events, key_events, story })
+    };
+    let mut account = Account { title, ..Account::of(explanation) };
+    account.lines.push(total);
+    Some(account)
 }
 
 fn judge_expectation(expectation: &Expectation, report: &RunReport) -> ExpectationReport {
@@ -482,15 +474,8 @@ impl<'a> Values<'a> {
     fn entry(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
         let all = &mut self.all;
         let at = *self.known.entry((key, value)).or_insert_with(|| {
-            all.push(ValueOutcome {
-                key,
-                value,
-                sent: false,
-                failed: false,
-                aborted: false,
-                acked: None,
-                read_back: false,
-            });
+            let (sent, failed, aborted, read_back) = Default::default();
+            all.push(ValueOutcome { key, value, sent, failed, aborted, acked: None, read_back });
             all.len() - 1
         });
         &mut self.all[at]
@@ -518,17 +503,8 @@ impl<'a> Values<'a> {
 
     /// The records that were acknowledged and not read back, in the order of acknowledgement.
     fn lost(&self) -> Vec<LostRecord<'a>> {
-        let mut lost: Vec<LostRecord<'a>> = self
-            .all
-            .iter()
-            .filter(|outcome| !outcome.read_back && !self.may_be_compacted(outcome))
-            .filter_map(|outcome| {
-                debug_assert!(
-                    outcome.acked.is_none_or(|acked| acked.key == outcome.key && acked.value == outcome.value)
-                );
-                outcome.acked
-            })
-            .collect();
+        let missing = self.all.iter().filter(|outcome| !outcome.read_back && !self.may_be_compacted(outcome));
+        let mut lost: Vec<LostRecord<'a>> = missing.filter_map(|outcome| outcome.acked).collect();
         lost.sort_by(|a, b| (a.acked_at, a.key, a.offset).cmp(&(b.acked_at, b.key, b.offset)));
         lost
     }

@@ -126,9 +126,7 @@ impl Story {
         }
         story
     }
-}
 
-impl Story {
     /// The time of the decisive stop, or else the end of the run.
     pub fn decided_at(&self, outcome: &RunOutcome) -> Time {
         let stop = self.stops.get(self.decisive);

@@ -702,13 +702,7 @@ impl<'a> SceneBuilder<'a> {
             .collect();
         let place = |reader: &usize| reads.iter().position(|other| other == reader);
         self.changes.retain_mut(|(_, change)| match change {
-            Change::Read(reader, ..) | Change::Commit(reader, _) => match place(reader) {
-                Some(new) => {
-                    *reader = new;
-                    true
-                }
-                None => false,
-            },
+            Change::Read(reader, ..) | Change::Commit(reader, _) => place(reader).map(|new| *reader = new).is_some(),
             _ => true,
         });
         let end = self.micros(self.outcome.ended_at);
