@@ -1,4 +1,4 @@
-//! What holds in both worlds, stated once and run against each.
+//! Tests that run against both the simulated and the real world.
 
 use std::io;
 use std::sync::Arc;
@@ -110,7 +110,7 @@ impl Process for EchoClient {
     }
 }
 
-/// Runs `client` against a server in the simulated world; the frames delivered.
+/// Runs a client against a server in the simulated world, and returns the number of frames delivered.
 fn run_simulated(make_client: impl Fn(HostPort) -> EchoClient + Send + Sync + 'static) -> u64 {
     std::thread::spawn(move || {
         Simulation::block_on(1, SimConfig::default(), |sim| async move {
@@ -185,7 +185,7 @@ fn a_hundred_thousand_round_trips_complete() {
     assert_eq!(run_simulated(|server| EchoClient::new(server, 100_000)), 200_000);
 }
 
-/// The disk's contract as far as no power fails.
+/// Checks the disk's contract, apart from power loss.
 fn check_disk(disk: &Disk) -> io::Result<()> {
     assert_eq!(disk.open("missing").map(|_| ()).unwrap_err().kind(), io::ErrorKind::NotFound);
     assert_eq!(disk.read_dir("missing").unwrap_err().kind(), io::ErrorKind::NotFound);

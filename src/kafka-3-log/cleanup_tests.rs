@@ -1,4 +1,4 @@
-//! What leaves a log at its beginning, and when segments roll and flush by time; timestamps.
+//! Tests of retention, the log start offset, time-based rolls and flushes, and timestamps.
 
 use bytes::Bytes;
 use faultline_protocol::observe::LogStartReason;
@@ -163,7 +163,7 @@ fn files_of_deleted_segments_stay_a_while_under_another_name() {
         assert_eq!(deleted(&machine.disk()), 3);
         assert_eq!(log.remove_deleted_files(Time::from_millis(1_500)).unwrap(), None);
         assert_eq!(deleted(&machine.disk()), 0);
-        // What a broker leaves behind is removed at the next start; what was deleted stays deleted.
+        // The next start removes leftover files, and deleted segments stay deleted.
         let disk = machine.lose_power().await;
         let (_, log, _) = reopen(&disk, &config);
         assert_eq!((log.log_start(), segments(&log), deleted(&disk)), (Offset(2), vec![2], 0));
@@ -207,7 +207,7 @@ fn a_log_start_beyond_the_end_begins_the_log_anew_and_says_so() {
             recovery.dropped.iter().map(|dropped| dropped.reason).collect::<Vec<_>>(),
             [DropReason::BelowLogStart]
         );
-        // The checkpoint does not name a log that begins with its first file. The file must not go with the power.
+        // The checkpoint omits a log that begins with its first file, so that file must survive a power loss.
         directory.checkpoint_log_starts([(&orders(), &log)].into_iter()).unwrap();
         let disk = machine.lose_power().await;
         assert_eq!(read(&disk, "data/log-start-offset-checkpoint"), b"0\n0\n");
@@ -279,7 +279,7 @@ fn log_append_time_replaces_the_producers_timestamps() {
         assert_eq!((header.max_timestamp, header.info()), (700, appended.batches[0]));
         assert_eq!(log.offset_for_timestamp(700, Offset(2)).unwrap(), Some((Offset(0), 700)));
         assert_eq!(log.offset_for_timestamp(701, Offset(2)).unwrap(), None);
-        // A producer that claims it is refused; where the topic wants the producers' time the claim is dropped.
+        // A producer that sets LogAppendTime is rejected. With CreateTime, the flag is cleared instead.
         let mut claims = stored.to_vec();
         super::batch::stamp(&mut claims, Offset(0), LeaderEpoch(-1));
         let claims: Bytes = claims.into();

@@ -2,7 +2,7 @@
 //! state, checkpoints, recovery, retention and compaction.
 //!
 //! Brokers and controllers open a [`LogDirectory`] or a metadata log, and use one [`Log`] per partition. Clients use
-//! only the formats in [`batch`] and [`record`]. This crate does not replicate, serve requests or run timers.
+//! only the formats, such as [`batch`] and [`record`]. This crate does not replicate, serve requests or run timers.
 
 pub mod batch;
 mod checkpoint;

@@ -1,7 +1,7 @@
-//! A log driven at random on a disk that dies, against a plain model: nothing flushed is ever lost, nothing
-//! corrupt or reordered is served, recovery always ends and says what it dropped.
+//! Drives a log at random on a crashing disk, against a plain model. Flushed data is never lost, corrupt or reordered
+//! data is never served, and recovery always ends and reports what it dropped.
 //!
-//! `FAULTLINE_LOG_CASES` runs so many cases, of about 200 steps each, with a random seed.
+//! `FAULTLINE_LOG_CASES` sets the number of cases, of about 200 steps each, and uses a random seed.
 
 mod compaction;
 mod cut_short;
@@ -32,7 +32,7 @@ const CASES: u32 = if cfg!(debug_assertions) { 200 } else { 550 };
 #[derive(Clone, Debug)]
 enum Op {
     AppendAsLeader(Vec<Keyed>),
-    /// The same two records, so many times, with a gap of so many offsets before the first batch, as compaction leaves it.
+    /// Appends `batches` copies of the records, after a gap of `gap` offsets such as compaction leaves.
     AppendAsFollower {
         batches: usize,
         records: Vec<Keyed>,
@@ -46,7 +46,7 @@ enum Op {
     /// Time passes, milliseconds.
     Wait(i64),
     Retention,
-    /// One round of the cleaner, with memory for so many keys.
+    /// One round of the cleaner, with room for `keys_max` keys.
     Clean {
         keys_max: usize,
     },
@@ -66,7 +66,7 @@ enum Op {
         thousandths: u64,
     },
     Stop,
-    /// Another operation, during which the process dies after so many changes to the disk; perhaps with the power.
+    /// An operation during which the process dies after `calls` changes to the disk, perhaps with a power loss.
     CutShort {
         op: Box<Op>,
         calls: u64,
@@ -77,12 +77,12 @@ enum Op {
 /// One record to be appended: the number of its key, and how long its value is if it has one.
 type Keyed = (u8, Option<usize>);
 
-/// What a power loss leaves of what was not synced.
+/// The unsynced changes that survive a power loss.
 #[derive(Clone, Debug)]
 struct Loss {
     pages: Survival,
     entries: Survival,
-    /// Of the choice.
+    /// The seed that chooses them.
     seed: u64,
 }
 
@@ -160,13 +160,13 @@ fn whole_op() -> impl Strategy<Value = Op> {
 struct Model {
     /// Log start offset.
     start: Offset,
-    /// What the log-start checkpoint holds, if it names the log.
+    /// The log's entry in the log-start checkpoint, if it has one.
     checkpointed_start: Option<Offset>,
-    /// Where the first segment begins.
+    /// The base offset of the first segment.
     segments_start: Offset,
     /// Everything in the segments, also what lies below the log start.
     batches: Vec<Held>,
-    /// Where the log ends: behind the last batch, or where it began again.
+    /// The offset after the last batch, or the offset at which the log restarted.
     end: Offset,
     /// Everything below is durable.
     flushed: Offset,
@@ -179,7 +179,7 @@ impl Model {
         self.batches.iter().map(|batch| batch.info).collect()
     }
 
-    /// The log ends behind its last batch, or where its last segment begins if that is empty: behind a gap.
+    /// The log ends after its last batch, or at the start of an empty last segment that follows a gap.
     fn set_end(&mut self, active: Offset) {
         let end = self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
         assert!(active <= self.end.max(end), "the last segment begins within the log");
@@ -323,7 +323,7 @@ impl Run {
         keyed_batch(&records, self.model.wall_clock_ms)
     }
 
-    /// So many copies of one batch, as a leader that has a gap sends them.
+    /// Copies of one batch, as a leader sends them after a gap.
     fn sent_by_leader(&self, batches: usize, records: &[(String, Option<String>)], gap: i64) -> Vec<Bytes> {
         let batch = self.batch_of(records);
         let (from, count) = (self.model.end.0 + gap, records.len() as i64);
@@ -351,8 +351,8 @@ impl Run {
         self.model.start = to;
     }
 
-    /// Retention deletes what is old, beyond the size, or below the log start, nothing else, and stops only at what it
-    /// may not delete.
+    /// Checks that retention deletes exactly the segments that are too old, beyond the size limit or below the log
+    /// start.
     fn retain(&mut self) {
         let (size_before, end) = (self.log.size_bytes(), self.model.end);
         let moves = self.log.delete_old_segments(self.now, self.model.wall_clock_ms).unwrap();
@@ -390,7 +390,7 @@ impl Run {
         let to = self.model.start + (self.model.end - self.model.start) * thousandths / 1000;
         self.log.truncate_to(to).unwrap();
         self.model.batches.retain(|batch| batch.info.last_offset < to);
-        // Behind a gap nothing is cut, and the log ends where it was asked to.
+        // After a gap nothing is truncated, and the log ends at the requested offset.
         self.model.end = if to >= self.model.end { self.model.end } else { self.log.log_end() };
         let last = self.model.batches.last().map_or(self.model.segments_start, |batch| batch.info.last_offset + 1);
         assert!(last <= self.model.end && self.model.end <= to.max(last));
@@ -411,7 +411,7 @@ impl Run {
         self.assert_kept(&held);
     }
 
-    /// Nothing is gone, except that a log whose start lies behind its last record begins again.
+    /// Asserts that nothing was lost. A log whose start is beyond its last record may restart empty.
     fn assert_kept(&self, held: &[BatchInfo]) {
         let is_anew = self.model.batches.is_empty() && held.iter().all(|batch| batch.last_offset < self.model.start);
         assert!(self.model.infos() == held || is_anew, "without a power loss nothing is lost");
@@ -434,7 +434,7 @@ impl Run {
         let at = disk.open(&path).unwrap().len() * thousandths / 1000;
         let hit = self.hit_batch(name, at);
         if hit == Some(Hit::Unnoticed) || self.machine.rot(&path, at, 0x04).is_err() {
-            // The bit is none that the CRC covers, and nobody would notice; or the file is empty.
+            // The CRC does not cover this bit, or the file is empty.
             return self.reopen(&disk, false);
         }
         let (directory, loaded) = self.open(&disk, false);
@@ -457,13 +457,13 @@ impl Run {
             assert!(!is_cut_only || first_lost == Some(rotten), "recovery cuts at the flipped bit");
             return self.check_reads();
         }
-        // The segment is trusted: as long as the bit is flipped, nobody is served the batch.
+        // Recovery trusts this segment, but the corrupted batch must not be served.
         let held = self.model.infos();
         let differs = |batch: &&BatchInfo| batch.base_offset != rotten && !held.contains(batch);
         assert_eq!(loaded.recovery.batches.iter().find(differs), None, "recovery kept something else");
         self.check_reads_around(rotten);
         if hit.is_none() {
-            // An index: it was rebuilt, or nobody looks at that entry.
+            // The bit is in an index, which was rebuilt or whose entry is never read.
             self.model.crashed(&loaded.recovery, active(&self.log));
             return self.assert_kept(&held);
         }
@@ -527,7 +527,7 @@ impl Run {
         let served: Vec<BatchInfo> = model.infos().into_iter().filter(|b| b.last_offset >= model.start).collect();
         assert_eq!(self.read_from(model.start), served, "reads serve what was appended, with valid CRCs");
         for batch in &served {
-            // Below the first entry lies what a crash brought back after the log start had moved.
+            // Records below the first entry were restored by a crash after the log start had moved.
             let epoch = self.log.epochs().epoch_at(batch.base_offset.max(model.start));
             assert!(epoch.is_none_or(|epoch| epoch == batch.leader_epoch));
         }
@@ -538,7 +538,7 @@ impl Run {
         assert_eq!(self.log.max_timestamp().unwrap().map(|(_, timestamp)| timestamp), latest);
     }
 
-    /// A batch on a sealed, flushed segment is rotten: it is served by nobody, or its CRC tells on it.
+    /// Checks that a corrupted batch in a sealed, flushed segment is either not served or fails its CRC.
     fn check_reads_around(&self, rotten: Offset) {
         let mut at = self.model.start;
         while at < self.model.end {
@@ -575,7 +575,7 @@ fn active(log: &Log) -> Offset {
     log.segments.last().expect("a log always has an active segment").base_offset()
 }
 
-/// Where a flipped bit lies.
+/// The location of a flipped bit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Hit {
     Batch(Offset),

@@ -1,5 +1,5 @@
-//! Idempotent producers on a log that is rolled, cut, deleted from and killed, against a plain model: what is known of
-//! a producer is what its batches in the log say, a retry is appended once, and nothing is appended out of order.
+//! Idempotent producers on a log that is rolled, truncated, trimmed and killed, against a plain model. A producer's
+//! state matches its batches in the log, a retry is appended once, and nothing is appended out of order.
 
 use faultline_protocol::observe::{BatchInfo, Sequences};
 use faultline_protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset};
@@ -16,17 +16,17 @@ const PRODUCERS: i64 = 3;
 
 #[derive(Clone, Debug)]
 enum Op {
-    /// The producer's next batch, of so many records.
+    /// The producer's next batch.
     Next {
         producer: i64,
         records: usize,
     },
-    /// Its batch so many before its last one again.
+    /// A retry of the batch that is `back` places before the producer's last one.
     Retry {
         producer: i64,
         back: usize,
     },
-    /// A batch that skips so many sequences.
+    /// A batch that skips `sequences` sequence numbers.
     Skip {
         producer: i64,
         sequences: i32,
@@ -175,7 +175,7 @@ impl Run {
         self.check();
     }
 
-    /// Among the last five of its epoch a retry is answered as the first time; an older one is refused.
+    /// A retry of one of the epoch's last five batches gets the original response. An older one is rejected.
     fn retry(&mut self, producer: i64, back: usize) {
         let batches = self.of(producer);
         let Some(at) = batches.len().checked_sub(back + 1) else { return };
@@ -197,7 +197,7 @@ impl Run {
         (self.directory, self.log) = (directory, log);
     }
 
-    /// What the log knows of each producer is what its last batches say.
+    /// Checks that each producer's state matches its last batches.
     fn check(&mut self) {
         let held = self.log.batches();
         let (first, end) = (self.log.segments[0].base_offset(), self.log.log_end());

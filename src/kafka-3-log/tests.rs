@@ -238,8 +238,8 @@ fn truncation_removes_later_segments_and_epochs() {
     });
 }
 
-/// Six segments, and an operation on them that dies between two changes to the disk with its machine's power; of the
-/// changes that were pending one survives, or all but one. The offsets of what is left, in all of these cases.
+/// Interrupts an operation on six segments with a power loss at every disk call. Either one pending change survives, or
+/// all but one. Returns the remaining offsets for each case.
 fn crashed_within(operation: impl Fn(&mut Log) -> std::io::Result<()>) -> Vec<Vec<i64>> {
     let mut left = Vec::new();
     for (calls, one) in (0..45).flat_map(|calls| (0..8).map(move |one| (calls, one))) {
@@ -252,7 +252,7 @@ fn crashed_within(operation: impl Fn(&mut Log) -> std::io::Result<()>) -> Vec<Ve
                 log.flush().unwrap();
                 log.set_high_watermark(log.log_end());
                 machine.crash_after_disk_calls(calls);
-                // It may be over before.
+                // The operation may finish before the crash.
                 let _ = operation(&mut log);
                 let choose = &mut |pending: &Pending| {
                     (0..pending.changes.len()).map(|at| (at == one) == survives).collect::<Vec<bool>>()
@@ -337,7 +337,7 @@ fn a_reader_with_nothing_left_before_it_stands_at_the_end() {
         append(&mut log, 5, 0);
         let at = |log: &Log, offset| log.reading_offset(Offset(offset)).0;
         assert_eq!([at(&log, 0), at(&log, 4), at(&log, 5)], [0, 4, 5]);
-        // Where the active segment begins is where the log ends, whatever is left before it.
+        // The log ends at the start of an empty active segment, whatever precedes it.
         disk.open(SEGMENT_0).unwrap().truncate(0).unwrap();
         disk.create("data/orders-0/00000000000000000005.log").unwrap();
         let (_, log, _) = reopen(&disk, &LogConfig::default());

@@ -9,7 +9,7 @@ use super::*;
 
 const EPOCH: LeaderEpoch = LeaderEpoch(1);
 
-/// Appends one record of a transaction that its coordinator has confirmed; its offset.
+/// Appends one record of a verified transaction and returns its offset.
 fn write(log: &mut Log, producer_id: i64, epoch: i16, sequence: i32) -> Result<i64, ErrorCode> {
     let guard =
         log.producers_mut().verify((producer_id, epoch), sequence, false, 0).map_err(ProducerError::error_code)?;
@@ -44,7 +44,7 @@ fn commit_all(log: &mut Log) {
     log.set_high_watermark(log.log_end());
 }
 
-/// (producer, first offset) of the aborted transactions that a reader hears of.
+/// The producer and first offset of each aborted transaction that a consumer is sent.
 fn aborted(log: &Log, from: i64, to: i64) -> Vec<(i64, i64)> {
     let aborted = log.aborted_transactions(Offset(from), Offset(to)).into_iter();
     aborted.map(|transaction| (transaction.producer_id, transaction.first_offset.0)).collect()

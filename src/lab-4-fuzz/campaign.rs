@@ -390,7 +390,7 @@ mod tests {
     /// Seven blocks, the last one short.
     const CAMPAIGN: Campaign = Campaign::plain(Profile::All, 7 * hunt::BLOCK - 40);
 
-    /// The variations that follow from three blocks of which every seventh seed comes to the defect, done in this order.
+    /// The variations from three blocks in which every seventh seed reaches the defect, finished in the given order.
     fn variations(order: impl Fn(&mut Vec<Task>)) -> Vec<u64> {
         let defects = Defects::NONE.with(Defect::IgnoreMinIsr);
         let campaign = Campaign { defects, seeds: 3 * hunt::BLOCK, ..CAMPAIGN };
@@ -413,7 +413,7 @@ mod tests {
         assert_eq!(variations(|seeds| seeds.rotate_left(100)), in_order);
     }
 
-    /// Some seeds come to a defect, and some of those fail, in one of three ways.
+    /// Some seeds reach a defect, and some of those fail in one of three ways.
     fn pretend(seed: u64) -> Attempt {
         let rule = ["lost-write", "duplicate", "unseen"][(seed % 3) as usize].to_owned();
         let signature = Signature { rule: rule.clone(), site: String::new() };
@@ -458,7 +458,7 @@ mod tests {
         for stop_after in [1, 300, 700] {
             let (mut blocks, _) = pretend_to_run(&part, stop_after);
             assert!(blocks.len() < whole.len(), "stopped too late");
-            // What is behind a hole is not kept.
+            // Blocks after a gap are not kept.
             blocks = (0..)
                 .zip(blocks)
                 .take_while(|(at, block)| block.block == part.shard.block(*at))

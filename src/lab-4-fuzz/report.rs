@@ -273,7 +273,7 @@ mod tests {
     use crate::Profile;
     use crate::coverage::Coverage;
 
-    /// A merged campaign of 3,000 runs with failures that so many of them show.
+    /// A merged campaign of 3,000 runs. `failing` gives the number of runs for each failure.
     fn merged(failing: &[u64]) -> Report {
         let found = |(at, runs): (usize, &u64)| Found {
             failure: Failure {

@@ -469,7 +469,7 @@ mod tests {
 
     use super::*;
 
-    /// A socket that takes a little at a time, and notes where in memory it came from.
+    /// A socket that accepts a few bytes at a time, and records their addresses.
     #[derive(Default)]
     struct Socket {
         taken: Vec<u8>,

@@ -170,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    /// A peer, and what becomes of its next frame.
+    /// Returns a peer, and the task that reads its next frame.
     fn peer(limits: &Arc<RequestLimits>) -> (DuplexStream, JoinHandle<io::Result<Option<Bytes>>>) {
         let (peer, ours) = duplex(1 << 20);
         let limits = limits.clone();
@@ -186,7 +186,7 @@ mod tests {
         while limits.large.free.available_permits() > 0 {
             tokio::task::yield_now().await;
         }
-        // Those who need less have memory of their own.
+        // Smaller frames have their own memory.
         for bytes in [FREE_BYTES, MEDIUM_BYTES / 4] {
             let (mut modest, whole) = peer(&limits);
             modest.write_u32(bytes as u32).await.unwrap();

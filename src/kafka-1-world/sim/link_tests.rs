@@ -1,4 +1,4 @@
-//! What links do to packets: latency, jitter, bandwidth and loss, as links have them and as faults add them.
+//! Tests of latency, jitter, bandwidth and loss, both in a link's model and as faults.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn config(link: LinkModel) -> SimConfig {
     SimConfig { link, ..SimConfig::default() }
 }
 
-/// How long each of `count` messages took from `a` to `b`, sent one at a time. A puppet acts every 20 us.
+/// Measures the latency of `count` messages from `a` to `b`, sent one at a time. A puppet acts every 20 us.
 async fn one_way(sim: &Simulation, (a, b): &(Puppet, Puppet), count: usize) -> Vec<Duration> {
     let mut took = Vec::new();
     for _ in 0..count {

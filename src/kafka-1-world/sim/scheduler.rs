@@ -122,7 +122,7 @@ mod tests {
     const A: Task = Task::Process(MachineId(0));
     const B: Task = Task::Process(MachineId(1));
 
-    /// Who is woken, and when, until nobody is.
+    /// Drains the scheduler, and returns each wake-up's time and task.
     fn wakes(scheduler: &mut Scheduler) -> Vec<(u64, Task)> {
         std::iter::from_fn(|| scheduler.advance().map(|task| (scheduler.clock.now().as_nanos(), task))).collect()
     }

@@ -117,7 +117,7 @@ async fn machine(sim: &Simulation) -> (World, i64) {
     (world, start)
 }
 
-/// How far the wall clock is ahead.
+/// The lead of the wall clock, in milliseconds.
 fn ahead((world, start): &(World, i64)) -> i64 {
     world.wall_clock_ms() - start - world.now().as_millis() as i64
 }

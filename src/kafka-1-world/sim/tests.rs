@@ -38,18 +38,18 @@ pub(super) async fn pass(sim: &Simulation, duration: Duration) {
 
 pub(super) enum Order {
     Connect(&'static str),
-    /// On the connection that was made or accepted last.
+    /// Sends on the most recent connection.
     Send(&'static str),
     Close,
     Exit,
 }
 
-/// A process on a string: does what the test orders and writes down what it sees.
+/// A process that follows the test's orders and records its events.
 #[derive(Clone, Default)]
 pub(super) struct Puppet {
     orders: Rc<RefCell<VecDeque<Order>>>,
     seen: Rc<RefCell<Vec<(Time, String)>>>,
-    /// Of the last incarnation.
+    /// The world of the last incarnation.
     world: Rc<RefCell<Option<World>>>,
 }
 
@@ -93,7 +93,7 @@ impl Puppet {
         self.orders.borrow_mut().push_back(order);
     }
 
-    /// What was seen since the last call.
+    /// Takes the events seen since the last call.
     pub(super) fn seen(&self) -> Vec<String> {
         self.seen.borrow_mut().drain(..).map(|(_, seen)| seen).collect()
     }
@@ -676,7 +676,7 @@ fn a_dead_incarnation_changes_nothing() {
 
 // Determinism.
 
-/// A run with traffic, disk changes and faults; its digest.
+/// Returns the digest of a run with traffic, disk changes and faults.
 fn busy_run(seed: u64) -> u64 {
     simulate(seed, |sim| async move {
         for name in ["server-1", "server-2"] {

@@ -302,7 +302,7 @@ fn what_was_cleaned_survives_a_power_loss() {
     });
 }
 
-/// If the checkpoint were believed the key would come back to life: its value was never held against its tombstone, which goes.
+/// If the checkpoint were trusted, the tombstone would be removed without its value, and the key would reappear.
 #[test]
 fn what_is_appended_after_recovery_cut_the_log_is_dirty_whatever_was_clean_before() {
     Machine::run(|machine| async {
@@ -372,7 +372,7 @@ fn a_compaction_interrupted_between_any_two_disk_calls_happened_or_did_not() {
             let names = disk.read_dir("data/orders-0").unwrap();
             assert!(names.iter().all(|name| !name.contains("cleaned") && !name.contains("swap")), "{names:?}");
             let once = log.text();
-            // Renames that the power loss takes back are done again.
+            // Recovery repeats the renames that the power loss undoes.
             let disk = log.machine.lose_power().await;
             log.reopen(&disk);
             assert_eq!(log.text(), once);
@@ -390,7 +390,7 @@ fn a_compaction_interrupted_between_any_two_disk_calls_happened_or_did_not() {
     }
 }
 
-/// Not the swap alone: also while cleaned segments are written, and the checkpoint after them.
+/// This covers the swap, the writing of cleaned segments, and the checkpoint after them.
 #[test]
 fn a_compaction_that_dies_at_any_disk_call_can_be_done_again() {
     let finishes = |calls: u64, is_power_loss: bool| {
@@ -427,7 +427,7 @@ enum Op {
     /// (key, has a value) of each record.
     Append(Vec<(u8, bool)>),
     Wait(i64),
-    /// How many records from the log end the high watermark is.
+    /// The distance of the high watermark from the log end, in records.
     HighWatermark(i64),
     Clean,
     LosePower,
@@ -459,8 +459,7 @@ impl Model {
         self.batches.iter().flat_map(|(_, records)| records.clone()).collect()
     }
 
-    /// A cleaning of everything below `end` at `now`: a record goes if one below `end` has its key and is later, a
-    /// tombstone also if its batch's horizon is over.
+    /// Cleans below `end` at `now`. It removes records that a later one below `end` supersedes, and expired tombstones.
     fn clean(&mut self, end: i64, now: i64) {
         let below: Content = self.content().into_iter().filter(|(offset, ..)| *offset < end).collect();
         let latest: BTreeMap<String, i64> = below.into_iter().map(|(offset, _, key, _)| (key, offset)).collect();

@@ -1,5 +1,5 @@
-//! Compaction in the model: of each key the latest value stays, an offset never gets another record, and what a reader
-//! has at the end of the log is what it would have had before.
+//! Compaction in the model. Each key keeps its latest value, an offset never gets another record, and a consumer that
+//! reads to the end gets the same table as before.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +31,13 @@ impl std::fmt::Debug for Row {
 pub(super) struct Held {
     pub info: BatchInfo,
     pub max_timestamp: i64,
-    /// When its tombstones may go.
+    /// The time at which its tombstones expire.
     pub horizon_ms: Option<i64>,
     pub rows: Vec<Row>,
 }
 
 impl Held {
-    /// What a log's batch says.
+    /// Decodes a batch of the log.
     pub fn parse(bytes: &Bytes) -> Held {
         let header = batch::checked(bytes, true).expect("a batch of the log is whole");
         let mut records = Records::open(&header, bytes).unwrap();
@@ -68,14 +68,14 @@ impl Held {
     }
 }
 
-/// Every batch of the log, as it lies there.
+/// Every batch of the log, as it is stored.
 pub(super) fn held_by(log: &Log) -> Vec<Held> {
     let segments = log.segments.iter();
     let batches = segments.flat_map(|segment| segment.batches().iter().map(|stored| segment.read_batch(stored)));
     batches.map(|bytes| Held::parse(&bytes.unwrap())).collect()
 }
 
-/// What a reader of all records from `from` on has at their end: the offset of each key's latest value.
+/// The offset of each key's latest value, as a consumer that starts at `from` sees it.
 pub(super) fn table<'a>(batches: impl Iterator<Item = &'a Held>, from: Offset) -> BTreeMap<&'a Bytes, Offset> {
     let mut table = BTreeMap::new();
     for row in batches.flat_map(|batch| &batch.rows).filter(|row| row.offset >= from) {
@@ -87,14 +87,14 @@ pub(super) fn table<'a>(batches: impl Iterator<Item = &'a Held>, from: Offset) -
     table
 }
 
-/// One cleaning: what it may do and what it must.
+/// The permitted and required effects of one cleaning.
 pub(super) struct Cleaning {
     first_dirty: Offset,
     /// Nothing at or beyond it changes.
     to: Offset,
     wall_clock_ms: i64,
     delete_retention_ms: i64,
-    /// Below `to`, where each key comes last.
+    /// The last offset of each key below `to`.
     latest: BTreeMap<Bytes, Offset>,
 }
 
@@ -110,7 +110,7 @@ impl Cleaning {
         }
     }
 
-    /// Superseded, or a tombstone whose time is over.
+    /// Whether the record is superseded or an expired tombstone.
     fn may_remove(&self, batch: &Held, row: &Row) -> bool {
         let is_expired = row.value.is_none() && batch.horizon_ms.is_some_and(|horizon| horizon <= self.wall_clock_ms);
         row.offset < self.to && (is_expired || row.offset < self.latest[&row.key])
@@ -121,7 +121,7 @@ impl Cleaning {
         batch.rows.iter().all(|row| self.may_remove(batch, row))
     }
 
-    /// What a cleaning makes of a batch is the same, or its place with some of its records, all as they were.
+    /// Asserts that a cleaned batch keeps its offsets, and that its remaining records are unchanged.
     pub fn assert_reduced(&self, before: &Held, after: &Held) {
         if before == after {
             return;
@@ -144,7 +144,7 @@ impl Cleaning {
         assert_eq!(after.max_timestamp, max_timestamp.unwrap_or(before.max_timestamp));
     }
 
-    /// The whole of it, which got as far as `end`: all that is superseded from the first dirty offset on is gone too.
+    /// Asserts that a complete cleaning up to `end` also removed every superseded dirty record.
     fn assert_done(&self, before: &Model, after: &[Held], end: Offset) {
         let mut found = after.iter().peekable();
         let mut latest = BTreeMap::new();
@@ -171,7 +171,7 @@ impl Cleaning {
 }
 
 impl Run {
-    /// One round of the cleaner, as the broker does it; with memory for so many keys.
+    /// Runs one round of the cleaner as the broker does, with room for `keys_max` keys.
     pub(super) fn clean(&mut self, keys_max: usize) {
         let Some(dirt) = self.dirt() else { return };
         assert!(dirt.first_uncleanable <= self.log.high_watermark().max(dirt.first_dirty));
@@ -197,7 +197,7 @@ impl Run {
         self.check_reads();
     }
 
-    /// What there is to clean, if the topic is compacted.
+    /// The dirty part of the log, if the topic is compacted.
     pub(super) fn dirt(&self) -> Option<Dirt> {
         let compacts = self.config.cleanup_policy.compacts();
         compacts.then(|| self.log.dirt(self.directory.cleaned_to(&orders()), self.model.wall_clock_ms))

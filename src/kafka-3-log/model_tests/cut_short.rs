@@ -6,30 +6,30 @@ use super::compaction::{Cleaning, held_by, table};
 use super::*;
 use crate::{CleanError, Log};
 
-/// What an operation that was cut short may have done to the log.
+/// The possible effects of an interrupted operation.
 struct Reach {
-    /// So many of the oldest batches may be gone, the oldest of all first.
+    /// The number of oldest batches that may have been deleted, in order.
     deletable: usize,
-    /// What ends below is there, except for the deletable ones.
+    /// Batches that end below this offset must remain, except the deletable ones.
     kept_to: Offset,
-    /// What may also be there.
+    /// Batches that may have been appended.
     appended: Vec<Held>,
-    /// What it may have compacted.
+    /// The cleaning that may have run.
     cleaning: Option<Cleaning>,
 }
 
 impl Run {
-    /// Does `op` until the process dies instead of making another change to the disk after `calls`, and the power is
-    /// lost with it if `loss` says so. What was flushed is still there, except for what the operation was to remove.
+    /// Runs `op` and kills the process after `calls` changes to the disk, with a power loss if `loss` is set. Flushed
+    /// data must remain, unless the operation was meant to remove it.
     pub(super) async fn cut_short(&mut self, op: &Op, calls: u64, loss: Option<&Loss>) {
         if let Op::LosePower(first) = op {
-            // The recovery that follows is what is cut short.
+            // The crash interrupts the recovery that follows.
             let mut rng = Rng::seed_from_u64(first.seed);
             self.machine.lose_power_choosing(&mut |pending| first.choose(pending, &mut rng)).await;
         }
         self.machine.crash_after_disk_calls(calls);
         let mut reach = self.reach(op);
-        // It may have been over before.
+        // The operation may finish before the crash.
         let _ = self.attempt(op, &mut reach);
         let disk = match loss {
             None => self.machine.kill().await,
@@ -46,8 +46,8 @@ impl Run {
         self.directory.checkpoint_log_starts([(&orders(), &self.log)].into_iter()).unwrap();
         self.model.start_checkpointed();
         if loss.is_none() {
-            // What an interrupted operation removed, and did not sync, a power loss before the next flush would bring
-            // back: as if it had not begun, and as Kafka leaves it with every truncation.
+            // Without this flush, a later power loss could undo the operation's unsynced removals, as it can after any
+            // truncation in Kafka.
             self.model.flushed = self.log.flush().unwrap();
         }
         self.check_reads();
@@ -155,13 +155,13 @@ impl Reach {
 }
 
 impl Model {
-    /// The log holds what it may, and the model continues with that.
+    /// Checks that the recovered log is a permitted state, and adopts it as the model.
     fn cut_short(&mut self, recovery: &RecoveryReport, log: &Log, mut reach: Reach) {
         let appended = std::mem::take(&mut reach.appended);
         let before: Vec<Held> = std::mem::take(&mut self.batches).into_iter().chain(appended).collect();
         let held = held_by(log);
         assert!(held.iter().map(|batch| &batch.info).eq(&recovery.batches), "recovery tells what is there");
-        // A recovery that found the log to end below its start, and was itself interrupted, leaves nothing to be told of.
+        // An interrupted recovery may have dropped a log that ended below its start, and then no report says so.
         let began_anew =
             held.is_empty() || recovery.dropped.iter().any(|dropped| dropped.reason == DropReason::BelowLogStart);
         let mut found = held.iter().peekable();
@@ -193,7 +193,7 @@ impl Model {
         self.end = log.log_end();
         let ends = self.batches.last().map_or(self.segments_start, |batch| batch.info.last_offset + 1);
         assert_eq!(self.end, ends.max(active(log)));
-        // What the log counts as flushed it is held to from now on: an orderly stop got as far as that, perhaps.
+        // The log's recovery point is binding from now on, because a clean shutdown may have flushed that far.
         self.flushed = if recovery.clean { self.end } else { self.flushed.min(self.end).max(log.recovery_point()) };
     }
 }

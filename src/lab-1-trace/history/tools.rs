@@ -528,7 +528,7 @@ mod tests {
             r#"1 Ok [{"op":"poll","records":{"orders-0":[[0,"0"]]}}]"#,
             r#"0 Ok [{"op":"send","key":"orders-0","value":"1","offset":1}]"#,
             r"1 Ok [] orders-0:1",
-            // Where it went is known from the consumer.
+            // The consumer's output reveals its partition.
             r#"0 Info [{"op":"send","key":"orders-0","value":"2"}]"#,
             r#"1 Ok [{"op":"poll","records":{"orders-0":[[2,"2"]]}}]"#,
         ];

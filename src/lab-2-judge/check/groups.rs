@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(skipped("2 ok poll x:a@0 x:b@1 x:c@2 x:d@5"), 2);
     }
 
-    /// Nobody knows whether it was written.
+    /// The outcome of the send is unknown.
     #[test]
     fn only_acknowledged_records_are_skipped() {
         assert_eq!(of("0 info send x:e@3\n1 ok poll group=g x:a@0 x:b@1 x:c@2 x:d@5"), [("g".to_owned(), [4, 0, 0])]);

@@ -1,6 +1,6 @@
-//! An honest log for property tests: producers with several sends in flight, consumers that assign or
-//! subscribe, transactions read committed, rebalances, unknown outcomes. The actions of its clients are drawn by
-//! proptest; the history that comes out has no anomaly, or only what a rebalance explains.
+//! A correct log for property tests, with pipelined producers, consumers that assign or subscribe, transactions,
+//! rebalances and unknown outcomes. proptest draws the clients' actions. The resulting history has no anomaly, except
+//! those that a rebalance explains.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,27 +12,27 @@ use serde_json::Value as Json;
 /// The process of the final read.
 pub const FINAL_READER: i64 = 1_000;
 
-/// Offsets are so far apart, so that anomalies can be planted between them.
+/// The distance between offsets, which leaves room to plant anomalies.
 pub const OFFSET_STEP: i64 = 10;
 
 const CLIENTS: usize = 4;
 const KEYS: usize = 3;
 
-/// How an operation ends, and whether it happened.
+/// The reported and the real outcome of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
     Ok,
     /// Acknowledged without offset.
     OkSomewhere,
     Fail,
-    /// Nobody knows; it happened.
+    /// The outcome is unknown, but the operation happened.
     InfoApplied,
-    /// Nobody knows; of several values sent only the first was appended. A transaction aborts.
+    /// The outcome is unknown, and only the first value was appended. A transaction aborts.
     InfoPartly,
     InfoNot,
 }
 
-/// What a client does next. Keys are bit sets or lists of numbers, taken modulo what exists.
+/// A client's next action. Keys are bit sets or lists of numbers, taken modulo the number of keys.
 #[derive(Clone, Debug)]
 pub enum Action {
     Send { client: usize, keys: Vec<usize>, again: bool, fate: Fate },
@@ -45,7 +45,7 @@ pub enum Action {
     Crash { client: usize },
 }
 
-/// Which part of the history is reported, and how.
+/// The level of detail in the history.
 #[derive(Clone, Copy, Debug)]
 pub struct Telling {
     /// With invocations; otherwise completions only.
@@ -54,7 +54,7 @@ pub struct Telling {
     pub values_of_failures: bool,
 }
 
-/// Everything that decides on a history.
+/// The inputs that determine a history.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub actions: Vec<Action>,
@@ -136,10 +136,10 @@ struct Pending {
     poll: Option<PollPlan>,
     polled: Records,
     rebalance_log: Vec<Rebalance>,
-    /// Of a transaction, once it has begun to write.
+    /// The operation's transaction, once it has begun to write.
     txn: Option<usize>,
     is_applied: bool,
-    /// Where the consumer stood before the operation.
+    /// The consumer's positions before the operation.
     before: BTreeMap<usize, usize>,
 }
 
@@ -160,7 +160,7 @@ struct Client {
     failed: Vec<(usize, Json)>,
 }
 
-/// The simulation: logs, transactions, clients, and what they tell.
+/// The simulated logs, transactions and clients, and their history.
 struct Simulation {
     telling: Telling,
     base_offset: i64,
@@ -174,8 +174,8 @@ struct Simulation {
     history: Vec<HistoryEvent>,
 }
 
-/// The history of a plan. It begins with a little of everything, so that whatever one wants to spoil is there,
-/// and ends with a full read from the beginning.
+/// The history of a plan. It begins with one of everything, so that any anomaly can be planted, and ends with a full
+/// read from the beginning.
 pub fn history(plan: &Plan) -> Vec<HistoryEvent> {
     let clients = (0..CLIENTS as i64).map(Client::new).collect();
     let mut simulation = Simulation {
@@ -401,7 +401,7 @@ impl Simulation {
         }
         self.tell_completion(client, pending);
         if kind == EventType::Info {
-            // What is in flight ends with its old process; it is a new one that goes on.
+            // Operations in flight end with the old process, and a new process continues.
             self.complete_all(client);
             self.end_process(client);
         }
@@ -503,7 +503,7 @@ impl Simulation {
         }
     }
 
-    /// The event, unless it is not told.
+    /// Records an event, unless the history omits its kind.
     fn tell(&mut self, client: usize, kind: EventType, f: Function, value: Option<Value>) -> Option<&mut HistoryEvent> {
         if kind == EventType::Invoke && !self.telling.invocations {
             return None;

@@ -30,7 +30,7 @@ impl Pick {
     }
 }
 
-/// What must be found.
+/// The evidence that must be found.
 pub enum Expected {
     /// A case about this value of this key (or offset, where the case is about one).
     About { key: Name, what: Json },
@@ -63,7 +63,7 @@ impl Expected {
     }
 }
 
-/// Spoils a history.
+/// Plants one anomaly in a history.
 pub type Plant = fn(&mut Vec<HistoryEvent>, &mut Pick) -> Expected;
 
 /// Every anomaly, and how it is planted.
@@ -277,7 +277,7 @@ fn phantom(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     Expected::about(&key, value)
 }
 
-/// (event, key) of completions that polled so many records of a key that no rebalance moved.
+/// The (event, key) of completions that polled at least `records_min` records of a key that no rebalance moved.
 fn poll_sites(history: &[HistoryEvent], records_min: usize) -> Vec<(usize, Name)> {
     let mut sites = Vec::new();
     for (event, completion) in history.iter().enumerate().filter(|(_, event)| event.kind != EventType::Invoke) {
@@ -293,7 +293,7 @@ fn poll_sites(history: &[HistoryEvent], records_min: usize) -> Vec<(usize, Name)
 
 fn int_poll_skip(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expected {
     let mut sites = poll_sites(history, 3);
-    // Of what the final reader does not read, nobody knows.
+    // Records that the final reader does not read are unknown.
     sites.retain(|(event, _)| history[*event].process != FINAL_READER);
     let (event, key) = pick.one(&sites);
     let records = records_mut(&mut history[event], &key);
@@ -353,7 +353,7 @@ fn nonmonotonic_poll(history: &mut Vec<HistoryEvent>, pick: &mut Pick) -> Expect
     Expected::about(&key, again.1)
 }
 
-/// (event, key) of ok operations that sent so many values to a key, all at known offsets.
+/// The (event, key) of ok operations that sent at least `sends_min` values to a key, all at known offsets.
 fn send_sites(history: &[HistoryEvent], sends_min: usize) -> Vec<(usize, Name)> {
     let mut counts: BTreeMap<(usize, Name), (usize, bool)> = BTreeMap::new();
     for site in ok_sends(history) {

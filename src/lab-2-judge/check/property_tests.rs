@@ -8,7 +8,7 @@ use super::honest::{Plan, history, plans};
 use super::planted::{PLANTS, Pick};
 use super::{ANOMALIES, Anomalies, Context, Options, allowed, analyze_with, measure};
 
-/// The same cases every time: a failure is a failure of everyone.
+/// Runs the same cases every time, so that everyone sees the same failures.
 fn runner(cases: u32) -> TestRunner {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))

@@ -307,13 +307,13 @@ mod tests {
         Truncate(usize),
         Read(usize, usize),
         Sync,
-        /// fsync fails: what is pending counts as clean.
+        /// A failed fsync, which marks the pending pages clean.
         Abandon,
         /// A write that never gets to the medium.
         Lose(usize, usize),
         OverwriteMedium(usize, Vec<u8>),
         DropCleanPages,
-        /// Pages whose bit is set survive, and the cut if the second says so.
+        /// Pages whose bit is set survive. The truncation survives if the flag is set.
         LosePower(u64, bool),
         Rot(usize),
     }

@@ -1,4 +1,4 @@
-//! What survives a power loss, and what rots; in `faults`, what goes wrong in operation.
+//! Tests of power loss and bit rot. `faults` tests the faults of a running disk.
 
 mod faults;
 
@@ -34,7 +34,7 @@ fn content(disk: &Disk, path: &str) -> Vec<u8> {
     file.read_at(0, file.len() as usize).unwrap().to_vec()
 }
 
-/// A synced file of half a page of 1, then not synced: 2 up to the middle of page 3.
+/// A file with half a page of synced 1s, followed by unsynced 2s up to the middle of page 3.
 fn half_synced(disk: &Disk) -> File {
     let mut file = disk.create("log").unwrap();
     disk.sync_dir("").unwrap();
