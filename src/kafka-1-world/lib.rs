@@ -27,8 +27,7 @@ use bytes::Bytes;
 pub use bytes_list::BytesList;
 pub use time::Time;
 
-/// A named random stream. Streams are forked by name from the root seed, so that a draw in one never
-/// moves another.
+/// A named random stream. Streams are forked by name from the root seed, so that a draw in one never moves another.
 pub type Rng = rand_xoshiro::Xoshiro256PlusPlus;
 
 /// Where a process listens: host name and port. In the simulated world the host is the machine's name.
@@ -183,8 +182,7 @@ impl Endpoint {
         }
     }
 
-    /// The next event, or `None` once `deadline` is reached. Events that are due come before an expired
-    /// deadline.
+    /// The next event, or `None` once `deadline` is reached. Events that are due come before an expired deadline.
     pub async fn next(&mut self, deadline: Option<Time>) -> Option<Event> {
         match self {
             Endpoint::Sim(e) => e.next(deadline).await,

@@ -60,10 +60,9 @@ struct CleanShutdown {
 }
 
 impl LogDirectory {
-    /// Opens (creating if missing) directory `path`, loads every log in it, recovering those that need it
-    /// (all, unless `.kafka_cleanshutdown` was there). Deletes the marker. Applies the high-watermark,
-    /// recovery-point and log-start checkpoints. `config` gives each topic's configuration, `new_id` the
-    /// directory's id when it has none yet.
+    /// Opens (creating if missing) directory `path`, loads every log in it, recovering those that need it (all, unless
+    /// `.kafka_cleanshutdown` was there). Deletes the marker. Applies the high-watermark, recovery-point and log-start
+    /// checkpoints. `config` gives each topic's configuration, `new_id` the directory's id when it has none yet.
     ///
     /// Checkpoints that cannot be read count as empty, as in Kafka (where an unreadable
     /// `replication-offset-checkpoint` takes the directory offline instead). `InvalidData` when a log's
@@ -281,8 +280,7 @@ impl LogDirectory {
         if changed { self.write_cleaned() } else { Ok(()) }
     }
 
-    /// Shuts down cleanly: flushes every log, writes the checkpoints, then `.kafka_cleanshutdown` with the broker
-    /// epoch.
+    /// Flushes every log, writes the checkpoints, and then writes `.kafka_cleanshutdown` with the broker epoch.
     pub fn close<'a>(
         &mut self,
         logs: impl Iterator<Item = (&'a TopicPartition, &'a mut Log)>,

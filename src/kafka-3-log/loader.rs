@@ -123,8 +123,7 @@ impl Loader {
         let invalid_bytes = segment.scan(checks_crc)?;
         let is_cut = invalid_bytes > 0 && (is_suspect || later.is_empty());
         if is_cut {
-            // The later segments are durably removed first. If they reappeared, they would leave a gap after the
-            // truncation.
+            // The later segments are durably removed first. If they reappeared, the log would have a gap.
             self.remove(later, DropReason::BehindCorruption)?;
             segment.cut_tail()?;
             let (position, bytes) = (segment.size_bytes(), invalid_bytes);

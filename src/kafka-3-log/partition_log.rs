@@ -278,8 +278,7 @@ impl Log {
 
     /// Appends one batch as the leader, in one write: checks it and its CRC, assigns offsets and stamps `epoch`.
     ///
-    /// The header's max timestamp is trusted unless the batch must be opened. Kafka always recomputes it from the
-    /// records.
+    /// The header's max timestamp is trusted unless the batch must be opened. Kafka always recomputes it.
     pub fn append_from(
         &mut self,
         records: &Bytes,
@@ -578,8 +577,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The record with the largest timestamp (ListOffsets -3, KIP-734): (offset, timestamp), the first of
-    /// several.
+    /// The record with the largest timestamp (ListOffsets -3, KIP-734): (offset, timestamp), the first of several.
     pub fn max_timestamp(&self) -> io::Result<Option<(Offset, i64)>> {
         let max = self.segments.iter().map(Segment::max_timestamp).max().unwrap_or(NO_TIMESTAMP);
         let of_max = self.segments.iter().find(|segment| max > NO_TIMESTAMP && segment.max_timestamp() == max);

@@ -33,8 +33,7 @@ impl Rules {
 /// The most records in a batch that is decoded. A decoded record takes more memory than a compressed one.
 const RECORDS_MAX: i32 = 1_000_000;
 
-/// Checks a batch's records. Returns a replacement if the batch needs recompressing, renumbering or a new max
-/// timestamp.
+/// Checks a batch's records. Returns a new batch if it needs recompressing, renumbering or a new max timestamp.
 pub fn validate(header: &Header, batch: &Bytes, rules: Rules) -> Result<Option<Bytes>, BatchError> {
     let source = compression::of_attributes(header.attributes)?;
     if header.records_count > RECORDS_MAX {

@@ -105,9 +105,12 @@ pub enum Breach {
     CommittedByMinority { controller: Name, offset: Offset, holders: usize },
 
     // Producers and transactions.
-    #[error("{} at offset {offset} are of records that were sent before those of the sequences before them", sequences_text(.batch))]
+    #[error(
+        "{} at offset {offset} are of records that were sent before those of the sequences before them",
+        describe(.batch)
+    )]
     SequencesReordered { batch: Sequences, offset: Offset },
-    #[error("{} at offset {offset} follow on {} in epoch {}", sequences_text(.batch), .before.last, .before.producer_epoch)]
+    #[error("{} at offset {offset} follow on {} in epoch {}", describe(.batch), .before.last, .before.producer_epoch)]
     SequenceGap { batch: Sequences, offset: Offset, before: Sequences },
     #[error("broker-{broker} refused a batch as out of sequence that it has at offset {offset}")]
     RefusedKnownBatch { broker: BrokerId, offset: Offset },
@@ -300,7 +303,7 @@ fn ends(log_ends: &[(Name, Offset)]) -> String {
     log_ends.iter().map(|(machine, end)| format!("{machine} {end}")).collect::<Vec<_>>().join(", ")
 }
 
-fn sequences_text(Sequences { producer_id, producer_epoch, first, last }: &Sequences) -> String {
+fn describe(Sequences { producer_id, producer_epoch, first, last }: &Sequences) -> String {
     format!("sequences {first} to {last} in epoch {producer_epoch} of producer {producer_id}")
 }
 

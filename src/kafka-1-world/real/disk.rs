@@ -68,7 +68,7 @@ impl RealDisk {
         self.disk.condition().faults.take_wait()
     }
 
-    /// See [`Disk::restore_wait`](super::super::Disk::restore_wait).
+    /// See [`Disk::in_background`](super::super::Disk::in_background).
     pub fn restore_wait(&self, wait: Option<IoWait>) {
         self.disk.condition().faults.restore_wait(wait);
     }

@@ -18,8 +18,7 @@ pub(super) struct Filter {
     pub map: OffsetMap,
     pub wall_clock_ms: i64,
     pub delete_retention_ms: i64,
-    /// If set, tombstones are removed from segments last modified at or before this time, whatever their batch's
-    /// horizon.
+    /// If set, tombstones are removed from segments last modified by this time, whatever their horizon.
     pub horizon_by_mtime: Option<i64>,
     /// The modification time of the current segment.
     pub modified_ms: i64,

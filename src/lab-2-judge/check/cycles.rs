@@ -22,8 +22,7 @@ struct Family {
     kinds: [(&'static str, Links); 3],
 }
 
-/// Process order is part of real time here, so that `-realtime` means a cycle that process order alone does
-/// not close.
+/// Process order is part of real time here, so that `-realtime` means a cycle that process order alone does not close.
 const FAMILIES: [Family; 2] = [
     Family {
         closing: Link::Ww,

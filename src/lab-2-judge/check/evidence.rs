@@ -146,8 +146,7 @@ pub struct Jump {
     pub skipped: Vec<Value>,
 }
 
-/// `G0`, `G1c` and their variants: operations each of which happened before the next, and the last before
-/// the first.
+/// `G0`, `G1c` and their variants: operations each of which happened before the next, and the last before the first.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Cycle {
     /// Each once, in the order of the cycle.

@@ -1,5 +1,4 @@
-//! Measures a history without judging it: consumer lag, latency, repeated deliveries, and time without a successful
-//! send.
+//! Measures a history without judging it: lag, latency, repeated deliveries, and time without a successful send.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -316,8 +315,7 @@ impl<'f, 'a> Sampler<'f, 'a> {
 
     /// Samples the keys for which the process's last polls returned nothing.
     fn finish(&mut self, process: i64, consumer: &mut Consumer) {
-        for (key, position) in std::mem::take(&mut consumer.keys) {
-            let mut position = position;
+        for (key, mut position) in std::mem::take(&mut consumer.keys) {
             self.sample_quiet_stretch(key, process, &mut position, consumer);
             consumer.keys.insert(key, position);
         }

@@ -117,8 +117,7 @@ fn aborted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
     }
 }
 
-/// One operation read a value that it sent itself: sent values are invisible until their transaction
-/// commits.
+/// One operation read a value that it sent itself: sent values are invisible until their transaction commits.
 fn precommitted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
     for op in facts.ops.iter().filter(|op| !facts.sends(op).is_empty() && !facts.polls(op).is_empty()) {
         let mut sent: Vec<ValueId> = facts.sends(op).iter().map(|record| record.value).collect();

@@ -23,7 +23,7 @@ const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
 const SEEDS_KEPT: usize = 128;
 
-/// The points of one run: a situation and a fault, or [`DECISION`] and a defect. The higher the score of a point, the more its
+/// The points of one run: a situation and a fault, or `decision` and a defect. The higher the score of a point, the more its
 /// run is worth varying.
 pub type Points = BTreeMap<(&'static str, &'static str), usize>;
 

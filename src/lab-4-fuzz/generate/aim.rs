@@ -1,5 +1,4 @@
-//! Draws the targets and parameters of faults. Targets are mostly roles, or mostly one broker if the scenario has a
-//! focus.
+//! Draws the targets and parameters of faults. Targets are mostly roles, or the broker in focus.
 
 use std::time::Duration;
 

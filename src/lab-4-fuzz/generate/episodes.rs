@@ -245,9 +245,9 @@ impl Stage {
     /// old leader is back.
     fn succession(&self) -> BoxedStrategy<Vec<Fault>> {
         let (leader, isr) = (self.leader(), Target::Isr(self.partition.clone()));
-        let without_data_loss =
-            select(vec![Action::Process(ProcessAction::Crash), Action::Network(NetworkAction::Isolate)]);
-        let absence = prop_oneof![3 => without_data_loss, 1 => survivors().prop_map(|survivors| ProcessAction::PowerLoss(survivors).into())];
+        let lossless = select(vec![Action::Process(ProcessAction::Crash), Action::Network(NetworkAction::Isolate)]);
+        let absence =
+            prop_oneof![3 => lossless, 1 => survivors().prop_map(|kept| ProcessAction::PowerLoss(kept).into())];
         let away = (absence, self.time(4_000..18_000));
         let target = select(vec![leader.clone(), isr]);
         let outage = (target, prop::bool::weighted(0.6), survivors(), self.time(500..6_000), self.time(20..3_000));

@@ -232,8 +232,7 @@ impl Inode {
         }
     }
 
-    /// Syncs up to the last page that is not abandoned. Abandoned pages below it keep their old durable bytes, or
-    /// zeros.
+    /// Syncs up to the last page that is not abandoned. Abandoned pages below it keep their old bytes, or zeros.
     fn sync_around_abandoned(&mut self) {
         let len = self.content.len();
         let mut reach = len;
