@@ -457,8 +457,8 @@ fn a_replica_moves_to_another_log_directory_and_stays_there() {
     assert_eq!(server.create_topic("orders", 1), 0);
     settled(|| server.ask(0, &produce(0, batch(None)), 7), produce_error);
     let (empty, _) = &log_dirs(&server, 0).into_iter().find(|(_, has_orders)| !has_orders).unwrap();
-    let (to, orders) = ((host_port(&server.brokers[0]), empty.clone()), [TopicPartition::new("orders", 0)]);
-    admin(&server, |admin, now, net| admin.move_replicas(now, to.0.clone(), to.1.clone(), &orders, net)).unwrap();
+    let (broker, orders) = (host_port(&server.brokers[0]), [TopicPartition::new("orders", 0)]);
+    admin(&server, |admin, now, net| admin.move_replicas(now, broker.clone(), empty.clone(), &orders, net)).unwrap();
     // The old log goes last. As in Kafka, a broker that dies before that finds two logs and does not start.
     let holders =
         || ["broker-1", "broker-1-disk-2"].into_iter().filter(|name| dir.path().join(name).join("orders-0").exists());
