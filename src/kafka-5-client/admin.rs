@@ -331,8 +331,8 @@ impl Admin {
         self.call(now, Call::ElectLeaders(request), net)
     }
 
-    /// Deletes the records before an offset, which may be [`HIGH_WATERMARK`] (`DeleteRecordsHandler`). The call looks
-    /// up the leaders and asks them in turn. A leader responds when all live replicas have followed.
+    /// Deletes the records before an offset, which may be [`crate::HIGH_WATERMARK`] (`DeleteRecordsHandler`). The call
+    /// looks up the leaders and asks them in turn. A leader responds when all live replicas have followed.
     pub fn delete_records(
         &mut self,
         now: Time,
