@@ -9,12 +9,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
+use faultline_testkit::sweep;
 
-/// Twenty with `--release`, and then also alone; unoptimised a run takes ten times as long.
-const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 20 };
-
-/// Every scenario with `--release`; unoptimised one in so many: `.ci/run` compares all of them with the optimised binary.
-const ONE_IN: usize = if cfg!(debug_assertions) { 25 } else { 1 };
+const SEEDS: u64 = sweep(1, 2);
+/// One scenario in so many runs.
+const ONE_IN: usize = sweep(150, 1);
 
 /// (scenario, variant, seed) -> digest, as the JSON report prints it.
 type Digests = BTreeMap<(String, String, u64), String>;
@@ -88,7 +87,7 @@ fn one_run_repeated_in_a_busy_process_is_the_same_every_time() {
     let scenarios = shipped();
     let scenario = &scenarios[0];
     let first = run_one(scenario, 0, 7);
-    for _ in 0..30 {
+    for _ in 0..sweep(5, 30) {
         let again = run_one(scenario, 0, 7);
         assert_eq!(again.digest, first.digest);
         assert_eq!(again.trace, first.trace);

@@ -128,6 +128,15 @@ fn links_lead_somewhere() {
 }
 
 #[test]
+fn the_source_files_that_documents_name_exist() {
+    for (path, document) in documents() {
+        for file in document.split('`').filter(|code| code.starts_with("src/") && !code.contains(['*', ' '])) {
+            assert!(Path::new(ROOT).join(file).exists(), "{} names {file}", path.display());
+        }
+    }
+}
+
+#[test]
 fn an_ellipsis_stands_for_text_or_lines() {
     assert!(matches(&["a … c", "…"], &["a b c", "d", "e"]) && matches(&["…", "e"], &["e"]));
     assert!(!matches(&["a … c"], &["a b d"]) && !matches(&["a"], &["a", "b"]) && !matches(&["a", "b"], &["a"]));

@@ -17,11 +17,12 @@ use faultline_report::RunReport;
 use faultline_report::explain::{self, Case, Explanation, Wanted};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
+use faultline_testkit::sweep;
 use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind};
 
 /// Seeds that every variant of every scenario is run under, beside the scenario's own.
-const SEEDS: std::ops::RangeInclusive<u64> = 1..=if cfg!(debug_assertions) { 1 } else { 4 };
+const SEEDS: std::ops::RangeInclusive<u64> = 1..=4;
 /// Names for an acknowledged record that is gone.
 const LOSSES: [&str; 4] = ["lost-write", "unseen", "lost", "compacted"];
 
@@ -62,7 +63,7 @@ fn assert_one_ruling(
 
 #[test]
 fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
-    let seeds = if cfg!(debug_assertions) { 20 } else { 1_000 };
+    let seeds = sweep(2, 1_000);
     let next = AtomicU64::new(1);
     std::thread::scope(|scope| {
         for _ in 0..2 {
@@ -102,9 +103,9 @@ fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
     }
 }
 
-/// All shipped scenarios with `--release`: unoptimised a run takes ten times as long.
+/// All shipped scenarios, or two that lose records.
 fn looked_at() -> Vec<Scenario> {
-    shipped().into_iter().filter(|s| !cfg!(debug_assertions) || STORIES.contains(&s.name.as_str())).collect()
+    shipped().into_iter().filter(|s| sweep(STORIES[..2].contains(&s.name.as_str()), true)).collect()
 }
 
 /// What every run of one scenario under one seed must satisfy. Returns how many remedies another variant confirmed.
@@ -312,6 +313,7 @@ fn check_remedies(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn every_lost_record_has_an_explanation_that_the_trace_and_the_other_variants_confirm() {
     let scenarios = looked_at();
     let work: Vec<(&Scenario, u64)> = scenarios.iter().flat_map(|s| SEEDS.map(move |seed| (s, seed))).collect();
@@ -353,7 +355,7 @@ const STORIES: [&str; 8] = [
 fn the_stories_of_the_scenarios_that_lose() {
     let told: Vec<Scenario> = shipped().into_iter().filter(|s| STORIES.contains(&s.name.as_str())).collect();
     assert_eq!(told.len(), STORIES.len(), "a scenario has another name");
-    for scenario in told {
+    for scenario in told.into_iter().take(sweep(2, usize::MAX)) {
         let mut text = String::new();
         for variant in 0..scenario.variants.len() {
             let outcome = run_one(&scenario, variant, scenario.seed);
@@ -410,7 +412,7 @@ fn told_of(name: &str, variant: usize) -> (RunReport, Vec<Explanation>) {
 
 #[test]
 fn the_stories_of_transactions_that_end_badly() {
-    for (name, variant, headline) in [
+    let stories = [
         ("removed-member-commits", 1, "50 duplicated by a bug"),
         ("late-commit-request", 0, "aborted-read, expected"),
         ("unverified-batch", 1, "unreadable, expected"),
@@ -419,7 +421,8 @@ fn the_stories_of_transactions_that_end_badly() {
         ("marker-for-old-leader", 1, "stuck-transaction, a bug"),
         ("forgotten-after-commit", 1, "producer-forgotten, a bug"),
         ("offsets-of-next-transaction", 1, "1 skipped by a bug"),
-    ] {
+    ];
+    for (name, variant, headline) in stories.into_iter().take(sweep(2, usize::MAX)) {
         let (report, mut explanations) = told_of(name, variant);
         assert_eq!(report.headline(), headline, "{name}");
         let mut kinds = BTreeSet::new();

@@ -13,6 +13,7 @@ use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Workload, find_files, load, parse, render};
+use faultline_testkit::sweep;
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
 
@@ -43,7 +44,7 @@ fn every_shipped_scenario_survives_being_written_and_read_again() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(ProptestConfig::with_cases(sweep(20, 200)))]
 
     #[test]
     fn every_drawn_scenario_survives_being_written_and_read_again(
@@ -61,8 +62,8 @@ proptest! {
 #[test]
 fn a_seed_means_one_scenario() {
     for profile in Profile::ALL {
-        let texts: Vec<String> = (1..=20).map(|seed| render(&scenario(profile, seed), &[])).collect();
-        let again: Vec<String> = (1..=20).map(|seed| render(&scenario(profile, seed), &[])).collect();
+        let texts: Vec<String> = (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
+        let again: Vec<String> = (1..=sweep(3, 20)).map(|seed| render(&scenario(profile, seed), &[])).collect();
         assert_eq!(texts, again);
         let distinct: std::collections::BTreeSet<&String> = texts.iter().collect();
         assert_eq!(distinct.len(), texts.len(), "two seeds of {} mean one scenario", profile.name());
@@ -71,7 +72,7 @@ fn a_seed_means_one_scenario() {
 
 #[test]
 fn a_variation_has_the_same_brokers_topics_and_clients() {
-    for profile in Profile::ALL {
+    for profile in Profile::ALL.into_iter().take(sweep(1, usize::MAX)) {
         let mut with_other_faults = 0;
         for (seed, number) in (1..=20).flat_map(|seed| [(seed, 1), (seed, 2)]) {
             let (original, varied) = (scenario(profile, seed), scenario(profile, variation(seed, number)));
@@ -88,7 +89,7 @@ fn a_variation_has_the_same_brokers_topics_and_clients() {
 #[test]
 fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    for name in [
+    let names = [
         "replication/log-start-inside-batch",
         "replication/follower-log-starts-too-late",
         "elections/paused-leader",
@@ -98,7 +99,8 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
         "acks/last-replica-power-loss",
         "acks/power-loss-everywhere",
         "elections/unclean-election",
-    ] {
+    ];
+    for name in names.into_iter().step_by(sweep(3, 1)) {
         let scenario = load(&dir.join(name).with_extension("toml")).expect("shipped scenarios are valid");
         for (index, variant) in scenario.variants.iter().enumerate() {
             let failure = examine(variant, &run_one(&scenario, index, scenario.seed));
@@ -110,7 +112,8 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
 /// The judge once reported each of these scenarios as a bug.
 #[test]
 fn former_false_alarms_stay_silent() {
-    for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist") {
+    for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist").into_iter().step_by(sweep(8, 1))
+    {
         let scenario = load(&file).expect("fixtures are valid");
         let (variant, outcome) = (&scenario.variants[0], run_one(&scenario, 0, scenario.seed));
         assert_eq!(examine(variant, &outcome), None, "{}", file.display());
@@ -136,7 +139,7 @@ fn unrelated_events_excuse_nothing() {
 #[test]
 fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {
-        for seed in 1..=8 {
+        for seed in 1..=sweep(1, 8) {
             let failure = try_seed(profile, Defects::NONE, seed);
             assert_eq!(failure, None, "faultline fuzz --profile {} --seed {seed} --seeds 1", profile.name());
         }
@@ -157,6 +160,7 @@ fn found_and_shrunk(defect: Defect, seeds: u64) -> (Shrunk, found::File) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
     let (shrunk, file) = found_and_shrunk(Defect::AckAfterLeader, 30);
     assert!(shrunk.faults_after < shrunk.faults_before && shrunk.faults_after <= 5, "{}", file.text);
@@ -172,7 +176,7 @@ proptest! {
     // `PROPTEST_CASES=1000 cargo test --test fuzz` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is kept in
     // tests/regressions and tried first ever after.
     #![proptest_config(ProptestConfig {
-        cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(16),
+        cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(sweep(2, 16)),
         rng_seed: match ProptestConfig::default().rng_seed {
             RngSeed::Random => RngSeed::Fixed(1),
             fixed @ RngSeed::Fixed(_) => fixed,
@@ -191,6 +195,7 @@ proptest! {
 
 /// What a search for defects skips, made after all.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn a_defect_that_no_decision_comes_to_changes_nothing() {
     const OF: usize = 12;
     for profile in Profile::ALL {

@@ -12,7 +12,7 @@ const RECORDS_MAX: i64 = 24;
 fn every_lesson_plays() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/lessons");
     let files = find_files(&[directory]).expect("there are lessons");
-    assert_eq!(files.len(), 11);
+    assert!(files.len() >= 11, "a lesson is gone");
     for file in files {
         let name = file.file_stem().expect("it has a name").to_string_lossy().into_owned();
         let text = std::fs::read_to_string(&file).expect("a readable file");

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use faultline_report::{Detail, LINES_MAX, Look, RunReport, Verdict, human};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, ShippedScenario, Source, find_files, load};
+use faultline_testkit::sweep;
 
 const NAME_LENGTH_MAX: usize = 32;
 const CLAIM_WORDS_MAX: usize = 25;
@@ -94,7 +95,7 @@ fn the_binary_contains_every_shipped_scenario() {
     let listed: BTreeSet<String> = listed.map(|s| format!("{}/{}", text(&s["folder"]), text(&s["name"]))).collect();
     let shipped: BTreeSet<String> = shipped().iter().map(|s| format!("{}/{}", s.folder, s.name)).collect();
     let missing: Vec<&String> = shipped.difference(&listed).collect();
-    assert!(missing.is_empty(), "src/main.rs does not list {missing:?}");
+    assert!(missing.is_empty(), "the program does not contain {missing:?}");
 }
 
 fn read(path: &Path) -> Scenario {
@@ -108,8 +109,7 @@ fn problems(report: &RunReport) -> String {
 
 #[test]
 fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
-    // Unoptimised a run takes ten times as long.
-    let seeds = if cfg!(debug_assertions) { 50 } else { 200 };
+    let seeds = sweep(12, 200);
     let dir = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     let scenario = read(&dir.join("acks/leader-power-loss.toml"));
     let (next, losses) = (AtomicU64::new(1), Mutex::new(Vec::new()));
@@ -142,7 +142,7 @@ fn under_many_seeds_acks_1_loses_a_varying_number_and_acks_all_loses_none() {
 #[test]
 fn the_output_on_one_scenario_fits_a_screen() {
     const LOOK: Look = Look { color: false, width: 80 };
-    let one_in = if cfg!(debug_assertions) { 24 } else { 1 };
+    let one_in = sweep(150, 1);
     let files = find_files(&[Path::new(env!("FAULTLINE_ROOT")).join("scenarios")]).expect("they are there");
     for file in files.iter().step_by(one_in) {
         let scenario = read(file);

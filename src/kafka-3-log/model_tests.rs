@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_protocol::observe::{BatchInfo, LogStartReason};
 use faultline_protocol::{BrokerEpoch, LeaderEpoch, Offset, TopicPartition};
+use faultline_testkit::sweep;
 use faultline_world::sim::{Change, Pending, Survival};
 use faultline_world::{Disk, Rng, Time};
 use proptest::prelude::*;
@@ -27,7 +28,7 @@ use super::{CleanupPolicy, CompactionConfig, LoadedLog, Log, LogConfig, LogDirec
 static ORDERS: LazyLock<TopicPartition> = LazyLock::new(orders);
 
 /// Cases of 200 steps in the mean.
-const CASES: u32 = if cfg!(debug_assertions) { 200 } else { 550 };
+const CASES: u32 = sweep(40, 550);
 
 #[derive(Clone, Debug)]
 enum Op {

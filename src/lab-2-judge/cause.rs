@@ -49,7 +49,7 @@ pub enum Cause {
     /// (`ConsumerCoordinator.onLeaderElected`, KIP-814).
     ReturningLeader,
     /// The last member of the new protocol left, and the next coordinator did not know that the group had to rebalance (see
-    /// [`super::downgrades`]).
+    /// `downgrades.rs`).
     RebalanceForgotten,
     /// The coordinator's clock is behind the group's last target assignment, so there is no new one until it has caught up
     /// (`GroupMetadataManager.canComputeNextTargetAssignment`, `group.consumer.assignment.interval.ms`).
@@ -71,7 +71,7 @@ pub enum Cause {
     /// A follower's log began behind its leader's end, so the follower started again at that end and never got what is below
     /// (`AbstractFetcherThread.fetchOffsetAndTruncate`, `UnifiedLog.truncateFullyAndStartAt`).
     BegunAnew,
-    /// The controller accepted a late copy of an ISR change that its leader had given up (see [`super::proposals`]).
+    /// The controller accepted a late copy of an ISR change that its leader had given up (see `proposals.rs`).
     GrantedLate,
     /// Compaction removed the first records of an epoch, so followers cannot see where their logs diverge
     /// (`LeaderEpochFileCache.assign`).

@@ -121,7 +121,7 @@ pub fn examine(variant: &Variant, outcome: &RunOutcome) -> Option<Failure> {
     }
 }
 
-/// `src/replica/leader.rs:120` out of a panic's message.
+/// `src/kafka-3-log/segment.rs:120` out of a panic's message.
 fn place_of(message: &str) -> String {
     let place = message.split_once("panicked at ").map_or(message, |(_, rest)| rest);
     let mut parts = place.split(':');

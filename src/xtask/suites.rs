@@ -168,12 +168,15 @@ const SUITES: &[Suite] = &[
         steps: &[BUILD_MODULE, "tests/pages/run $FAULTLINE $MODULE"],
     },
     Suite {
-        name: "all-seeds",
-        about: "the tests that take all their seeds only in a release build",
+        name: "sweeps",
+        about: "the sweeps over seeds and scenarios, of which `cargo test` takes a sample",
         needs: &[],
         steps: &[
-            "cargo test --release --quiet -p faultline-controller --lib quorum::",
-            "cargo test --release --quiet --test explanations",
+            "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
+             --test gallery --test scenarios",
+            // With the programs among the packages, cargo chooses the features of the release build and reuses it.
+            "cargo test --release --quiet --lib -p faultline-controller -p faultline-log -p faultline-cli -p xtask",
+            "cargo test --release --quiet --bin xtask",
         ],
     },
     Suite {

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use faultline_protocol::BrokerId;
+use faultline_testkit::sweep;
 use faultline_world::{Rng, Time};
 use rand::{RngExt, SeedableRng};
 
@@ -280,8 +281,7 @@ const WIPE: usize = 8;
 /// Random faults while voters are added and removed.
 const CHANGES: usize = 9;
 const KINDS: usize = 10;
-/// Without optimisation, a thousand take minutes.
-const SEEDS: u64 = if cfg!(debug_assertions) { 20 } else { 1_000 };
+const SEEDS: u64 = sweep(4, 1_000);
 
 #[test]
 fn each_kind_of_scenario_keeps_the_promises_over_a_thousand_seeds() {

@@ -1,4 +1,4 @@
-// Prints src/config/reference.tsv: every configuration key that a Kafka server describes. See README.md.
+// Prints src/kafka-4-config/reference.tsv: every configuration key that a Kafka server describes. See README.md.
 
 import java.util.TreeMap;
 import org.apache.kafka.common.config.ConfigDef;
