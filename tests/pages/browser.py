@@ -19,7 +19,8 @@ class Browser:
         program = next(filter(shutil.which, ["chromium", "chromium-browser", "google-chrome"]), None)
         if program is None:
             raise SystemExit("Chromium is missing: apt-get install chromium")
-        self.profile = tempfile.TemporaryDirectory(prefix="faultline-pages-")
+        # Chromium's child processes may still write here after it has ended.
+        self.profile = tempfile.TemporaryDirectory(prefix="faultline-pages-", ignore_cleanup_errors=True)
         to_browser, self.out = os.pipe()
         self.into, from_browser = os.pipe()
 
