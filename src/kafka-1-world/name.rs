@@ -10,8 +10,8 @@ use std::sync::{PoisonError, RwLock};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A name that is kept once, and as long as the process: copied as a number is. For what there are few of. Clients can add to
-/// them only by producing to partitions that do not exist.
+/// An interned name, as cheap to copy as a number. It is never freed, so a server must not intern names from its
+/// clients without a limit.
 #[derive(Clone, Copy)]
 pub struct Name(&'static String);
 
