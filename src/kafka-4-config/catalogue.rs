@@ -218,7 +218,8 @@ macro_rules! fields {
 }
 
 fields! {
-    i16, i32, u32, usize: Int, |n| Self::try_from(n).ok(), |n| i64::try_from(n).ok();
+    i16, i32, u32: Int, |n| Self::try_from(n).ok(), |n| Some(i64::from(n));
+    usize: Int, |n| Self::try_from(n).ok(), |n| i64::try_from(n).ok();
     i64: Int, Some, Some;
     // Kafka's `Long.MAX_VALUE` (never) is `u64::MAX` here.
     u64: Int, |n| if n == i64::MAX { Some(u64::MAX) } else { u64::try_from(n).ok() },

@@ -12,7 +12,6 @@ mod export;
 mod fuzz;
 mod help;
 mod learn;
-mod memory;
 mod merge;
 mod play;
 mod pool;
@@ -353,7 +352,7 @@ fn main() -> ExitCode {
     };
     // A server must return unused memory to the system.
     if !matches!(command, Command::Serve(_) | Command::ServeNode(_)) {
-        memory::keep_memory();
+        faultline_allocator::keep_memory();
     }
     let result = match command {
         Command::Run(args) => run::run(args, shipped),

@@ -17,7 +17,7 @@ const SEPARATOR: &str = "----";
 /// its current outputs.
 pub fn check(dir: &str, run: impl Fn(&str) -> String) {
     let dir = Path::new(dir);
-    let mut paths: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(!paths.is_empty());
     for path in paths {

@@ -5,9 +5,6 @@
 mod bench;
 mod defects;
 mod gallery;
-// Benchmarks must use the allocator of the program.
-#[path = "../lab-5-cli/memory.rs"]
-mod memory;
 mod site;
 mod suites;
 
@@ -32,7 +29,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    memory::keep_memory();
+    faultline_allocator::keep_memory();
     let has_passed = match Command::parse() {
         Command::Test(args) => suites::test(&args),
         Command::Bench(args) => bench::bench(&args).map(|()| true),

@@ -31,7 +31,8 @@ macro_rules! to_toml {
 
 to_toml! {
     bool, u8, i16, i32, u32, i64, u64, usize, f64 => |value| value.to_string();
-    str, String, Target => |value| quoted(&value.to_string());
+    str, String => |text| quoted(text);
+    Target => |value| quoted(&value.to_string());
     Verbatim => |toml| toml.0.clone();
     Duration => |duration| quoted(&quantity::format_duration(*duration));
     Latency => |latency| quoted(&quantity::latency(*latency));
