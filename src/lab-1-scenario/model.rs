@@ -642,12 +642,12 @@ impl Fault {
     /// Returns a fault that comes from no file. `start` is the trigger and the delay after it.
     pub fn generated(
         start: (When, Duration),
-        action: Action,
+        action: impl Into<Action>,
         target: Option<Target>,
         duration: Option<Duration>,
     ) -> Fault {
         let ((when, after), text) = (start, (String::new(), String::new()));
-        Fault { when, after, action, target, duration, leeway: Leeway::default(), text, line: 0 }
+        Fault { when, after, action: action.into(), target, duration, leeway: Leeway::default(), text, line: 0 }
     }
 
     /// Returns the fault with its times drawn for one run.

@@ -4,15 +4,15 @@
 use std::collections::BTreeSet;
 
 use faultline_protocol::defect::Defects;
-use faultline_report::{RunReport, Verdict};
+use faultline_report::{Look, RunReport, Verdict, count, wrap};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Axis, Comparison, DEFECTS_AXIS, Expectation, Scenario};
 
 use super::shrink::Shrunk;
 use super::{Profile, reparsed};
 
-/// The width of a comment in the file.
-const WIDTH: usize = 112;
+/// The look of a comment in the file.
+const LOOK: Look = Look { color: false, width: 112 };
 
 /// A file to write.
 #[derive(Clone, Debug)]
@@ -74,14 +74,11 @@ fn with_and_without(scenario: &Scenario, defects: Defects, rules: &BTreeSet<Stri
         return None;
     }
     let mut both = scenario.clone();
-    let without = {
-        let mut variant = scenario.variants[0].clone();
-        variant.cluster.defects = Defects::NONE;
-        for expectation in &mut variant.expect {
-            (expectation.compare, expectation.value) = (Comparison::Eq, 0);
-        }
-        variant
-    };
+    let mut without = scenario.variants[0].clone();
+    without.cluster.defects = Defects::NONE;
+    for expectation in &mut without.expect {
+        (expectation.compare, expectation.value) = (Comparison::Eq, 0);
+    }
     both.variants.insert(0, without);
     for variant in &mut both.variants {
         variant.point = vec![(DEFECTS_AXIS.to_owned(), variant.cluster.defects.to_string())];
@@ -121,51 +118,25 @@ fn stem(shrunk: &Shrunk, defects: Defects) -> String {
 }
 
 fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<String> {
-    let count = |n: usize| format!("{n} fault{}", if n == 1 { "" } else { "s" });
+    let Shrunk { faults_before, faults_after, failing, counted, .. } = *shrunk;
     let from = match origin {
         Origin::Fuzzer { profile, seed } => format!("seed {seed} of profile {}", profile.name()),
         Origin::File(file) => file.to_owned(),
     };
-    let mut lines = wrapped(&format!(
-        "Shrunk from {from}, from {} to {}. {} of {} seeds fail like this.",
-        count(shrunk.faults_before),
-        count(shrunk.faults_after),
-        shrunk.failing,
-        shrunk.counted
-    ));
+    let (before, after) = (count(faults_before as u64, "fault"), count(faults_after as u64, "fault"));
     let needed = shrunk.needed.iter().filter(|needed| **needed).count();
-    lines.extend(wrapped(&match (shrunk.faults_after, shrunk.is_certified()) {
-        (0, _) => "It needs no fault.".to_owned(),
-        (_, true) => "Certificate: without any one of its faults the run passes.".to_owned(),
-        (all, false) => {
-            format!("Certificate: partial. The run passes without {needed} of its {all} faults, one at a time.")
-        }
-    }));
-    for (rule, detail) in &shrunk.failure.broken {
-        lines.extend(wrapped(&format!("{rule}: {detail}")));
-    }
+    let mut text = String::new();
+    let mut say = |prose: String| wrap(&mut text, &prose, "", LOOK);
+    say(format!("Shrunk from {from}, from {before} to {after}. {failing} of {counted} seeds fail like this."));
+    say(match faults_after {
+        0 => "It needs no fault.".to_owned(),
+        _ if shrunk.is_certified() => "Certificate: without any one of its faults the run passes.".to_owned(),
+        all => format!("Certificate: partial. The run passes without {needed} of its {all} faults, one at a time."),
+    });
+    shrunk.failure.broken.iter().for_each(|(rule, detail)| say(format!("{rule}: {detail}")));
     if let Some(account) = report.accounts.first() {
-        lines.push(String::new());
-        lines.push(format!("{}, {}:", account.partition, account.title));
-        for line in &account.lines {
-            lines.extend(wrapped(line));
-        }
+        text += &format!("\n{}, {}:\n", account.partition, account.title);
+        account.lines.iter().for_each(|line| wrap(&mut text, line, "", LOOK));
     }
-    lines
-}
-
-fn wrapped(text: &str) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("it begins with one");
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > WIDTH {
-            lines.push(word.to_owned());
-        } else {
-            if !line.is_empty() {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines
+    text.lines().map(str::to_owned).collect()
 }

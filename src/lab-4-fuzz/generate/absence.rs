@@ -5,9 +5,7 @@
 use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, GroupProtocol};
-use faultline_scenario::{
-    Action, ClockAction, Cluster, Ending, EndingKind, Fault, Leeway, Membership, Target, Workload,
-};
+use faultline_scenario::{ClockAction, Cluster, Ending, EndingKind, Fault, Leeway, Membership, Target, Workload};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -115,10 +113,7 @@ impl Absence {
             JumpTime::After(after) => back + after,
         };
         let by_ns = i64::try_from(self.ahead.as_nanos()).expect("some hours");
-        let start = at_time(at);
-        let fault =
-            Fault::generated(start, Action::Clock(ClockAction::Step { by_ns }), Some(self.target.clone()), None);
-        (at < end).then_some(fault)
+        (at < end).then(|| Fault::generated(at_time(at), ClockAction::Step { by_ns }, Some(self.target.clone()), None))
     }
 
     /// The start time, configuration and membership of a workload, if it belongs to this group.

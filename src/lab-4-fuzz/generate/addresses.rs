@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use faultline_config::MetadataRecovery;
-use faultline_scenario::{Action, Cluster, Fault, ProcessAction, Target, Workload};
+use faultline_scenario::{Cluster, Fault, ProcessAction, Target, Workload};
 use proptest::prelude::*;
 
 use super::cluster::slowest_link;
@@ -64,7 +64,6 @@ impl Addresses {
                 }
             }
         }
-        let action = Action::Process(ProcessAction::ChangeAddress);
-        Fault::generated(at_time(self.at), action, Some(self.target), self.lasts)
+        Fault::generated(at_time(self.at), ProcessAction::ChangeAddress, Some(self.target), self.lasts)
     }
 }

@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use faultline_config::{GroupProtocol, ReplicaSelector};
 use faultline_scenario::{
-    Action, ClockAction, Ending, EndingKind, Fault, Leeway, Messages, NetworkAction, ProcessAction, Target, Variant,
-    Workload,
+    Action, ClockAction, Ending, EndingKind, Fault, Leeway, NetworkAction, ProcessAction, Target, Variant, Workload,
 };
-use faultline_world::sim::Direction;
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 
-use super::{Pace, at_time, request_of};
+use super::{Pace, at_time, requests};
 
 /// More than Kafka's default retention.
 const TEN_DAYS_NS: i64 = 10 * 86_400 * 1_000_000_000;
@@ -78,9 +76,8 @@ impl Clients {
         let back_after = Some(Duration::from_millis(10));
         membership.ending =
             Some(Ending { kind: EndingKind::Crash, at: start + after, back_after, leeway: Leeway::default() });
-        let request = request_of(ApiKey::SyncGroup);
-        let messages = Messages { request, direction: Direction::Request, from: None, to: None, count: None };
-        let delay = Action::Network(NetworkAction::DelayMessage { messages, by: timeout * 9 / 10 });
+        let messages = requests(ApiKey::SyncGroup, None, None);
+        let delay = NetworkAction::DelayMessage { messages, by: timeout * 9 / 10 };
         variant.faults.push(Fault::generated(at_time(start), delay, None, Some(after)));
     }
 

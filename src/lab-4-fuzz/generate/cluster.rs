@@ -16,7 +16,7 @@ use proptest::sample::select;
 
 use super::episodes::Episode;
 use super::faults::Kind;
-use super::{Pace, Profile, Shape, groups};
+use super::{Pace, Profile, Shape, concatenated, groups};
 
 /// A configuration key with a value, or neither.
 pub(super) type Choice = Option<(&'static str, String)>;
@@ -137,11 +137,9 @@ fn far_links(shape: &Shape) -> BoxedStrategy<Vec<LinkSetting>> {
 
 /// Assigns brokers to two or three racks, round-robin.
 pub(super) fn racks(brokers: u32) -> BoxedStrategy<Vec<String>> {
-    let spread = move |racks: usize| ["a", "b", "c"].iter().cycle().take(racks).copied().collect::<Vec<_>>();
-    let named = (2..=3_usize).prop_map(move |racks| {
-        let names = spread(racks);
-        (0..brokers as usize).map(|broker| names[broker % racks].to_owned()).collect()
-    });
+    let spread =
+        move |racks: usize| (0..brokers as usize).map(move |broker| ["a", "b", "c"][broker % racks].to_owned());
+    let named = (2..=3_usize).prop_map(move |racks| spread(racks).collect());
     if brokers < 3 { Just(Vec::new()).boxed() } else { prop_oneof![7 => Just(Vec::new()), 1 => named].boxed() }
 }
 
@@ -240,7 +238,7 @@ fn replication(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
     let rebalance = sometimes(35, "leader.imbalance.check.interval.seconds", &["1", "1", "2", "5", "10"]);
     let fetch_bytes = sometimes(40, "replica.fetch.max.bytes", &["100", "200", "1000", "10000"]);
     let parts = (min_insync, unclean, flush, segment, checkpoints, recovery_point, rebalance, fetch_bytes);
-    parts.prop_map(|(a, b, c, d, e, f, g, h)| vec![a, b, c, d, e, f, g, h]).boxed()
+    parts.prop_map(|choices| <[Choice; 8]>::from(choices).to_vec()).boxed()
 }
 
 /// Draws the settings of retention and compaction.
@@ -289,7 +287,7 @@ fn retention(shape: &Shape) -> BoxedStrategy<Vec<Choice>> {
         ]
     });
     let tasks = prop_oneof![100 - weight => Just(Vec::new()), weight => tasks];
-    (compaction, tasks).prop_map(|(compaction, tasks)| compaction.into_iter().chain(tasks).collect()).boxed()
+    concatenated(compaction, tasks)
 }
 
 fn latency() -> BoxedStrategy<Latency> {

@@ -10,16 +10,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use faultline_scenario::{
-    Action, AdminAction, Condition, Fault, Links, Messages, NetworkAction, ProcessAction, Target, When,
-};
-use faultline_world::sim::Direction;
+use faultline_scenario::{Action, AdminAction, Condition, Fault, Links, NetworkAction, ProcessAction, Target, When};
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::aim::survivors;
-use super::{Profile, Shape, at_time, disks, request_of};
+use super::{Profile, Shape, at_time, disks, requests};
 
 /// The pattern of an episode.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,11 +62,7 @@ pub(super) fn faults(episode: Episode, shape: &Shape) -> BoxedStrategy<Vec<Fault
                 Episode::SwitchedOff => {
                     let outage = (survivors(), stage.time(20..1_000));
                     stage.at_rest(
-                        outage
-                            .prop_map(|(survivors, down)| {
-                                (Action::Process(ProcessAction::PowerLoss(survivors)), Some(down))
-                            })
-                            .boxed(),
+                        outage.prop_map(|(kept, down)| (ProcessAction::PowerLoss(kept).into(), Some(down))).boxed(),
                     )
                 }
                 Episode::Rot => {
@@ -158,12 +151,12 @@ impl Stage {
             self.time(500..6_000),
             prop::bool::weighted(0.7),
         );
-        let requests = prop_oneof![
+        let request = prop_oneof![
             2 => Just((ApiKey::Fetch, true)),
             2 => Just((ApiKey::AlterPartition, false)),
             1 => Just((ApiKey::BrokerRegistration, true)),
         ];
-        let late = (requests, prop_oneof![2 => Just(Some(1_u32)), 1 => Just(None)], self.time(2_000..15_000));
+        let late = (request, prop_oneof![2 => Just(Some(1_u32)), 1 => Just(None)], self.time(2_000..15_000));
         let outage = (survivors(), 0..=60_u32, self.time(20..1_500));
         let kept_off = prop_oneof![1 => Just(None), 3 => self.time(1_000..10_000).prop_map(Some)];
         (self.broker(), self.begin(), away, late, outage, kept_off)
@@ -177,23 +170,11 @@ impl Stage {
                     episode.push(Fault::generated(start, absence, Some(me.clone()), Some(lasts)));
                     start = on(1, true, Duration::ZERO);
                 }
-                let (request, direction) = (request_of(key), Direction::Request);
-                let messages =
-                    Messages { request, direction, from: is_from_broker.then(|| me.clone()), to: None, count };
-                episode.push(Fault::generated(
-                    start,
-                    Action::Network(NetworkAction::DelayMessage { messages, by }),
-                    None,
-                    Some(by * 2),
-                ));
+                let messages = requests(key, is_from_broker.then(|| me.clone()), count);
+                episode.push(Fault::generated(start, NetworkAction::DelayMessage { messages, by }, None, Some(by * 2)));
                 // The delay counts as started when it catches its first message.
                 let held = on(episode.len(), false, by * percent / 100);
-                episode.push(Fault::generated(
-                    held,
-                    Action::Process(ProcessAction::PowerLoss(survivors)),
-                    Some(me),
-                    Some(down),
-                ));
+                episode.push(Fault::generated(held, ProcessAction::PowerLoss(survivors), Some(me), Some(down)));
                 if let Some((lasts, cut)) = kept_off.zip(stage.cut_from_brokers(broker)) {
                     let trigger = on(episode.len(), false, Duration::ZERO);
                     episode.push(Fault::generated(trigger, cut, None, Some(lasts)));
@@ -225,16 +206,9 @@ impl Stage {
                 let elect = Action::Admin(AdminAction::ElectPreferred { of: partition.clone() });
                 episode.push(Fault::generated(on(episode.len(), true, back), elect, None, None));
                 if let Some((broker, by, lasts)) = slow {
-                    let request = request_of(ApiKey::Fetch);
-                    let from = Some(Target::Broker(broker));
-                    let messages = Messages { request, direction: Direction::Request, from, to: None, count: None };
-                    let elected = on(episode.len(), false, Duration::ZERO);
-                    episode.push(Fault::generated(
-                        elected,
-                        Action::Network(NetworkAction::DelayMessage { messages, by }),
-                        None,
-                        Some(lasts),
-                    ));
+                    let messages = requests(ApiKey::Fetch, Some(Target::Broker(broker)), None);
+                    let delay = NetworkAction::DelayMessage { messages, by };
+                    episode.push(Fault::generated(on(episode.len(), false, Duration::ZERO), delay, None, Some(lasts)));
                 }
                 episode
             })
@@ -258,12 +232,7 @@ impl Stage {
                 let trigger = on(episode.len(), false, led);
                 let power_loss = Action::Process(ProcessAction::PowerLoss(survivors));
                 if is_orderly {
-                    episode.push(Fault::generated(
-                        trigger,
-                        Action::Process(ProcessAction::ControlledShutdown),
-                        Some(target),
-                        None,
-                    ));
+                    episode.push(Fault::generated(trigger, ProcessAction::ControlledShutdown, Some(target), None));
                     let stopped = episode.len();
                     let switched_off = on(stopped, false, down);
                     episode.push(Fault::generated(switched_off, power_loss, Some(Target::SameAs(stopped)), Some(down)));
@@ -282,12 +251,8 @@ impl Stage {
         let target = prop_oneof![2 => Just(self.leader()), 1 => self.broker().prop_map(Target::Broker)];
         (target, self.begin(), self.time(200..4_000), meanwhile, back)
             .prop_map(move |(target, begin, stopped, (meanwhile, lasts), back)| {
-                let mut episode = vec![Fault::generated(
-                    at_time(begin),
-                    Action::Process(ProcessAction::ControlledShutdown),
-                    Some(target),
-                    Some(stopped),
-                )];
+                let shutdown = ProcessAction::ControlledShutdown;
+                let mut episode = vec![Fault::generated(at_time(begin), shutdown, Some(target), Some(stopped))];
                 episode.push(Fault::generated(on(1, false, stopped / 2), meanwhile, Some(Target::SameAs(1)), lasts));
                 if let Some(after) = back {
                     let elect = Action::Admin(AdminAction::ElectPreferred { of: of.clone() });

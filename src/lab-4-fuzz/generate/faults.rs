@@ -9,17 +9,16 @@ use std::time::Duration;
 use faultline_protocol::topic_of;
 use faultline_scenario::disk::DiskAction;
 use faultline_scenario::{
-    Action, AdminAction, ClockAction, Comparison, Condition, Counter, Fault, Messages, NetworkAction, ProcessAction,
-    Target, When,
+    Action, AdminAction, ClockAction, Comparison, Condition, Counter, Fault, NetworkAction, ProcessAction, Target, When,
 };
-use faultline_world::sim::{Direction, DiskScope};
+use faultline_world::sim::DiskScope;
 use kafka_protocol::messages::ApiKey;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 
 use super::aim::{Aim, aim};
-use super::{Pace, Profile, Shape, at_time, episodes, request_of};
+use super::{Pace, Profile, Shape, at_time, concatenated, episodes, requests};
 
 /// The kinds of faults. Swarm testing enables a subset for each scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -113,13 +112,9 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
     let (common, broken) = match profile {
         Profile::Replication => (Kind::REPLICATION.to_vec(), 0),
         Profile::Storage => (Kind::STORAGE.to_vec(), 60),
-        Profile::Groups | Profile::Transactions | Profile::All => (
-            Kind::REPLICATION
-                .into_iter()
-                .chain([Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig])
-                .collect::<Vec<_>>(),
-            25,
-        ),
+        Profile::Groups | Profile::Transactions | Profile::All => {
+            ([&Kind::REPLICATION[..], &[Kind::CreatePartitions, Kind::Reassign, Kind::AlterConfig]].concat(), 25)
+        }
     };
     // `__consumer_offsets` is compacted too.
     let compacts = compacts || profile == Profile::Groups;
@@ -128,9 +123,7 @@ pub(super) fn kinds(profile: Profile, compacts: bool) -> BoxedStrategy<Vec<Kind>
     let few = subsequence(breaking, 1..=3);
     let breaking = prop_oneof![100 - broken => Just(Vec::new()), broken => few];
     let all = common.len();
-    (subsequence(common, 1..=all), breaking)
-        .prop_map(|(common, breaking)| common.into_iter().chain(breaking).collect())
-        .boxed()
+    concatenated(subsequence(common, 1..=all), breaking)
 }
 
 pub(super) fn regime() -> BoxedStrategy<Regime> {
@@ -156,9 +149,7 @@ pub(super) fn drafts(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
             inserted.boxed()
         }
     };
-    (background_delays(shape, clients), drafts)
-        .prop_map(|(background_delays, drafts)| background_delays.into_iter().chain(drafts).collect())
-        .boxed()
+    concatenated(background_delays(shape, clients), drafts)
 }
 
 pub(super) fn draft(shape: &Shape, clients: &[String]) -> BoxedStrategy<Draft> {
@@ -216,8 +207,7 @@ fn background_delays(shape: &Shape, clients: &[String]) -> BoxedStrategy<Vec<Dra
             ApiKey::Fetch => (Some(Target::Broker(broker)), None),
             _ => (aim.messages.from, None),
         };
-        let request = request_of(key);
-        aim.messages = Messages { request, direction: Direction::Request, from, to: None, count };
+        aim.messages = requests(key, from, count);
         aim.by = pace.time(by);
         Draft::Fault(Box::new((Start::At(Duration::from_millis(at)), Kind::DelayMessage, aim, None)))
     });
@@ -365,14 +355,14 @@ pub(super) fn schedule(drafts: Vec<Draft>, shape: &Shape) -> Vec<Fault> {
             Some((open, percent, kind)) => {
                 let when = When::Condition(Condition::Fault { index: open.fault, ended: false });
                 let target = open.machine.clone().filter(|_| open.is_stopped || percent % 2 == 0);
-                let strike = fault(kind, aim, target, when, open.by * percent / 100, duration);
+                let strike = fault(kind, aim, target, (when, open.by * percent / 100), duration);
                 window = Some(open);
                 strike
             }
             None => {
-                let (when, after) = begin(&start, number, &aim);
+                let start = begin(&start, number, &aim);
                 let again = (aim.again && hits_servers(&faults)).then_some(Target::SameAs(number));
-                fault(kind, aim, again, when, after, duration)
+                fault(kind, aim, again, start, duration)
             }
         };
         window = Window::of(&fault, number + 1).or(window);
@@ -405,10 +395,8 @@ struct Window {
 
 impl Window {
     fn of(fault: &Fault, number: usize) -> Option<Window> {
-        if let Action::Network(NetworkAction::DelayMessage {
-            messages: messages @ Messages { count: Some(_), .. },
-            by,
-        }) = &fault.action
+        if let Action::Network(NetworkAction::DelayMessage { messages, by }) = &fault.action
+            && messages.count.is_some()
         {
             let machine = messages.from.clone().or_else(|| messages.to.clone());
             return Some(Window { fault: number, machine, is_stopped: false, by: *by });
@@ -470,91 +458,58 @@ fn condition(state: AwaitedState, aim: &Aim) -> Condition {
     }
 }
 
-fn fault(
-    kind: Kind,
-    aim: Aim,
-    again: Option<Target>,
-    when: When,
-    after: Duration,
-    duration: Option<Duration>,
-) -> Fault {
+fn fault(kind: Kind, aim: Aim, again: Option<Target>, start: (When, Duration), duration: Option<Duration>) -> Fault {
     let server = again.clone().filter(|_| kind != Kind::ControlledShutdown).unwrap_or_else(|| aim.server.clone());
-    let brokers = aim.brokers.clone();
     let anyone = again.unwrap_or(aim.anyone);
-    let disk = |what, on: &DiskScope| (Action::Disk { what, on: on.clone() }, Some(brokers.clone()), duration);
+    let whole_disk = DiskScope::default();
+    let process = |action: ProcessAction, target| (Action::Process(action), Some(target), duration);
+    let network = |action| (Action::Network(action), None, duration);
+    let disk = |what, on, duration| (Action::Disk { what, on }, Some(aim.brokers.clone()), duration);
+    let admin = |action| (Action::Admin(action), None, None);
+    let topic = topic_of(&aim.partition).to_owned();
     let (action, target, duration) = match kind {
-        Kind::Crash => (Action::Process(ProcessAction::Crash), Some(server), duration),
-        Kind::PowerLoss => (Action::Process(ProcessAction::PowerLoss(aim.survivors)), Some(server), duration),
-        Kind::Restart => (Action::Process(ProcessAction::Restart { config: BTreeMap::new() }), Some(server), None),
-        Kind::ControlledShutdown => (Action::Process(ProcessAction::ControlledShutdown), Some(brokers), duration),
-        Kind::Pause => (Action::Process(ProcessAction::Pause), Some(anyone), duration),
-        Kind::Isolate => (Action::Network(NetworkAction::Isolate), Some(anyone), duration),
-        Kind::Partition => {
-            (Action::Network(NetworkAction::Partition { groups: aim.groups, one_way: aim.one_way }), None, duration)
-        }
-        Kind::Delay => (
-            Action::Network(NetworkAction::Delay { links: aim.links, by: aim.by, jitter: Duration::ZERO }),
-            None,
-            duration,
-        ),
-        Kind::Throttle => {
-            (Action::Network(NetworkAction::Throttle { links: aim.links, bandwidth: aim.bandwidth }), None, duration)
-        }
-        Kind::PacketLoss => {
-            (Action::Network(NetworkAction::PacketLoss { links: aim.links, loss: aim.loss }), None, duration)
-        }
-        Kind::Flap => (Action::Network(NetworkAction::Flap { links: aim.links, cycle: aim.cycle }), None, duration),
-        Kind::DelayMessage => {
-            (Action::Network(NetworkAction::DelayMessage { messages: aim.messages, by: aim.by }), None, duration)
-        }
-        Kind::DropMessage => (Action::Network(NetworkAction::DropMessage { messages: aim.messages }), None, duration),
-        Kind::SlowCpu => (Action::Process(ProcessAction::SlowCpu { by: aim.by / 100 }), Some(anyone), duration),
-        Kind::SlowDrain => {
-            (Action::Process(ProcessAction::SlowDrain { bandwidth: aim.bandwidth }), Some(anyone), duration)
-        }
-        Kind::CrashLoop => (Action::Process(ProcessAction::CrashLoop { cycle: aim.cycle }), Some(server), duration),
+        Kind::Crash => process(ProcessAction::Crash, server),
+        Kind::PowerLoss => process(ProcessAction::PowerLoss(aim.survivors), server),
+        Kind::Restart => (ProcessAction::Restart { config: BTreeMap::new() }.into(), Some(server), None),
+        Kind::ControlledShutdown => process(ProcessAction::ControlledShutdown, aim.brokers),
+        Kind::Pause => process(ProcessAction::Pause, anyone),
+        Kind::SlowCpu => process(ProcessAction::SlowCpu { by: aim.by / 100 }, anyone),
+        Kind::SlowDrain => process(ProcessAction::SlowDrain { bandwidth: aim.bandwidth }, anyone),
+        Kind::CrashLoop => process(ProcessAction::CrashLoop { cycle: aim.cycle }, server),
+        Kind::Isolate => (NetworkAction::Isolate.into(), Some(anyone), duration),
+        Kind::Partition => network(NetworkAction::Partition { groups: aim.groups, one_way: aim.one_way }),
+        Kind::Delay => network(NetworkAction::Delay { links: aim.links, by: aim.by, jitter: Duration::ZERO }),
+        Kind::Throttle => network(NetworkAction::Throttle { links: aim.links, bandwidth: aim.bandwidth }),
+        Kind::PacketLoss => network(NetworkAction::PacketLoss { links: aim.links, loss: aim.loss }),
+        Kind::Flap => network(NetworkAction::Flap { links: aim.links, cycle: aim.cycle }),
+        Kind::DelayMessage => network(NetworkAction::DelayMessage { messages: aim.messages, by: aim.by }),
+        Kind::DropMessage => network(NetworkAction::DropMessage { messages: aim.messages }),
+        Kind::Heal => (NetworkAction::Heal.into(), None, None),
         Kind::SlowDisk => {
-            let what = DiskAction::Fault(aim.disks.slow);
-            (Action::Disk { what, on: DiskScope::default() }, Some(server), duration)
+            (Action::Disk { what: DiskAction::Fault(aim.disks.slow), on: whole_disk }, Some(server), duration)
         }
-        Kind::FailingDisk => disk(DiskAction::Fault(aim.disks.failing), &aim.disks.scope),
-        Kind::LyingDisk => disk(DiskAction::Fault(aim.disks.lying), &aim.disks.scope),
-        Kind::BitRot => {
-            let (what, on) = aim.disks.rot;
-            (Action::Disk { what, on }, Some(brokers), None)
-        }
-        Kind::DropCache => {
-            (Action::Disk { what: DiskAction::DropCache, on: DiskScope::default() }, Some(brokers), None)
-        }
-        Kind::ReplaceDisk => disk(DiskAction::Replace, &DiskScope::default()),
-        Kind::MoveClock => (Action::Clock(ClockAction::Step { by_ns: aim.shift_ns }), Some(brokers), duration),
-        Kind::Heal => (Action::Network(NetworkAction::Heal), None, None),
-        Kind::ElectPreferred => (Action::Admin(AdminAction::ElectPreferred { of: aim.partition }), None, None),
+        Kind::FailingDisk => disk(DiskAction::Fault(aim.disks.failing), aim.disks.scope, duration),
+        Kind::LyingDisk => disk(DiskAction::Fault(aim.disks.lying), aim.disks.scope, duration),
+        Kind::BitRot => disk(aim.disks.rot.0, aim.disks.rot.1, None),
+        Kind::DropCache => disk(DiskAction::DropCache, whole_disk, None),
+        Kind::ReplaceDisk => disk(DiskAction::Replace, whole_disk, duration),
+        Kind::MoveClock => (ClockAction::Step { by_ns: aim.shift_ns }.into(), Some(aim.brokers), duration),
+        Kind::ElectPreferred => admin(AdminAction::ElectPreferred { of: aim.partition }),
         Kind::DeleteRecords => {
             // A run has a few hundred records, and an offset beyond the high watermark is rejected.
             let before = u64::try_from(aim.by.as_millis()).unwrap_or(u64::MAX) % 300;
-            (Action::Admin(AdminAction::DeleteRecords { of: aim.partition, before: Some(before) }), None, None)
+            admin(AdminAction::DeleteRecords { of: aim.partition, before: Some(before) })
         }
         Kind::AlterConfig => {
-            let topic = Some(topic_of(&aim.partition).to_owned());
-            let replicas = 1 + aim.grown % 2;
-            let config = BTreeMap::from([("min.insync.replicas".to_owned(), replicas.to_string())]);
-            (Action::Admin(AdminAction::AlterConfig { topic, config }), None, None)
+            let config = BTreeMap::from([("min.insync.replicas".to_owned(), (1 + aim.grown % 2).to_string())]);
+            admin(AdminAction::AlterConfig { topic: Some(topic), config })
         }
-        Kind::Reassign => {
-            // One in five cancels a reassignment instead.
-            let of = aim.partition;
-            let action = if aim.by.as_millis().is_multiple_of(5) {
-                AdminAction::CancelReassignment { of }
-            } else {
-                AdminAction::Reassign { of, replicas: aim.destination }
-            };
-            (Action::Admin(action), None, None)
+        // One in five cancels a reassignment instead.
+        Kind::Reassign if aim.by.as_millis().is_multiple_of(5) => {
+            admin(AdminAction::CancelReassignment { of: aim.partition })
         }
-        Kind::CreatePartitions => {
-            let topic = topic_of(&aim.partition).to_owned();
-            (Action::Admin(AdminAction::CreatePartitions { topic, count: aim.grown }), None, None)
-        }
+        Kind::Reassign => admin(AdminAction::Reassign { of: aim.partition, replicas: aim.destination }),
+        Kind::CreatePartitions => admin(AdminAction::CreatePartitions { topic, count: aim.grown }),
     };
-    Fault::generated((when, after), action, target, duration)
+    Fault::generated(start, action, target, duration)
 }

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::cluster::{Choice, set, slowest_link, sometimes};
-use super::{Pace, Profile, Shape, workloads};
+use super::{Pace, Profile, Shape, concatenated, workloads};
 
 /// The requests from members to coordinators. Repeated entries are drawn more often.
 pub(super) const REQUESTS: [ApiKey; 12] = [
@@ -183,12 +183,7 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
         };
         (0..count).map(member).collect::<Vec<_>>()
     });
-    (produce, members)
-        .prop_map(|(mut all, members)| {
-            all.extend(members);
-            all
-        })
-        .boxed()
+    concatenated(produce, members)
 }
 
 fn member(

@@ -23,6 +23,7 @@ mod transactions;
 mod workloads;
 
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -32,7 +33,8 @@ use controllers::Controllers;
 use episodes::Episode;
 use faultline_config::ReplicaSelector;
 use faultline_protocol::topic_of;
-use faultline_scenario::{Cluster, Scenario, Topic, Variant, When, Workload};
+use faultline_scenario::{Cluster, Messages, Scenario, Target, Topic, Variant, When, Workload};
+use faultline_world::sim::Direction;
 use faults::{Kind, Regime};
 use kafka_protocol::messages::ApiKey;
 use proptest::prelude::*;
@@ -147,7 +149,7 @@ pub fn fingerprint(profile: Profile) -> &'static str {
     })
 }
 
-fn draw<T: std::fmt::Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64) -> T {
+fn draw<T: Debug>(from: &BoxedStrategy<T>, profile: Profile, seed: u64) -> T {
     let mut key = [0; 32];
     key[..8].copy_from_slice(&seed.to_le_bytes());
     key[8..16].copy_from_slice(&xxh3_64(profile.name().as_bytes()).to_le_bytes());
@@ -211,8 +213,7 @@ fn shape_of(variant: &Variant, duration: Option<Duration>, profile: Profile) -> 
         Workload::Consume { config, .. } => config.group_id.clone(),
         Workload::Produce { .. } => None,
     });
-    let groups: BTreeSet<String> = members.collect();
-    let groups: Vec<String> = groups.into_iter().collect();
+    let groups = Vec::from_iter(BTreeSet::from_iter(members));
     let focus = prop_oneof![1 => Just(None), 1 => (1..=cluster.brokers).prop_map(Some)];
     let drawn = (faults::kinds(profile, compacts), faults::regime(), episodes::episodes(profile, compacts), focus);
     drawn
@@ -248,12 +249,8 @@ struct Draft {
 }
 
 fn drafts(profile: Profile) -> BoxedStrategy<Draft> {
-    let parts = shape(profile).prop_flat_map(|shape| {
-        let workloads = workloads::workloads(&shape);
-        (Just(shape.clone()), cluster::cluster(&shape), workloads)
-    });
-    let parts = parts.boxed();
-    let parts = parts.prop_flat_map(move |(shape, cluster, workloads)| {
+    let setup = |shape: Shape| (Just(shape.clone()), cluster::cluster(&shape), workloads::workloads(&shape));
+    let parts = shape(profile).prop_flat_map(setup).boxed().prop_flat_map(move |(shape, cluster, workloads)| {
         let faults = faults::drafts(&shape, &clients(&workloads));
         let absence = absence::absence(&shape);
         let transactions = transactions::transactions(profile, shape.pace);
@@ -282,10 +279,7 @@ impl Draft {
     fn varied(self) -> BoxedStrategy<Draft> {
         let faults = faults::varied(self.faults.clone(), &self.shape, &clients(&self.workloads));
         let cluster = prop_oneof![2 => Just(self.cluster.clone()), 1 => cluster::cluster(&self.shape)];
-        let absence = match &self.absence {
-            Some(absence) => absence.varied(),
-            None => Just(None).boxed(),
-        };
+        let absence = self.absence.as_ref().map_or_else(|| Just(None).boxed(), Absence::varied);
         (faults, cluster, absence)
             .prop_map(move |(faults, cluster, absence)| Draft { faults, cluster, absence, ..self.clone() })
             .boxed()
@@ -352,6 +346,19 @@ fn at_time(time: Duration) -> (When, Duration) {
 /// The name and key by which a message fault selects a request.
 fn request_of(key: ApiKey) -> (String, i16) {
     (format!("{key:?}"), key as i16)
+}
+
+/// Selects the requests of one kind that `from` sends, or that anyone sends.
+fn requests(key: ApiKey, from: Option<Target>, count: Option<u32>) -> Messages {
+    Messages { request: request_of(key), direction: Direction::Request, from, to: None, count }
+}
+
+/// Draws two lists, one after the other, and joins them.
+fn concatenated<T: Debug + 'static>(
+    first: impl Strategy<Value = Vec<T>> + 'static,
+    second: impl Strategy<Value = Vec<T>> + 'static,
+) -> BoxedStrategy<Vec<T>> {
+    (first, second).prop_map(|(first, second)| first.into_iter().chain(second).collect()).boxed()
 }
 
 fn clients(workloads: &[Workload]) -> Vec<String> {

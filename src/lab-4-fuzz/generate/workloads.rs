@@ -7,8 +7,8 @@ use faultline_scenario::{ProduceLoad, Rate, Workload};
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::cluster::sometimes;
-use super::{Pace, Profile, Shape, groups};
+use super::cluster::{set, sometimes};
+use super::{Pace, Profile, Shape, concatenated, groups};
 
 /// Records of all producers together.
 const RECORDS: u64 = 500;
@@ -25,10 +25,7 @@ pub(super) fn workloads(shape: &Shape) -> BoxedStrategy<Vec<Workload>> {
             (1..=producers).map(|n| producer(n, producers, topics[n % topics.len()].clone(), &shape)).collect();
         let consume: Vec<_> =
             (1..=consumers).map(|n| consumer(n, topics[n % topics.len()].clone(), shape.pace)).collect();
-        (produce, consume).prop_map(|(mut all, consume)| {
-            all.extend(consume);
-            all
-        })
+        concatenated(produce, consume)
     });
     drawn.boxed()
 }
@@ -89,7 +86,7 @@ fn producer_config() -> BoxedStrategy<ProducerConfig> {
     parts
         .prop_map(|(request, delivery, retries, in_flight, linger, batch, backoff, compression)| {
             let mut config = ProducerConfig::default();
-            let request = Some(("request.timeout.ms", request.to_owned()));
+            let request = set("request.timeout.ms", request);
             let drawn = [request, delivery, retries, in_flight, linger, batch, backoff, compression];
             for (key, value) in drawn.into_iter().flatten() {
                 config.set(key, &value).expect("a drawn value is legal");
@@ -111,18 +108,12 @@ fn consumer(number: usize, topic: String, pace: Pace) -> BoxedStrategy<Workload>
     (start, reset, request, wait, bytes, poll)
         .prop_map(move |(start, reset, request, wait, bytes, poll)| {
             let mut config = ConsumerConfig::default();
-            let fixed = [("auto.offset.reset", reset), ("request.timeout.ms", request)];
-            let fixed = fixed.map(|(key, value)| Some((key, value.to_owned())));
-            for (key, value) in fixed.into_iter().chain([wait, bytes, poll]).flatten() {
+            let drawn = [set("auto.offset.reset", reset), set("request.timeout.ms", request), wait, bytes, poll];
+            for (key, value) in drawn.into_iter().flatten() {
                 config.set(key, &value).expect("a drawn value is legal");
             }
-            Workload::Consume {
-                name: format!("consumer-{number}"),
-                topic: topic.clone(),
-                start,
-                config,
-                membership: None,
-            }
+            let (name, topic) = (format!("consumer-{number}"), topic.clone());
+            Workload::Consume { name, topic, start, config, membership: None }
         })
         .boxed()
 }

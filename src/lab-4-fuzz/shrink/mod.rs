@@ -134,9 +134,8 @@ pub fn shrink_with(
     // If the scenario fails in another way without a fault, shrinking continues with that smaller failure.
     let needed = loop {
         search.simplify();
-        match search.certificate() {
-            Ok(needed) => break needed,
-            Err(smaller) => search.switch_to(*smaller),
+        if let Some(needed) = search.certificate() {
+            break needed;
         }
     };
     search.finish(faults_before, needed)
@@ -169,11 +168,6 @@ struct Search<'a> {
 #[allow(clippy::disallowed_types, reason = "a budget in real time")]
 type Clock = std::time::Instant;
 
-#[allow(clippy::disallowed_types, reason = "a budget in real time")]
-fn clock() -> Clock {
-    std::time::Instant::now()
-}
-
 /// Whether a broker's session is shorter than two heartbeats, which fences healthy brokers forever. Such a cluster can
 /// fail with the same signature for a different reason.
 fn sessions_end_by_themselves(scenario: &Scenario) -> bool {
@@ -193,7 +187,7 @@ impl<'a> Search<'a> {
             runs: 0,
             taken: 0,
             budget,
-            clock: clock(),
+            clock: Clock::now(),
         }
     }
 
@@ -224,15 +218,7 @@ impl<'a> Search<'a> {
         &self.best.variants[0].faults
     }
 
-    fn signature(&self) -> &Signature {
-        &self.failure.signature
-    }
-
-    /// The best scenario with other faults.
-    fn with_faults(&self, faults: Vec<Fault>) -> Scenario {
-        self.with(|variant| variant.faults = faults)
-    }
-
+    /// The best scenario with one change.
     fn with(&self, change: impl FnOnce(&mut Variant)) -> Scenario {
         let mut candidate = self.best.clone();
         change(&mut candidate.variants[0]);
@@ -260,6 +246,11 @@ impl<'a> Search<'a> {
             }
         }
         false
+    }
+
+    /// Offers the best scenario with one change.
+    fn offer_with(&mut self, change: impl FnOnce(&mut Variant)) -> bool {
+        self.offer(&self.with(change))
     }
 
     /// Takes the candidate if it fails under at least as many seeds as the best scenario does.
@@ -302,7 +293,7 @@ impl<'a> Search<'a> {
         self.runs += 1;
         let outcome = (self.run)(candidate, seed);
         let failure = (self.oracle)(candidate, &outcome)?;
-        (failure.signature == *self.signature()).then_some((failure, outcome))
+        (failure.signature == self.failure.signature).then_some((failure, outcome))
     }
 
     /// Counts the seeds that fail with the same signature, among `seeds` starting at the scenario's own.
@@ -321,32 +312,28 @@ impl<'a> Search<'a> {
         (failing, counted)
     }
 
-    /// Checks for each fault whether the run passes without it, or returns a smaller scenario that still fails. This
-    /// ignores the budget, because an uncertified result is worth little and the number of faults only falls.
-    fn certificate(&mut self) -> Result<Vec<bool>, Box<Smaller>> {
+    /// Checks for each fault whether the run passes without it, or switches to a smaller scenario that still fails.
+    /// This ignores the budget, because an uncertified result is worth little and the number of faults only falls.
+    fn certificate(&mut self) -> Option<Vec<bool>> {
         self.run_again();
         let mut needed = Vec::new();
         for index in 0..self.faults().len() {
             let faults = schedule::without(self.faults(), &[index], &self.fired);
-            let Some(scenario) = reparsed(&self.with_faults(faults)) else {
+            let Some(scenario) = reparsed(&self.with(|variant| variant.faults = faults)) else {
                 needed.push(false);
                 continue;
             };
             self.runs += 1;
             let outcome = (self.run)(&scenario, scenario.seed);
-            match (self.oracle)(&scenario, &outcome) {
-                None => needed.push(true),
-                Some(failure) => return Err(Box::new(Smaller { scenario, failure, outcome })),
+            if let Some(failure) = (self.oracle)(&scenario, &outcome) {
+                // Candidates that did not show the old failure may show this one.
+                self.tried.clear();
+                self.take(scenario.clone(), scenario.seed, failure, outcome);
+                return None;
             }
+            needed.push(true);
         }
-        Ok(needed)
-    }
-
-    fn switch_to(&mut self, smaller: Smaller) {
-        let Smaller { scenario, failure, outcome } = smaller;
-        // Candidates that did not show the old failure may show this one.
-        self.tried.clear();
-        self.take(scenario.clone(), scenario.seed, failure, outcome);
+        Some(needed)
     }
 
     /// Measures robustness, which also ignores the budget, and builds the result.
@@ -365,13 +352,6 @@ impl<'a> Search<'a> {
             time: self.clock.elapsed(),
         }
     }
-}
-
-/// A scenario that still fails without one of the faults.
-struct Smaller {
-    scenario: Scenario,
-    failure: Failure,
-    outcome: RunOutcome,
 }
 
 #[cfg(test)]

@@ -29,17 +29,13 @@ pub(super) fn drop_faults(search: &mut Search<'_>) {
 
 fn offer_without(search: &mut Search<'_>, indices: &[usize]) -> bool {
     let faults = without(search.faults(), indices, &search.fired);
-    let candidate = search.with_faults(faults);
-    search.offer(&candidate)
+    search.offer_with(|variant| variant.faults = faults)
 }
 
 /// Removes the faults at `indices`. A fault that waited for a removed one starts at the time at which it `fired`, or is
 /// removed too if it never fired. A fault that referred to a removed fault's machines gets that fault's target.
 pub(super) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault]) -> Vec<Fault> {
-    let mut gone = vec![false; faults.len()];
-    for index in indices {
-        gone[*index] = true;
-    }
+    let mut gone: Vec<bool> = (0..faults.len()).map(|index| indices.contains(&index)).collect();
     let started = |index: usize| fired.iter().find(|fired| fired.index == index).map(|fired| fired.at);
     while let Some(index) = (0..faults.len())
         .find(|index| !gone[*index] && started(*index).is_none() && awaited(&faults[*index]).is_some_and(|by| gone[by]))
@@ -72,7 +68,7 @@ pub(super) fn without(faults: &[Fault], indices: &[usize], fired: &[FiredFault])
 }
 
 /// The fault (0-based) that this one waits for.
-fn awaited(fault: &Fault) -> Option<usize> {
+pub(super) fn awaited(fault: &Fault) -> Option<usize> {
     match &fault.when {
         When::Condition(Condition::Fault { index, ended: _ }) => Some(index - 1),
         When::Condition(_) | When::At(_) => None,
@@ -102,10 +98,7 @@ pub(super) fn simplify(search: &mut Search<'_>) {
     while index < search.faults().len() && !search.is_spent() {
         merge_with_next(search, index);
         for simpler in simpler(&search.faults()[index].clone()) {
-            let mut faults = search.faults().to_vec();
-            faults[index] = simpler;
-            let candidate = search.with_faults(faults);
-            search.offer(&candidate);
+            search.offer_with(|variant| variant.faults[index] = simpler);
         }
         index += 1;
     }
@@ -121,8 +114,7 @@ fn merge_with_next(search: &mut Search<'_>, index: usize) {
     let (Some(_), Some(end)) = (one.ended_at, other.ended_at.max(one.ended_at)) else { return };
     let mut merged = without(faults, &[next], &search.fired);
     merged[index].duration = Some(Duration::from_nanos(end.as_nanos().saturating_sub(one.at.as_nanos()).max(1)));
-    let candidate = search.with_faults(merged);
-    search.offer(&candidate);
+    search.offer_with(|variant| variant.faults = merged);
 }
 
 fn simpler(fault: &Fault) -> Vec<Fault> {
@@ -143,12 +135,11 @@ pub(super) fn round_times(search: &mut Search<'_>) {
         for part in [Part::Start, Part::After, Part::Length, Part::Severity] {
             let Some(time) = part.of(&mut search.faults()[index].clone()).map(|time| *time) else { continue };
             for rounder in rounder(time) {
-                let mut faults = search.faults().to_vec();
-                if let Some(time) = part.of(&mut faults[index]) {
+                let mut fault = search.faults()[index].clone();
+                if let Some(time) = part.of(&mut fault) {
                     *time = rounder;
                 }
-                let candidate = search.with_faults(faults);
-                if search.offer(&candidate) {
+                if search.offer_with(|variant| variant.faults[index] = fault) {
                     break;
                 }
             }
@@ -187,11 +178,7 @@ pub(super) fn rounder(time: Duration) -> Vec<Duration> {
         if below == now {
             break;
         }
-        for candidate in [below, below + unit] {
-            if candidate > 0 {
-                rounder.push(Duration::from_nanos(candidate));
-            }
-        }
+        rounder.extend([below, below + unit].into_iter().filter(|nanos| *nanos > 0).map(Duration::from_nanos));
     }
     rounder
 }

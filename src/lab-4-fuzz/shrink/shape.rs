@@ -24,10 +24,7 @@ fn drop_workloads(search: &mut Search<'_>) {
     let mut index = search.variant().workloads.len();
     while index > 0 && search.variant().workloads.len() > 1 {
         index -= 1;
-        let candidate = search.with(|variant| {
-            variant.workloads.remove(index);
-        });
-        search.offer(&candidate);
+        search.offer_with(|variant| drop(variant.workloads.remove(index)));
     }
 }
 
@@ -56,8 +53,7 @@ fn fewer_partitions(search: &mut Search<'_>) {
     for index in 0..search.variant().topics.len() {
         for partitions in [1, 2] {
             if partitions < search.variant().topics[index].partitions {
-                let candidate = search.with(|variant| variant.topics[index].partitions = partitions);
-                search.offer(&candidate);
+                search.offer_with(|variant| variant.topics[index].partitions = partitions);
             }
         }
     }
@@ -79,8 +75,7 @@ fn fewer_brokers(search: &mut Search<'_>) {
     }
     for index in 0..search.variant().topics.len() {
         for replicas in 1..search.variant().topics[index].replication_factor {
-            let candidate = search.with(|variant| variant.topics[index].replication_factor = replicas);
-            if search.offer(&candidate) {
+            if search.offer_with(|variant| variant.topics[index].replication_factor = replicas) {
                 break;
             }
         }
@@ -90,11 +85,7 @@ fn fewer_brokers(search: &mut Search<'_>) {
 fn fewer_records(search: &mut Search<'_>) {
     for index in 0..search.variant().workloads.len() {
         for fewer in [10, 20, 50, 100, 200, 300] {
-            let candidate = search.with(|variant| match &mut variant.workloads[index] {
-                Workload::Produce { load, .. } => load.records = fewer.min(load.records),
-                Workload::Consume { .. } => {}
-            });
-            if search.offer(&candidate) {
+            if search.offer_with(|variant| change_load(variant, index, |load| load.records = fewer.min(load.records))) {
                 break;
             }
         }
@@ -103,42 +94,32 @@ fn fewer_records(search: &mut Search<'_>) {
 
 /// Tries workloads that start at once, have no keys, use the default size and send at a round rate.
 fn plain_workloads(search: &mut Search<'_>) {
+    let plain_loads: [fn(&mut ProduceLoad); 4] = [
+        |load| (load.keys, load.tombstones) = (None, None),
+        |load| load.value_bytes = ProduceLoad::plain(0, None).value_bytes,
+        |load| load.rate = Some(Rate::per_second(10)),
+        |load| load.rate = load.rate.map(|rate| Rate::per_second((rate.records_per_second() as u64 / 10 * 10).max(10))),
+    ];
     for index in 0..search.variant().workloads.len() {
-        let changes: [fn(&mut Workload); 5] = [
-            |workload| match workload {
-                Workload::Produce { start, .. } | Workload::Consume { start, .. } => *start = Duration::ZERO,
-            },
-            |workload| {
-                if let Workload::Produce { load, .. } = workload {
-                    (load.keys, load.tombstones) = (None, None);
-                }
-            },
-            |workload| {
-                if let Workload::Produce { load, .. } = workload {
-                    load.value_bytes = ProduceLoad::plain(0, None).value_bytes;
-                }
-            },
-            |workload| {
-                if let Workload::Produce { load, .. } = workload {
-                    load.rate = Some(Rate::per_second(10));
-                }
-            },
-            |workload| {
-                if let Workload::Produce { load, .. } = workload {
-                    let round = |rate: Rate| (rate.records_per_second() as u64 / 10 * 10).max(10);
-                    load.rate = load.rate.map(|rate| Rate::per_second(round(rate)));
-                }
-            },
-        ];
-        for change in changes {
-            let candidate = search.with(|variant| change(&mut variant.workloads[index]));
-            search.offer(&candidate);
+        search.offer_with(|variant| match &mut variant.workloads[index] {
+            Workload::Produce { start, .. } | Workload::Consume { start, .. } => *start = Duration::ZERO,
+        });
+        for change in plain_loads {
+            search.offer_with(|variant| change_load(variant, index, change));
         }
+    }
+}
+
+/// Changes the load of a workload, if it is a producer.
+fn change_load(variant: &mut Variant, index: usize, change: impl FnOnce(&mut ProduceLoad)) {
+    if let Workload::Produce { load, .. } = &mut variant.workloads[index] {
+        change(load);
     }
 }
 
 /// Resets settings to their defaults: first all at once, then key by key.
 fn default_configuration(search: &mut Search<'_>) {
+    const LEGAL: &str = "Kafka's default is legal";
     let plain: [fn(&mut Cluster); 5] = [
         |cluster| cluster.log_dirs = vec!["data".to_owned()],
         |cluster| cluster.link = LinkModel::default(),
@@ -147,11 +128,10 @@ fn default_configuration(search: &mut Search<'_>) {
         |cluster| cluster.event_cost = Duration::ZERO,
     ];
     for change in plain {
-        let candidate = search.with(|variant| change(&mut variant.cluster));
-        search.offer(&candidate);
+        search.offer_with(|variant| change(&mut variant.cluster));
     }
     // Removing the racks also removes the clients' racks.
-    let candidate = search.with(|variant| {
+    search.offer_with(|variant| {
         (variant.cluster.racks, variant.cluster.rack_aware) = (Vec::new(), true);
         for workload in &mut variant.workloads {
             if let Workload::Consume { config, .. } = workload {
@@ -159,72 +139,40 @@ fn default_configuration(search: &mut Search<'_>) {
             }
         }
     });
-    search.offer(&candidate);
-    let mut index = search.variant().cluster.links.len();
-    while index > 0 {
-        index -= 1;
-        let candidate = search.with(|variant| {
-            variant.cluster.links.remove(index);
-        });
-        search.offer(&candidate);
+    for index in (0..search.variant().cluster.links.len()).rev() {
+        search.offer_with(|variant| drop(variant.cluster.links.remove(index)));
     }
-    let broker = BrokerConfig::default().entries();
-    reset(
-        search,
-        &broker,
-        |variant| variant.cluster.config.entries(),
-        |variant, key, value| {
-            variant.cluster.config.set(key, value).expect("Kafka's default is legal");
-        },
-    );
+    let set = |variant: &mut Variant, key: &str, value: &str| variant.cluster.config.set(key, value).expect(LEGAL);
+    reset(search, &BrokerConfig::default().entries(), &search.variant().cluster.config.entries(), set);
     for index in 0..search.variant().workloads.len() {
-        let defaults = match &search.variant().workloads[index] {
-            Workload::Produce { .. } => ProducerConfig::default().entries(),
-            Workload::Consume { .. } => ConsumerConfig::default().entries(),
+        let (defaults, now) = match &search.variant().workloads[index] {
+            Workload::Produce { config, .. } => (ProducerConfig::default().entries(), config.entries()),
+            Workload::Consume { config, .. } => (ConsumerConfig::default().entries(), config.entries()),
         };
-        let entries = move |variant: &Variant| match &variant.workloads[index] {
-            Workload::Produce { config, .. } => config.entries(),
-            Workload::Consume { config, .. } => config.entries(),
-        };
-        reset(search, &defaults, entries, |variant, key, value| {
-            match &mut variant.workloads[index] {
-                Workload::Produce { config, .. } => config.set(key, value),
-                Workload::Consume { config, .. } => config.set(key, value),
-            }
-            .expect("Kafka's default is legal");
+        reset(search, &defaults, &now, |variant, key, value| match &mut variant.workloads[index] {
+            Workload::Produce { config, .. } => config.set(key, value).expect(LEGAL),
+            Workload::Consume { config, .. } => config.set(key, value).expect(LEGAL),
         });
     }
     for index in 0..search.variant().topics.len() {
         let keys: Vec<String> = search.variant().topics[index].config.keys().cloned().collect();
         for key in keys {
-            let candidate = search.with(|variant| {
-                variant.topics[index].config.remove(&key);
-            });
-            search.offer(&candidate);
+            search.offer_with(|variant| drop(variant.topics[index].config.remove(&key)));
         }
     }
 }
 
 type Entries = BTreeMap<&'static str, String>;
 
-fn reset(
-    search: &mut Search<'_>,
-    defaults: &Entries,
-    entries: impl Fn(&Variant) -> Entries,
-    set: impl Fn(&mut Variant, &str, &str),
-) {
-    let now = entries(search.variant());
+fn reset(search: &mut Search<'_>, defaults: &Entries, now: &Entries, set: impl Fn(&mut Variant, &str, &str)) {
     let differing: Vec<&'static str> =
         now.iter().filter(|(key, value)| defaults.get(*key) != Some(*value)).map(|(key, _)| *key).collect();
-    if differing.len() > 1 {
-        let candidate = search.with(|variant| differing.iter().for_each(|key| set(variant, key, &defaults[key])));
-        if search.offer(&candidate) {
-            return;
-        }
+    let reset_all = |variant: &mut Variant| differing.iter().for_each(|key| set(variant, key, &defaults[key]));
+    if differing.len() > 1 && search.offer_with(reset_all) {
+        return;
     }
     for key in differing {
-        let candidate = search.with(|variant| set(variant, key, &defaults[key]));
-        search.offer(&candidate);
+        search.offer_with(|variant| set(variant, key, &defaults[key]));
     }
 }
 

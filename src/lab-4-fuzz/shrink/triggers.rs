@@ -11,7 +11,7 @@ use faultline_trace::outcome::RunOutcome;
 use faultline_world::Time;
 
 use super::Search;
-use super::schedule::rounder;
+use super::schedule::{awaited, rounder};
 
 /// A state older than this is unlikely to be the trigger.
 const RECENT: Duration = Duration::from_secs(6);
@@ -36,17 +36,11 @@ pub(super) fn replace_times(search: &mut Search<'_>) {
 
 /// Offers the condition with no delay, then with rounded delays, then with the exact one.
 fn offer(search: &mut Search<'_>, index: usize, condition: Condition, after: Duration) -> bool {
-    let delays = [Duration::ZERO].into_iter().chain(rounder(after)).chain([after]).take(6);
-    for after in delays {
-        let mut faults = search.faults().to_vec();
-        faults[index].when = When::Condition(condition.clone());
-        faults[index].after = after;
-        let candidate = search.with_faults(faults);
-        if search.offer_if_as_robust(&candidate) {
-            return true;
-        }
-    }
-    false
+    [Duration::ZERO].into_iter().chain(rounder(after)).chain([after]).take(6).any(|after| {
+        let when = When::Condition(condition.clone());
+        let fault = Fault { when, after, ..search.faults()[index].clone() };
+        search.offer_if_as_robust(&search.with(|variant| variant.faults[index] = fault))
+    })
 }
 
 /// The states that were reached shortly before `started`, the latest first, each with the time since.
@@ -104,10 +98,10 @@ fn recent_states(faults: &[Fault], index: usize, started: Time, outcome: &RunOut
 fn waits_for(faults: &[Fault], one: usize, other: usize) -> bool {
     let mut at = one;
     for _ in 0..faults.len() {
-        match faults[at].when {
-            When::Condition(Condition::Fault { index, .. }) if index - 1 == other => return true,
-            When::Condition(Condition::Fault { index, .. }) => at = index - 1,
-            When::Condition(_) | When::At(_) => return false,
+        match awaited(&faults[at]) {
+            Some(next) if next == other => return true,
+            Some(next) => at = next,
+            None => return false,
         }
     }
     true
