@@ -11,6 +11,10 @@ use super::context::Context;
 /// The anomalies that no setting of Kafka prevents.
 pub const ALWAYS_ALLOWED: [&str; 4] = ["int-send-skip", "G0", "G0-process", "G0-realtime"];
 
+/// The anomalies that a lost record can cause, and those that a batch causes by arriving behind a later one.
+const OF_LOST_RECORDS: [&str; 5] = ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send", "lost-latest"];
+const OF_REORDERED_SENDS: [&str; 2] = ["nonmonotonic-send", "int-nonmonotonic-send"];
+
 /// One line of the table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Allowance {
@@ -29,41 +33,31 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
         return expected.iter().map(row).collect();
     }
     let mut table = Table::default();
-    for name in ALWAYS_ALLOWED {
-        table.allow(name, "Kafka does not isolate writes: sends of several producers interleave");
-    }
+    table.allow(&ALWAYS_ALLOWED, "Kafka does not isolate writes: sends of several producers interleave");
     allow_weak_acks(context, &mut table);
     allow_loss(context, &mut table);
     if context.retries_without_idempotence {
         table.allow(
-            "duplicate",
+            &["duplicate"],
             "a retry without idempotence appends again what was appended before its response got lost",
         );
         if context.several_in_flight {
-            for name in ["nonmonotonic-send", "int-nonmonotonic-send"] {
-                table.allow(
-                    name,
-                    "a retried batch lands behind a later one that was in flight with it (no idempotence)",
-                );
-            }
+            let reason = "a retried batch lands behind a later one that was in flight with it (no idempotence)";
+            table.allow(&OF_REORDERED_SENDS, reason);
         }
     }
     if context.gave_up_without_idempotence {
-        for name in ["nonmonotonic-send", "int-nonmonotonic-send"] {
-            table.allow(name, "a batch that was given up may still arrive, behind later ones (no idempotence)");
-        }
+        let reason = "a batch that was given up may still arrive, behind later ones (no idempotence)";
+        table.allow(&OF_REORDERED_SENDS, reason);
     }
     allow_lost_sequences(context, &mut table);
     if context.subscribes {
-        for name in ["poll-skip", "nonmonotonic-poll"] {
-            table.allow(name, "subscribed consumers are rebalanced between two polls");
-        }
+        table.allow(&["poll-skip", "nonmonotonic-poll"], "subscribed consumers are rebalanced between two polls");
     }
     allow_gaps(context, &mut table);
     if context.read_uncommitted {
-        for name in ["aborted-read", "precommitted-read"] {
-            table.allow(name, "isolation.level=read_uncommitted hands out records of open and aborted transactions");
-        }
+        let reason = "isolation.level=read_uncommitted hands out records of open and aborted transactions";
+        table.allow(&["aborted-read", "precommitted-read"], reason);
     }
     let cycles = if context.ww_deps {
         "with write-write edges cycles follow from interleaved writes (ww_deps)"
@@ -71,9 +65,7 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
         "isolation.level=read_uncommitted: transactions read each other before they commit"
     };
     if context.ww_deps || context.read_uncommitted {
-        for name in ["G1c", "G1c-process", "G1c-realtime"] {
-            table.allow(name, cycles);
-        }
+        table.allow(&["G1c", "G1c-process", "G1c-realtime"], cycles);
     }
     if !context.has_record_keys {
         table.rows.retain(|row| row.anomaly != "lost-latest");
@@ -86,14 +78,12 @@ fn allow_lost_sequences(context: &Context, table: &mut Table) {
     if context.sequences_restated {
         let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what is in \
                       flight, in the log or not (KIP-360, KAFKA-14034)";
-        for name in ["duplicate", "nonmonotonic-send", "int-nonmonotonic-send"] {
-            table.allow(name, reason);
-        }
+        table.allow(&["duplicate", "nonmonotonic-send", "int-nonmonotonic-send"], reason);
     }
     if context.producers_forgotten {
         let reason = "a leader that knows nothing of a producer any more (producer.id.expiration.ms, or a restart after its \
                       records were deleted) takes any sequence";
-        table.allow("duplicate", reason);
+        table.allow(&["duplicate"], reason);
     }
 }
 
@@ -106,9 +96,7 @@ fn allow_weak_acks(context: &Context, table: &mut Table) {
         }
         Acks::One | Acks::All => return,
     };
-    for name in ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send", "lost-latest"] {
-        table.allow(name, reason);
-    }
+    table.allow(&OF_LOST_RECORDS, reason);
 }
 
 /// Some settings let consumers skip records. `lost-write` and `committed-too-far` assume that a consumer reads every
@@ -116,26 +104,20 @@ fn allow_weak_acks(context: &Context, table: &mut Table) {
 fn allow_gaps(context: &Context, table: &mut Table) {
     if context.offset_reset_latest {
         let reason = "auto.offset.reset=latest jumps to the end of the log";
-        for name in ["poll-skip", "committed-too-far"] {
-            table.allow(name, reason);
-        }
+        table.allow(&["poll-skip", "committed-too-far"], reason);
         if !context.reads_from_beginning {
-            for name in ["unseen", "lost-write", "lost-latest"] {
-                table.allow(name, reason);
-            }
+            table.allow(&["unseen", "lost-write", "lost-latest"], reason);
         }
     }
     if context.records_expire {
-        for name in ["poll-skip", "unseen", "lost-write", "committed-too-far", "lost-latest"] {
-            table.allow(name, "retention removes records that nobody has read");
-        }
+        let reason = "retention removes records that nobody has read";
+        table.allow(&["poll-skip", "unseen", "lost-write", "committed-too-far", "lost-latest"], reason);
     }
     if context.records_compacted {
-        for name in ["poll-skip", "unseen", "lost-write", "committed-too-far"] {
-            table.allow(name, "compaction removes records that nobody has read");
-        }
-        table.allow("int-poll-skip", "compaction removes records between those that one poll returns");
-        table.allow("tombstone-missed", "compaction removes a tombstone after delete.retention.ms, read or not");
+        let reason = "compaction removes records that nobody has read";
+        table.allow(&["poll-skip", "unseen", "lost-write", "committed-too-far"], reason);
+        table.allow(&["int-poll-skip"], "compaction removes records between those that one poll returns");
+        table.allow(&["tombstone-missed"], "compaction removes a tombstone after delete.retention.ms, read or not");
     }
 }
 
@@ -149,12 +131,9 @@ fn allow_loss(context: &Context, table: &mut Table) {
     } else {
         return;
     };
-    for name in ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send", "lost-latest"] {
-        table.allow(name, reason);
-    }
-    for name in ["poll-skip", "nonmonotonic-poll", "committed-too-far"] {
-        table.allow(name, "the log was truncated below a consumer's position, so the consumer is reset (KIP-320)");
-    }
+    table.allow(&OF_LOST_RECORDS, reason);
+    let reason = "the log was truncated below a consumer's position, so the consumer is reset (KIP-320)";
+    table.allow(&["poll-skip", "nonmonotonic-poll", "committed-too-far"], reason);
 }
 
 #[derive(Default)]
@@ -163,9 +142,12 @@ struct Table {
 }
 
 impl Table {
-    fn allow(&mut self, anomaly: &'static str, reason: &'static str) {
-        if self.rows.iter().all(|row| row.anomaly != anomaly) {
-            self.rows.push(Allowance { anomaly: anomaly.into(), reason: reason.into() });
+    /// Allows those of the anomalies that have no reason yet.
+    fn allow(&mut self, anomalies: &[&'static str], reason: &'static str) {
+        for &anomaly in anomalies {
+            if self.rows.iter().all(|row| row.anomaly != anomaly) {
+                self.rows.push(Allowance { anomaly: anomaly.into(), reason: reason.into() });
+            }
         }
     }
 }

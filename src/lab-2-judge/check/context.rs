@@ -9,6 +9,9 @@ use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent,
 use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind, machine_of};
 
+/// A retention below this limit may take effect during a run.
+const SHORT_RETENTION_MS: i64 = 3_600_000;
+
 /// The settings and events that decide which anomalies are allowed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Context {
@@ -99,12 +102,7 @@ impl Context {
             expected: config.texts("expected"),
         }
     }
-}
 
-/// A retention below this limit may take effect during a run.
-const SHORT_RETENTION_MS: i64 = 3_600_000;
-
-impl Context {
     /// The context of a run of which only the clients and the decisions of the controller are known.
     pub fn of_run(variant: &Variant, outcome: &RunOutcome) -> Context {
         let producers: Vec<&ProducerConfig> = variant
@@ -141,10 +139,7 @@ impl Context {
         };
         Context {
             acks: producers.iter().min_by_key(strength).map_or(Acks::All, |config| config.acks),
-            retries_without_idempotence: producers
-                .iter()
-                .copied()
-                .any(|config| is_plain(&config) && config.retries > 0),
+            retries_without_idempotence: producers.iter().any(|config| is_plain(config) && config.retries > 0),
             gave_up_without_idempotence: producers.iter().any(is_plain) && outcome.history.iter().any(is_unknown_send),
             sequences_restated: outcome.trace.iter().any(is_restated),
             producers_forgotten: records_expire

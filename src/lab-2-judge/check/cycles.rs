@@ -61,7 +61,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalie
         let window = window(facts, stretch, edges);
         let all = window.components(Links::ALL);
         for family in &FAMILIES {
-            if window.edges().any(|edge| edge.link == family.closing && all.close(edge)) {
+            if window.edges.iter().any(|edge| edge.link == family.closing && all.close(edge)) {
                 detect_family(facts, &window, family, anomalies);
             }
         }
@@ -74,9 +74,10 @@ fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies:
         let components = window.components(links);
         let is_new = |edge: &Edge| components.close(edge) && !before.as_ref().is_some_and(|before| before.close(edge));
         let mut closing: Vec<(usize, &Edge)> = window
-            .edges()
+            .edges
+            .iter()
             .filter(|edge| edge.link == family.closing && is_new(edge))
-            .map(|edge| (components.of(edge), edge))
+            .map(|edge| (components.of(edge.from), edge))
             .collect();
         closing.sort_by_key(|(component, edge)| (*component, edge.from, edge.to));
         let mut found: Vec<Cycle> = closing

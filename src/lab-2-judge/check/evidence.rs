@@ -225,29 +225,29 @@ impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Evidence::LostWrite(LostWrite { key, value, offset, writer, highest_read_offset, reader }) => {
-                write!(f, "{key}: operation {writer} sent {}, and nobody read it", At(value, *offset))?;
+                write!(f, "{key}: operation {writer} sent {}, and nobody read it", at(value, *offset))?;
                 match (reader, highest_read_offset) {
                     (Some(reader), Some(highest)) => write!(f, "; operation {reader} read offset {highest}"),
                     (Some(_), None) | (None, Some(_)) | (None, None) => Ok(()),
                 }
             }
             Evidence::Unseen(Unseen { key, value, offset, writer }) => {
-                write!(f, "{key}: operation {writer} sent {}, and no poll returned it", At(value, *offset))
+                write!(f, "{key}: operation {writer} sent {}, and no poll returned it", at(value, *offset))
             }
             Evidence::Duplicate(Duplicate { key, value, offsets, writer }) => {
-                write!(f, "{key}: {value} is at offsets {}", List(offsets))?;
+                write!(f, "{key}: {value} is at offsets {}", list(offsets))?;
                 writer.map_or(Ok(()), |writer| write!(f, "; operation {writer} sent it"))
             }
             Evidence::InconsistentOffsets(found) => inconsistent_offsets(found, f),
             Evidence::AbortedRead(AbortedRead { key, value, offset, writer, reader }) => {
-                let at = At(value, *offset);
+                let at = at(value, *offset);
                 write!(f, "{key}: operation {reader} read {at}, and operation {writer}, which sent it, failed")
             }
             Evidence::PrecommittedRead(PrecommittedRead { key, value, offset, operation }) => {
-                write!(f, "{key}: operation {operation} read {}, which it had sent itself", At(value, *offset))
+                write!(f, "{key}: operation {operation} read {}, which it had sent itself", at(value, *offset))
             }
             Evidence::Phantom(Phantom { key, value, offset, reader }) => {
-                write!(f, "{key}: operation {reader} read {}, which nobody sent", At(value, *offset))
+                write!(f, "{key}: operation {reader} read {}, which nobody sent", at(value, *offset))
             }
             Evidence::Jump(found) => jump(found, f),
             Evidence::Cycle(Cycle { operations, steps }) => {
@@ -260,7 +260,7 @@ impl fmt::Display for Evidence {
             }
             Evidence::CommittedTooFar(found) => committed_too_far(found, f),
             Evidence::LostLatest(LostLatest { key, record_key, value, offset, writer }) => {
-                let at = At(value, Some(*offset));
+                let at = at(value, Some(*offset));
                 write!(f, "{key}: operation {writer} sent {at}, the latest of {record_key}, and no poll returned it")
             }
             Evidence::TombstoneMissed(found) => tombstone_missed(found, f),
@@ -286,18 +286,15 @@ fn inconsistent_offsets(found: &InconsistentOffsets, f: &mut fmt::Formatter<'_>)
 fn jump(found: &Jump, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let Jump { key, process, operations, values, offsets, distance, skipped } = found;
     let from = operations.first().copied().unwrap_or_default();
-    write!(f, "{key}: process {process} went from {} (operation {from}) to ", At(&values[0], offsets[0]))?;
-    write!(f, "{}", At(&values[1], offsets[1]))?;
+    write!(f, "{key}: process {process} went from {} (operation {from}) to ", at(&values[0], offsets[0]))?;
+    write!(f, "{}", at(&values[1], offsets[1]))?;
     if let [_, to] = operations.as_slice() {
         write!(f, " (operation {to})")?;
     }
     match distance {
         0 => write!(f, ", the same record again"),
         back if *back < 0 => write!(f, ", {} back", records(back.unsigned_abs())),
-        ahead => {
-            let passed = ahead.unsigned_abs() - 1;
-            write!(f, ", passing over {}: {}", records(passed), First(skipped, passed))
-        }
+        ahead => write!(f, ", passing over {}", records_with(ahead.unsigned_abs() - 1, skipped)),
     }
 }
 
@@ -309,12 +306,12 @@ fn committed_too_far(found: &CommittedTooFar, f: &mut fmt::Formatter<'_>) -> fmt
         Some(handed) => write!(f, "had been handed records up to offset {handed}")?,
         None => f.write_str("had been handed nothing")?,
     }
-    write!(f, "; passed over {}: {}", records(*passed), First(skipped, *passed))
+    write!(f, "; passed over {}", records_with(*passed, skipped))
 }
 
 fn tombstone_missed(found: &TombstoneMissed, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let TombstoneMissed { key, record_key, process, value, offset, operation, tombstone, tombstone_offset } = found;
-    let (at, tombstone) = (At(value, Some(*offset)), At(tombstone, Some(*tombstone_offset)));
+    let (at, tombstone) = (at(value, Some(*offset)), at(tombstone, Some(*tombstone_offset)));
     write!(f, "{key}: process {process} read {at} of {record_key} (operation {operation}) and went on beyond ")?;
     write!(f, "the tombstone {tombstone} without reading it")
 }
@@ -337,30 +334,15 @@ pub fn records(count: u64) -> String {
 }
 
 /// `7@3`, or `7` at an unknown offset.
-struct At<'a>(&'a Value, Option<i64>);
-
-impl fmt::Display for At<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.1 {
-            Some(offset) => write!(f, "{}@{offset}", self.0),
-            None => write!(f, "{}", self.0),
-        }
-    }
+fn at(value: &Value, offset: Option<i64>) -> String {
+    offset.map_or_else(|| value.to_string(), |offset| format!("{value}@{offset}"))
 }
 
-struct List<'a, T>(&'a [T]);
-
-impl<T: fmt::Display> fmt::Display for List<'_, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().enumerate().try_for_each(|(i, item)| write!(f, "{}{item}", if i > 0 { ", " } else { "" }))
-    }
+fn list(items: &[impl ToString]) -> String {
+    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats the first values of a longer list, given its total length.
-struct First<'a>(&'a [Value], u64);
-
-impl fmt::Display for First<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", List(self.0), if self.1 > self.0.len() as u64 { ", …" } else { "" })
-    }
+/// Formats a number of records and the first of their values: `20 records: 1, 2, …`.
+fn records_with(count: u64, first: &[Value]) -> String {
+    format!("{}: {}{}", records(count), list(first), if count > first.len() as u64 { ", …" } else { "" })
 }

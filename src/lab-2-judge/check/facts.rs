@@ -68,6 +68,7 @@ pub struct ValueFacts<'a> {
 }
 
 /// The compact history.
+#[derive(Default)]
 pub struct Facts<'a> {
     pub keys: Vec<&'a str>,
     pub values: Vec<ValueFacts<'a>>,
@@ -91,16 +92,7 @@ struct Open {
 
 impl<'a> Facts<'a> {
     pub fn of(history: &'a [HistoryEvent]) -> Facts<'a> {
-        let mut facts = Facts {
-            keys: Vec::new(),
-            values: Vec::new(),
-            ops: Vec::new(),
-            committed: Vec::new(),
-            sends: Vec::new(),
-            polls: Vec::new(),
-            key_ids: FxHashMap::default(),
-            value_ids: FxHashMap::default(),
-        };
+        let mut facts = Facts::default();
         let mut open: BTreeMap<i64, Open> = BTreeMap::new();
         for (position, event) in history.iter().enumerate() {
             if !is_transactional(event) {
@@ -110,22 +102,18 @@ impl<'a> Facts<'a> {
                 continue;
             }
             let open = open.entry(event.process).or_default();
-            match event.kind {
-                EventType::Invoke => facts.add_invocation(position, event, open),
-                EventType::Ok | EventType::Fail | EventType::Info => {
-                    let invoked = facts.invocation_of(event, open, history);
-                    // A completion without a value inherits the sends of its invocation.
-                    let silent = event.value.is_none() && event.kind != EventType::Ok;
-                    let ops = match invoked.filter(|_| silent) {
-                        Some(invoked) => history[invoked].ops(),
-                        None => event.ops(),
-                    };
-                    facts.add_completion(position, event, invoked, ops);
-                }
+            if event.kind == EventType::Invoke {
+                facts.add_invocation(position, event, open);
+                continue;
             }
+            let invoked = facts.invocation_of(event, open, history);
+            // A completion without a value inherits the sends of its invocation.
+            let silent = event.value.is_none() && event.kind != EventType::Ok;
+            let ops = invoked.filter(|_| silent).map_or(event, |invoked| &history[invoked]).ops();
+            facts.add_completion(position, event, invoked, ops);
         }
-        for position in open.values().flat_map(|open| &open.sending) {
-            facts.note_unknown_sends(&history[*position]);
+        for (key, value) in open.values().flat_map(|open| &open.sending).flat_map(|at| sent(&history[*at])) {
+            facts.value_mut(key, value).has_open_send = true;
         }
         let read = facts.read_at_offsets_in_doubt();
         facts.committed = facts.ops.iter().map(|op| facts.must_have_committed(op, &read)).collect();
@@ -204,38 +192,23 @@ impl<'a> Facts<'a> {
     }
 
     fn add_invocation(&mut self, position: usize, event: &'a HistoryEvent, open: &mut Open) {
-        let mut is_sending = false;
-        for micro_op in event.ops() {
-            if let MicroOp::Send { key, value, .. } = micro_op {
-                let key = self.intern_key(key);
-                let id = self.intern_value(key, value);
-                let facts = &mut self.values[id.0 as usize];
-                facts.sent_at.get_or_insert(position);
-                facts.invoked = Some(position);
-                is_sending = true;
-            }
+        let mut invocations = &mut open.polling;
+        for (key, value) in sent(event) {
+            let facts = self.value_mut(key, value);
+            facts.sent_at.get_or_insert(position);
+            facts.invoked = Some(position);
+            invocations = &mut open.sending;
         }
-        if is_sending {
-            open.sending.insert(position)
-        } else {
-            open.polling.insert(position)
-        };
+        invocations.insert(position);
     }
 
     /// Finds a completion's invocation: its process's last one with the same first sent value, or for a poll the last
     /// open poll. A completion that names no value belongs to the only open invocation.
     fn invocation_of(&mut self, event: &'a HistoryEvent, open: &mut Open, history: &[HistoryEvent]) -> Option<usize> {
-        let first_sent = event.ops().iter().find_map(|micro_op| match micro_op {
-            MicroOp::Send { key, value, .. } => Some((key, value)),
-            MicroOp::Poll { .. } => None,
-        });
-        if let Some((key, value)) = first_sent {
-            let key = self.intern_key(key);
-            let id = self.intern_value(key, value);
-            let named = self.values[id.0 as usize].invoked.filter(|position| open.sending.remove(position));
-            if named.is_some() {
-                return named;
-            }
+        let first_sent = sent(event).next();
+        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked);
+        if named.is_some_and(|position| open.sending.remove(&position)) {
+            return named;
         }
         let same_f = |position: &usize| history[*position].f == event.f;
         let polling = open.polling.iter().next_back().copied().filter(same_f);
@@ -286,14 +259,11 @@ impl<'a> Facts<'a> {
         self.ops.push(Op { event, sends, polls, position, invoked });
     }
 
-    fn note_unknown_sends(&mut self, invocation: &'a HistoryEvent) {
-        for micro_op in invocation.ops() {
-            if let MicroOp::Send { key, value, .. } = micro_op {
-                let key = self.intern_key(key);
-                let id = self.intern_value(key, value);
-                self.values[id.0 as usize].has_open_send = true;
-            }
-        }
+    /// The facts about a value, which is interned if it is new.
+    fn value_mut(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
+        let key = self.intern_key(key);
+        let id = self.intern_value(key, value);
+        &mut self.values[id.0 as usize]
     }
 
     fn add_writer(&mut self, value: ValueId, op: OpId, kind: EventType) {
@@ -344,6 +314,14 @@ impl<'a> Facts<'a> {
             ValueId(values.len() as u32 - 1)
         })
     }
+}
+
+/// The keys and values that an event sends.
+fn sent(event: &HistoryEvent) -> impl Iterator<Item = (&str, &serde_json::Value)> {
+    event.ops().iter().filter_map(|micro_op| match micro_op {
+        MicroOp::Send { key, value, .. } => Some((key.as_str(), value)),
+        MicroOp::Poll { .. } => None,
+    })
 }
 
 /// Whether the event is a send, poll or transaction. Other events reposition or end consumers.

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
-use petgraph::visit::{EdgeFiltered, EdgeRef, IntoEdgeReferences};
+use petgraph::visit::{EdgeFiltered, EdgeRef};
 use rustc_hash::FxHashMap;
 
 use super::facts::{OpId, ValueId};
@@ -86,7 +86,7 @@ struct Arc {
 pub struct Window {
     first: OpId,
     ops: usize,
-    edges: Vec<Edge>,
+    pub edges: Vec<Edge>,
     /// The first `ops` nodes are the operations, the others instants.
     graph: DiGraph<(), Arc>,
 }
@@ -102,14 +102,11 @@ pub struct Components {
 impl Components {
     /// Whether a cycle over the links goes through the edge.
     pub fn close(&self, edge: &Edge) -> bool {
-        self.links.has(edge.link) && self.of_op(edge.from) == self.of_op(edge.to)
+        self.links.has(edge.link) && self.of(edge.from) == self.of(edge.to)
     }
 
-    pub fn of(&self, edge: &Edge) -> usize {
-        self.of_op(edge.from)
-    }
-
-    fn of_op(&self, op: OpId) -> usize {
+    /// The component of an operation.
+    pub fn of(&self, op: OpId) -> usize {
         self.component[(op.0 - self.first.0) as usize]
     }
 }
@@ -131,15 +128,9 @@ impl Window {
         window
     }
 
-    pub fn edges(&self) -> impl Iterator<Item = &Edge> {
-        self.edges.iter()
-    }
-
     /// The strongly connected components over `links`.
     pub fn components(&self, links: Links) -> Components {
-        let filtered = EdgeFiltered::from_fn(&self.graph, |arc: <&DiGraph<(), Arc> as IntoEdgeReferences>::EdgeRef| {
-            links.has(arc.weight().link)
-        });
+        let filtered = EdgeFiltered::from_fn(&self.graph, |arc| links.has(arc.weight().link));
         let mut component = vec![0; self.graph.node_count()];
         for (number, members) in kosaraju_scc(&filtered).into_iter().enumerate() {
             for node in members {

@@ -15,7 +15,7 @@ use super::order::VersionOrders;
 const FIRST_SKIPPED_MAX: usize = 8;
 
 /// One group that the history names. A record counts as processed when a successful poll returned it.
-#[derive(Clone, PartialEq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct GroupFigures {
     pub group: String,
     /// The number of distinct records processed, however many offsets each has.
@@ -80,8 +80,8 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
         let (first, last) = records.iter().fold((i64::MAX, i64::MIN), |(a, b), (_, at)| (a.min(*at), b.max(*at)));
         spans.entry(*key).or_default().push((*consumer, first..=last));
     }
-    let mut all: BTreeMap<&str, GroupFigures> =
-        groups.values().map(|group| (*group, GroupFigures::new(group))).collect();
+    let empty = |group: &str| GroupFigures { group: group.to_owned(), ..GroupFigures::default() };
+    let mut all: BTreeMap<&str, GroupFigures> = groups.values().map(|group| (*group, empty(group))).collect();
     for (key, spans) in &spans {
         for (consumer, span) in spans {
             let Consumer::Group(group) = *consumer else { continue };
@@ -109,19 +109,6 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
 }
 
 impl GroupFigures {
-    fn new(group: &str) -> GroupFigures {
-        GroupFigures {
-            group: group.to_owned(),
-            processed: 0,
-            reprocessed: 0,
-            written_twice: 0,
-            skipped: 0,
-            read_by_others: 0,
-            first_skipped: Vec::new(),
-            all_skipped: BTreeSet::new(),
-        }
-    }
-
     /// Records of one partition with their offsets, sorted.
     fn add_processed(&mut self, records: &[(ValueId, i64)]) {
         for times in records.chunk_by(|a, b| a.0 == b.0) {

@@ -254,15 +254,10 @@ impl<'f, 'a> Sampler<'f, 'a> {
             }
             let process = op.event.process;
             match op.event.f {
-                Function::Assign => {
+                Function::Assign | Function::Subscribe => {
                     let consumer = consumers.entry(process).or_default();
                     self.finish(process, consumer);
-                    self.assign(op, consumer);
-                }
-                Function::Subscribe => {
-                    let consumer = consumers.entry(process).or_default();
-                    self.finish(process, consumer);
-                    consumer.keys.clear();
+                    if op.event.f == Function::Assign { self.assign(op, consumer) } else { consumer.keys.clear() }
                 }
                 Function::Poll | Function::Txn => self.poll(id, op, consumers.entry(process).or_default()),
                 Function::Send | Function::Crash => {}
