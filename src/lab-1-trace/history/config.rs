@@ -60,18 +60,18 @@ impl HistoryConfig {
     pub fn mistake(&self) -> Option<String> {
         for (name, value_type) in KNOWN {
             let Some(value) = self.get(name).filter(|value| !value.is_null()) else { continue };
-            let within = |words: &[&str], allowed: &[&str]| words.iter().all(|word| allowed.contains(word));
             let (is_usable, expected) = match value_type {
                 ValueType::Flag => (self.flag(name).is_some(), "true or false".to_owned()),
                 ValueType::Number => (self.number(name).is_some(), "an integer".to_owned()),
-                ValueType::OneOf(words) => {
-                    let text = self.text(name);
-                    (text.is_some_and(|text| within(&[text.as_str()], words)), format!("one of {}", words.join(", ")))
-                }
+                ValueType::OneOf(words) => (
+                    self.text(name).is_some_and(|text| words.contains(&&*text)),
+                    format!("one of {}", words.join(", ")),
+                ),
                 ValueType::AnyOf(allowed) => {
                     let strings = value.as_array().is_none_or(|items| items.iter().all(Value::is_string));
                     let words = self.words(name).filter(|_| strings);
-                    let is_usable = words.is_some_and(|words| words.iter().all(|word| within(&[word], allowed)));
+                    let is_usable =
+                        words.is_some_and(|words| words.iter().all(|word| allowed.contains(&word.as_str())));
                     (is_usable, format!("one or more of {}", allowed.join(", ")))
                 }
             };
@@ -107,11 +107,7 @@ impl HistoryConfig {
     }
 
     pub fn flag(&self, key: &str) -> Option<bool> {
-        match self.text(key)?.as_str() {
-            "true" => Some(true),
-            "false" => Some(false),
-            _ => None,
-        }
+        self.text(key)?.parse().ok()
     }
 
     pub fn number(&self, key: &str) -> Option<i64> {

@@ -61,7 +61,7 @@ pub enum MicroOp {
         #[serde(rename = "record_key", skip_serializing_if = "Option::is_none")]
         record_key: Option<String>,
         /// The record is a tombstone, which deletes the record key. `value` only identifies it in the history.
-        #[serde(skip_serializing_if = "is_false")]
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
         tombstone: bool,
     },
     /// Records handed to the application.
@@ -187,11 +187,6 @@ struct RawOp {
     record_key: Option<String>,
     #[serde(default)]
     tombstone: bool,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
-fn is_false(flag: &bool) -> bool {
-    !flag
 }
 
 #[derive(Deserialize)]

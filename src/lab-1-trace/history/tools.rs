@@ -42,10 +42,7 @@ pub fn join<N>(
     let mut config = None;
     let mut parts = Vec::new();
     for (name, input) in files {
-        let part = match Part::read(input) {
-            Ok(part) => part,
-            Err(error) => return Err((name, error)),
-        };
+        let part = Part::read(input).map_err(|error| (name, error))?;
         if let Part::History(found, _) = &part
             && !found.is_empty()
         {
