@@ -145,13 +145,8 @@ fn rows(shipped: Shipped) -> anyhow::Result<Vec<Row>> {
 fn cell(setting: usize, values: &BTreeSet<String>) -> &str {
     match values.iter().collect::<Vec<_>>()[..] {
         [one] if *one == NEVER => "never",
-        [one] if SETTINGS[setting].starts_with("eligible") => {
-            if one == "1" {
-                "on"
-            } else {
-                "off"
-            }
-        }
+        [one] if SETTINGS[setting].starts_with("eligible") && one == "1" => "on",
+        [_] if SETTINGS[setting].starts_with("eligible") => "off",
         [one] => one,
         _ => "",
     }

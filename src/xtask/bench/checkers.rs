@@ -52,7 +52,12 @@ fn rows() -> Vec<Row> {
 /// Builds a history without anomalies. Producers send one value after another, and consumers see each value at once,
 /// sometimes before its acknowledgement. Every consumer reads its own keys.
 fn healthy_history() -> Vec<HistoryEvent> {
-    let mut builder = HistoryBuilder::default();
+    let mut history = Vec::new();
+    let mut add = |process: u64, kind, f, ops: Vec<MicroOp>| {
+        let index = history.len() as u64;
+        let event = HistoryEvent::new(process as i64, kind, f, Some(Value::Ops(ops.into())));
+        history.push(HistoryEvent { index, time: index * 10_000, ..event });
+    };
     let mut ends = [0i64; KEYS as usize];
     let mut read = [0i64; KEYS as usize];
     let keys: Vec<Name> = (0..KEYS).map(|key| format!("orders-{key}").into()).collect();
@@ -63,12 +68,12 @@ fn healthy_history() -> Vec<HistoryEvent> {
             let key = (operation * 7 % KEYS) as usize;
             let producer = operation % PRODUCERS;
             let send = |offset| MicroOp::send(keys[key], value_at(key, ends[key]), offset);
-            builder.add(producer, EventType::Invoke, Function::Send, vec![send(None)]);
+            add(producer, EventType::Invoke, Function::Send, vec![send(None)]);
             let acknowledged = vec![send(Some(ends[key]))];
             ends[key] += 1;
             match late {
                 None => late = Some((producer, acknowledged)),
-                Some(_) => builder.add(producer, EventType::Ok, Function::Send, acknowledged),
+                Some(_) => add(producer, EventType::Ok, Function::Send, acknowledged),
             }
             operation += 1;
         }
@@ -80,29 +85,16 @@ fn healthy_history() -> Vec<HistoryEvent> {
                 read[key] = ends[key];
             }
             let process = PRODUCERS + consumer;
-            builder.add(process, EventType::Invoke, Function::Poll, Vec::new());
-            builder.add(process, EventType::Ok, Function::Poll, vec![MicroOp::Poll { records }]);
+            add(process, EventType::Invoke, Function::Poll, Vec::new());
+            add(process, EventType::Ok, Function::Poll, vec![MicroOp::Poll { records }]);
             operation += 1;
         }
         let (producer, acknowledged) = late.expect("the first send of the round");
-        builder.add(producer, EventType::Ok, Function::Send, acknowledged);
+        add(producer, EventType::Ok, Function::Send, acknowledged);
     }
-    builder.history
+    history
 }
 
 fn value_at(key: usize, offset: i64) -> serde_json::Value {
     serde_json::Value::from(offset * KEYS as i64 + key as i64)
-}
-
-#[derive(Default)]
-struct HistoryBuilder {
-    history: Vec<HistoryEvent>,
-}
-
-impl HistoryBuilder {
-    fn add(&mut self, process: u64, kind: EventType, f: Function, ops: Vec<MicroOp>) {
-        let index = self.history.len() as u64;
-        let event = HistoryEvent::new(process as i64, kind, f, Some(Value::Ops(ops.into())));
-        self.history.push(HistoryEvent { index, time: index * 10_000, ..event });
-    }
 }

@@ -55,8 +55,7 @@ fn timed(scenario: &Scenario) -> Measured {
         let RunOutcome { ended_at, messages: frames, events, .. } = outcome;
         Measured { wall, simulated_s: ended_at.as_nanos() as f64 / 1e9, frames, events }
     };
-    let quicker = |best: Measured, next: Measured| if next.wall < best.wall { next } else { best };
-    (1..3).fold(run(), |best, _| quicker(best, run()))
+    (0..3).map(|_| run()).min_by_key(|measured| measured.wall).expect("there are runs")
 }
 
 /// Builds a cluster of three brokers, one partition on all of them, and one producer that does not batch.
