@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::incidents::ROLLING_RESTART;
 use super::text::{added, time};
-use super::{Assessment, Difference, Row};
+use super::{Assessment, Difference, Figures, Row};
 
 #[derive(Serialize)]
 struct PageRow<'a> {
@@ -84,7 +84,7 @@ impl Assessment {
     }
 }
 
-fn loss(cell: &super::Figures) -> [String; 2] {
+fn loss(cell: &Figures) -> [String; 2] {
     let [share, low, high] = cell.loss_percent();
     let range = format!("(range {low}–{high} %)");
     match cell.most_lost {
@@ -95,7 +95,11 @@ fn loss(cell: &super::Figures) -> [String; 2] {
 }
 
 fn page_row(row: &Row) -> PageRow<'_> {
-    let cell = |cell: &'_ super::Figures| PageCell {
+    PageRow { row, cells: row.cells.iter().map(page_cell).collect() }
+}
+
+fn page_cell(cell: &Figures) -> PageCell<'_> {
+    PageCell {
         class: match cell.most_lost {
             _ if cell.share.runs == 0 => "",
             0 => "good",
@@ -114,9 +118,7 @@ fn page_row(row: &Row) -> PageRow<'_> {
         p99: time(cell.p99_us),
         changes: [cell.change.pause_ms * 1_000, cell.change.p50_us, cell.change.p99_us].map(added),
         is_changed: cell.change != Difference::default(),
-        command: "",
+        command: &cell.command,
         page: (cell.most_lost > 0).then(|| format!("{}/report.html", cell.name)),
-    };
-    let cells = row.cells.iter().map(|of| PageCell { command: &of.command, ..cell(of) }).collect();
-    PageRow { row, cells }
+    }
 }

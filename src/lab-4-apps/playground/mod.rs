@@ -100,15 +100,10 @@ pub struct Fault {
 
 /// Changes the scenario, and runs it. `name` and `file` are passed to [`faultline_scenario::parse`].
 pub fn respond(name: &str, file: &str, request: &PlayRequest) -> PlayResponse {
-    let text = match &request.edit {
-        None => request.text.clone(),
-        Some(edit) => match edit.apply(&request.text) {
-            Ok(text) => text,
-            Err(error) => {
-                let result = Outcome::Mistakes { text: error, line: 0 };
-                return PlayResponse { text: request.text.clone(), result };
-            }
-        },
+    let edited = request.edit.as_ref().map_or_else(|| Ok(request.text.clone()), |edit| edit.apply(&request.text));
+    let text = match edited {
+        Ok(text) => text,
+        Err(text) => return PlayResponse { text: request.text.clone(), result: Outcome::Mistakes { text, line: 0 } },
     };
     let result = match faultline_scenario::parse(name, file, &text) {
         Err(error) => {
@@ -162,23 +157,14 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>) -> Played {
         });
     }
     let first = &scenario.variants[0];
-    let clients = first.workloads.iter().map(|workload| match workload {
-        Workload::Produce { name, .. } | Workload::Consume { name, .. } => name.clone(),
-    });
+    let clients = first.workloads.iter().map(Workload::name).cloned().collect();
     let faults = first.faults.iter().map(|fault| Fault {
         action: fault.text.0.clone(),
         target: fault.text.1.clone(),
         line: fault.line,
         ends: ends(fault.action.subject()),
     });
-    Played {
-        tabs,
-        runs,
-        seed: scenario.seed,
-        load: edit::Load::of(text),
-        clients: clients.collect(),
-        faults: faults.collect(),
-    }
+    Played { tabs, runs, seed: scenario.seed, load: edit::Load::of(text), clients, faults: faults.collect() }
 }
 
 fn ends(subject: Subject<'_>) -> Option<[String; 2]> {
