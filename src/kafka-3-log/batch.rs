@@ -99,7 +99,7 @@ impl Header {
         if h[MAGIC_OFFSET] != 2 {
             return Err(BatchError::Magic(h[MAGIC_OFFSET] as i8));
         }
-        let size_bytes = Self::size_field(h);
+        let size_bytes = i64::from(i32::from_be_bytes(field(h, 8))) + LOG_OVERHEAD as i64;
         if size_bytes < HEADER_BYTES as i64 {
             return Err(BatchError::Truncated { have: size_bytes.max(0) as usize, need: HEADER_BYTES });
         }
@@ -117,10 +117,6 @@ impl Header {
             base_sequence: i32::from_be_bytes(field(h, 53)),
             records_count: i32::from_be_bytes(field(h, 57)),
         })
-    }
-
-    fn size_field(h: &[u8; HEADER_BYTES]) -> i64 {
-        i64::from(i32::from_be_bytes(field(h, 8))) + LOG_OVERHEAD as i64
     }
 
     /// Names the old magic of a message set that is shorter than a header v2.
@@ -229,9 +225,8 @@ pub fn check_append(records: &[u8], origin: AppendOrigin) -> Result<Header, Batc
         return Err(BatchError::Invalid("more than one batch"));
     }
     header.check_count()?;
-    match origin {
-        AppendOrigin::Client => header.check_client_rules()?,
-        AppendOrigin::Coordinator | AppendOrigin::Controller => {}
+    if origin == AppendOrigin::Client {
+        header.check_client_rules()?;
     }
     Ok(header)
 }
@@ -338,36 +333,22 @@ pub fn split(records: &Bytes, check_crc: bool) -> Result<Vec<Batch>, BatchError>
 
 /// Builds a batch and computes its size and CRC. `records` must already be compressed as the attributes say.
 pub fn encode(header: &Header, records: &[u8]) -> Bytes {
-    let Header {
-        base_offset,
-        size_bytes: _,
-        leader_epoch,
-        crc: _,
-        attributes,
-        last_offset_delta,
-        base_timestamp,
-        max_timestamp,
-        producer_id,
-        producer_epoch,
-        base_sequence,
-        records_count,
-    } = *header;
     encode_pooled(|batch| {
         batch.reserve(HEADER_BYTES + records.len());
         put_fixed::<HEADER_BYTES>(batch, |batch| {
-            batch.put_i64(base_offset.0);
+            batch.put_i64(header.base_offset.0);
             batch.put_i32((HEADER_BYTES - LOG_OVERHEAD + records.len()) as i32);
-            batch.put_i32(leader_epoch.0);
+            batch.put_i32(header.leader_epoch.0);
             batch.put_i8(2);
             batch.put_u32(0);
-            batch.put_i16(attributes);
-            batch.put_i32(last_offset_delta);
-            batch.put_i64(base_timestamp);
-            batch.put_i64(max_timestamp);
-            batch.put_i64(producer_id);
-            batch.put_i16(producer_epoch);
-            batch.put_i32(base_sequence);
-            batch.put_i32(records_count);
+            batch.put_i16(header.attributes);
+            batch.put_i32(header.last_offset_delta);
+            batch.put_i64(header.base_timestamp);
+            batch.put_i64(header.max_timestamp);
+            batch.put_i64(header.producer_id);
+            batch.put_i16(header.producer_epoch);
+            batch.put_i32(header.base_sequence);
+            batch.put_i32(header.records_count);
         });
         batch.extend_from_slice(records);
         let crc = crc_of(batch);

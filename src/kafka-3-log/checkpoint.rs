@@ -5,6 +5,8 @@ use std::io;
 
 use faultline_world::Disk;
 
+use crate::invalid_data;
+
 const VERSION: &str = "0";
 
 /// Replaces the file's content through a temporary file, fsync, rename and fsync of the directory
@@ -29,22 +31,13 @@ pub fn content(disk: &Disk, path: &str) -> io::Result<Option<String>> {
         Err(e) => return Err(e),
     };
     let bytes = file.read_at(0, file.len() as usize)?;
-    match String::from_utf8(bytes.to_vec()) {
-        Ok(text) => Ok(Some(text)),
-        Err(_) => Err(io::Error::new(io::ErrorKind::InvalidData, format!("{path} is not text"))),
-    }
+    String::from_utf8(bytes.to_vec()).map(Some).map_err(|_| invalid_data(format!("{path} is not text")))
 }
 
 /// Writes a checkpoint; durable when this returns, if `is_durable`.
 pub fn write(disk: &Disk, path: &str, entries: impl Iterator<Item = String>, is_durable: bool) -> io::Result<()> {
-    let mut lines = String::new();
-    let mut count = 0;
-    for entry in entries {
-        lines.push_str(&entry);
-        lines.push('\n');
-        count += 1;
-    }
-    replace(disk, path, format!("{VERSION}\n{count}\n{lines}").as_bytes(), is_durable)
+    let lines: Vec<String> = entries.map(|entry| entry + "\n").collect();
+    replace(disk, path, format!("{VERSION}\n{}\n{}", lines.len(), lines.concat()).as_bytes(), is_durable)
 }
 
 /// Reads a checkpoint's entries. A file that is missing, empty or has no count has none. Any other deviation from the
@@ -61,14 +54,13 @@ pub fn read(disk: &Disk, path: &str) -> io::Result<Vec<String>> {
     let expected: usize = count.parse().map_err(|_| malformed(path, count))?;
     let entries: Vec<String> = lines.map(str::to_owned).collect();
     if entries.len() != expected {
-        let message = format!("{path} holds {} of {expected} entries", entries.len());
-        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        return Err(invalid_data(format!("{path} holds {} of {expected} entries", entries.len())));
     }
     Ok(entries)
 }
 
 pub fn malformed(path: &str, line: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("malformed line in checkpoint {path}: {line:?}"))
+    invalid_data(format!("malformed line in checkpoint {path}: {line:?}"))
 }
 
 /// The directory that holds `path`; empty for the root.

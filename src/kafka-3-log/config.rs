@@ -137,17 +137,11 @@ pub enum CleanupPolicy {
 
 impl CleanupPolicy {
     pub fn compacts(self) -> bool {
-        match self {
-            CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete => true,
-            CleanupPolicy::Delete => false,
-        }
+        matches!(self, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
     }
 
     pub fn deletes(self) -> bool {
-        match self {
-            CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete => true,
-            CleanupPolicy::Compact => false,
-        }
+        matches!(self, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
     }
 }
 

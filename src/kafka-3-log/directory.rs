@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::config::LogConfig;
 use super::loader::Checkpoints;
 use super::partition_log::{Log, RecoveryReport};
-use super::{checkpoint, uuid_text};
+use super::{checkpoint, invalid_data, uuid_text};
 
 /// The directory of the metadata log, which may be in a broker's log directory.
 pub const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -177,10 +177,7 @@ impl LogDirectory {
         let (mut log, _) = Log::open(self.disk.clone(), dir, config, checkpoints)?;
         if log.log_end() < log_end {
             self.delete_log(partition)?;
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("the disk has damaged the copy of {partition}"),
-            ));
+            return Err(invalid_data(format!("the disk has damaged the copy of {partition}")));
         }
         // Loading drops an epoch without records, but its leader needs it to say where earlier epochs end.
         if log.latest_epoch() < epoch {
@@ -403,7 +400,7 @@ pub fn format(disk: &Disk, path: &str, cluster_id: &str, node_id: BrokerId) -> i
             Some(known) if known == value => {}
             Some(known) => {
                 let message = format!("meta.properties has {key}={known}, not {value}: the directory is another's");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+                return Err(invalid_data(message));
             }
         }
     }
@@ -416,7 +413,7 @@ pub fn owner(disk: &Disk, path: &str) -> io::Result<Option<(String, ReplicaKey)>
     let Some(text) = checkpoint::content(disk, &file)? else { return Ok(None) };
     let id = property(&text, "node.id").and_then(|id| id.parse().ok()).filter(|id| *id >= 0);
     let (Some(cluster_id), Some(id)) = (property(&text, "cluster.id"), id) else {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "meta.properties needs a cluster.id and a node.id"));
+        return Err(invalid_data("meta.properties needs a cluster.id and a node.id"));
     };
     let directory = property(&text, "directory.id").and_then(uuid_text::decode).unwrap_or_default();
     Ok(Some((cluster_id.to_owned(), ReplicaKey { id: BrokerId(id), directory })))

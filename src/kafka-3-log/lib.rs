@@ -40,6 +40,8 @@ mod transactions;
 pub mod uuid_text;
 mod validate;
 
+use std::io;
+
 pub use cleaner::{CleanError, Cleaned, Dirt, OFFSET_MAP_KEYS, Rewritten};
 pub use config::{CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType};
 pub use directory::{LoadedLog, LogDirectory, METADATA_LOG, format, open_metadata_log, owner};
@@ -48,3 +50,11 @@ pub use partition_log::{AppendError, Appended, DropReason, Dropped, Log, ReadErr
 pub use producers::{Appender, ProducerBatch, ProducerEntry, ProducerError, Producers, VerificationGuard};
 pub use retention::LogStartMove;
 pub use transactions::{AbortedTransaction, EndMarker};
+
+fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}
+
+fn remove_if_exists(disk: &faultline_world::Disk, path: &str) -> io::Result<()> {
+    disk.remove_file(path).or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

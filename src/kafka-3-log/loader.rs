@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use faultline_protocol::Offset;
-use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::defect::Defect;
 use faultline_world::Disk;
 
 use super::cleaner;
@@ -47,9 +47,8 @@ impl Log {
     ) -> io::Result<(Log, RecoveryReport)> {
         let finished_swap = cleaner::finish_interrupted(&disk, &dir)?;
         let epochs = EpochCache::read(&disk, &dir)?;
-        let (segments, dropped, defects) = (Vec::new(), Vec::new(), config.defects);
-        let aborted = BTreeSet::new();
-        let mut loader = Loader { disk, dir, config, checkpoints, defects, epochs, segments, dropped, aborted };
+        let (segments, dropped, aborted) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut loader = Loader { disk, dir, config, checkpoints, epochs, segments, dropped, aborted };
         loader.load_segments()?;
         let is_new = loader.ensure_active_segment()?;
         let (log, report) = loader.into_log(is_new)?;
@@ -62,7 +61,6 @@ struct Loader {
     dir: String,
     config: LogConfig,
     checkpoints: Checkpoints,
-    defects: Defects,
     epochs: EpochCache,
     segments: Vec<Segment>,
     dropped: Vec<Dropped>,
@@ -119,7 +117,7 @@ impl Loader {
         let has_aborted = self.aborted.contains(&base_offset);
         let mut segment = Segment::open(&self.disk, &self.dir, base_offset, has_aborted)?;
         // A batch can be torn even if its header is intact.
-        let checks_crc = is_suspect && !self.defects.has(Defect::KeepTornTail);
+        let checks_crc = is_suspect && !self.config.defects.has(Defect::KeepTornTail);
         let invalid_bytes = segment.scan(checks_crc)?;
         let is_cut = invalid_bytes > 0 && (is_suspect || later.is_empty());
         if is_cut {
@@ -147,7 +145,7 @@ impl Loader {
         if is_suspect {
             return segment.rebuild_indexes(self.config.indexes());
         }
-        let trusts = || self.defects.has(Defect::TrustTimeindexTail);
+        let trusts = || self.config.defects.has(Defect::TrustTimeindexTail);
         if !segment.indexes_are_sane()? && !trusts() {
             segment.rebuild_indexes(self.config.indexes())?;
             return segment.sync();
@@ -172,7 +170,7 @@ impl Loader {
     /// Removes segments from last to first, each durably. `Log::remove_segments_from` explains why.
     fn remove(&mut self, base_offsets: &[Offset], reason: DropReason) -> io::Result<()> {
         for &base_offset in base_offsets.iter().rev() {
-            let bytes = self.disk.open(&segment::log_path(&self.dir, base_offset))?.len();
+            let bytes = self.disk.open(&segment::file(&self.dir, base_offset, "log"))?.len();
             self.dropped.push(Dropped { segment: base_offset, position: 0, bytes, reason });
             segment::remove(&self.disk, &self.dir, base_offset, self.aborted.contains(&base_offset))?;
             self.disk.sync_dir(&self.dir)?;
@@ -251,7 +249,7 @@ impl Loader {
         self.epochs.truncate_from_end(log_end);
         self.epochs.truncate_from_start(self.checkpoints.log_start);
         if self.epochs != EpochCache::read(&self.disk, &self.dir)? {
-            self.epochs.write(&self.disk, &self.dir, self.defects)?;
+            self.epochs.write(&self.disk, &self.dir, self.config.defects)?;
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ use super::record::Records;
 use super::retention::DeletedFile;
 use super::segment::{RollParams, Segment, Stored};
 use super::transactions::{AbortedTransaction, EndMarker};
-use super::validate;
+use super::{invalid_data, validate};
 
 /// The result of an append.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,6 +35,14 @@ pub struct Appended {
     pub flushed_to: Option<Offset>,
     /// The timestamp that the records received, if the topic uses LogAppendTime.
     pub log_append_time: Option<i64>,
+}
+
+impl Appended {
+    /// The result of an append that wrote no batch.
+    fn nothing(base_offset: Offset, last_offset: Offset) -> Appended {
+        let batches = Batches::new();
+        Appended { base_offset, last_offset, batches, sequences: None, flushed_to: None, log_append_time: None }
+    }
 }
 
 /// The reason an append failed. Only `Io` leaves the log unusable.
@@ -373,15 +381,10 @@ impl Log {
 
     /// The response to a retry whose batch is in the log already.
     fn repeated(first: &ProducerBatch) -> Appended {
-        let (base_offset, last_offset) = (first.first_offset(), first.last_offset);
+        // Kafka responds with the batch's largest timestamp, even if the producer set it (`UnifiedLog.append`).
         Appended {
-            base_offset,
-            last_offset,
-            batches: Batches::new(),
-            sequences: None,
-            flushed_to: None,
-            // Kafka responds with the batch's largest timestamp, even if the producer set it (`UnifiedLog.append`).
             log_append_time: Some(first.timestamp),
+            ..Appended::nothing(first.first_offset(), first.last_offset)
         }
     }
 
@@ -394,25 +397,15 @@ impl Log {
     /// Appends the leader's batches with their offsets and epochs. Batches below the log end and an incomplete last
     /// batch are skipped. Offsets may have gaps, because compaction leaves them.
     pub fn append_as_follower(&mut self, records: &Bytes, wall_clock_ms: i64) -> Result<Appended, AppendError> {
-        let (log_end, log_append_time) = (self.log_end, None);
         let range = self.stage(records)?;
         self.check_segment_size(range.len())?;
         let batches: Batches = self.staged.iter().map(|batch| batch.info).collect();
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else {
-            let last_offset = log_end + -1;
-            let base_offset = log_end;
-            return Ok(Appended {
-                base_offset,
-                last_offset,
-                batches,
-                sequences: None,
-                flushed_to: None,
-                log_append_time,
-            });
+            return Ok(Appended::nothing(self.log_end, self.log_end + -1));
         };
         let (base_offset, last_offset) = (first.base_offset, last.last_offset);
         let flushed_to = self.commit([&records[range], &[]], wall_clock_ms)?;
-        Ok(Appended { base_offset, last_offset, batches, sequences: None, flushed_to, log_append_time })
+        Ok(Appended { base_offset, last_offset, batches, sequences: None, flushed_to, log_append_time: None })
     }
 
     /// Checks a follower's records and stages the batches that are new; returns the bytes they take.
@@ -730,8 +723,4 @@ fn first_record_at(bytes: &Bytes, timestamp_ms: i64, from: Offset) -> io::Result
         }
     }
     Ok(None)
-}
-
-fn invalid_data(e: BatchError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, e)
 }

@@ -374,12 +374,10 @@ impl Producers {
         match (marker, entry) {
             (Some(marker), Some(entry)) => entry.check_marker(header, marker, appender.transaction_version, defects),
             (Some(_), None) => Ok(()),
-            (None, _) => self.check_transaction(
-                &Header { base_sequence: NO_SEQUENCE, ..*header },
-                appender.guard,
-                verifies,
-                defects,
-            ),
+            (None, _) => {
+                let header = Header { base_sequence: NO_SEQUENCE, ..*header };
+                self.check_transaction(&header, appender.guard, verifies, defects)
+            }
         }
     }
 
@@ -522,7 +520,7 @@ impl Producers {
 
     fn forget(&mut self) {
         self.entries.clear();
-        self.open.clear();
+        self.open = OpenTransactions::default();
     }
 
     /// Takes the state from a snapshot.
@@ -593,10 +591,7 @@ fn path(dir: &str, offset: i64) -> String {
 }
 
 fn remove(disk: &Disk, dir: &str, offset: i64) -> io::Result<()> {
-    match disk.remove_file(&path(dir, offset)) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
-        Ok(()) | Err(_) => Ok(()),
-    }
+    super::remove_if_exists(disk, &path(dir, offset))
 }
 
 fn read(disk: &Disk, dir: &str, offset: i64) -> io::Result<Option<Entries>> {

@@ -10,6 +10,7 @@ use faultline_protocol::observe::LogStartReason;
 use faultline_world::Time;
 
 use super::partition_log::Log;
+use super::remove_if_exists;
 use super::segment::Segment;
 
 /// An advance of the log start offset.
@@ -44,7 +45,7 @@ impl Log {
             self.producers.remove_below(to);
         }
         if self.epochs.truncate_from_start(to) {
-            self.epochs.write(&self.disk, &self.dir, self.config.defects)?;
+            self.write_epochs()?;
         }
         Ok(Some(LogStartMove { from, to, reason, log_bytes: self.size_bytes() }))
     }
@@ -86,16 +87,10 @@ impl Log {
     /// `deleteRetentionMsBreachedSegments`.
     fn count_too_old(&mut self, wall_clock_ms: i64) -> usize {
         let Ok(retention_ms) = u64::try_from(self.config.retention_ms) else { return 0 };
-        let mut count = 0;
-        while count < self.deletable() {
-            let age = wall_clock_ms.saturating_sub(self.segments[count].largest_timestamp(wall_clock_ms));
-            if u64::try_from(age).is_ok_and(|age| age > retention_ms) {
-                count += 1;
-            } else {
-                break;
-            }
-        }
-        count
+        let deletable = self.deletable();
+        let age = |segment: &mut Segment| wall_clock_ms.saturating_sub(segment.largest_timestamp(wall_clock_ms));
+        let ages = self.segments[..deletable].iter_mut().map(age);
+        ages.take_while(|age| u64::try_from(*age).is_ok_and(|age| age > retention_ms)).count()
     }
 
     /// The number of old segments that end at or below the high watermark, not counting an empty active segment.
@@ -132,11 +127,7 @@ impl Log {
     /// Removes the files of deleted segments whose time has come. Returns when the next ones are due.
     pub fn remove_deleted_files(&mut self, now: Time) -> io::Result<Option<Time>> {
         while let Some(index) = self.deleted_files.iter().position(|file| file.due <= now) {
-            let file = self.deleted_files.swap_remove(index);
-            match self.disk.remove_file(&file.path) {
-                Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-                Ok(()) | Err(_) => {}
-            }
+            remove_if_exists(&self.disk, &self.deleted_files.swap_remove(index).path)?;
         }
         Ok(self.deleted_files.iter().map(|file| file.due).min())
     }

@@ -13,6 +13,7 @@ use super::batch::{self, HEADER_BYTES, Header, NO_TIMESTAMP};
 use super::cleaner::CLEANED_SUFFIX;
 use super::index::{IndexConfig, Indexes, TimestampOffset};
 use super::transactions::{AbortedTransaction, EndMarker, TransactionIndex};
+use super::{invalid_data, remove_if_exists};
 
 /// Offsets in the indexes are relative and Java integers, and so are positions.
 const RELATIVE_MAX: i64 = i32::MAX as i64;
@@ -343,8 +344,7 @@ impl Segment {
     }
 
     fn broken(&self) -> io::Error {
-        let message = format!("{}.log cannot be read from offset {}", self.path, self.next_offset());
-        io::Error::new(io::ErrorKind::InvalidData, message)
+        invalid_data(format!("{}.log cannot be read from offset {}", self.path, self.next_offset()))
     }
 
     /// Cuts at the start of the batch that holds `to`, or of the first one beyond it, durably if `is_durable`; rebuilds
@@ -438,8 +438,8 @@ impl Segment {
     pub fn mark_deleted(self, disk: &Disk) -> io::Result<Vec<String>> {
         let mut paths = Vec::with_capacity(EXTENSIONS.len());
         for extension in self.extensions() {
-            let (from, to) =
-                (format!("{}.{extension}", self.path), format!("{}.{extension}{DELETED_SUFFIX}", self.path));
+            let from = format!("{}.{extension}", self.path);
+            let to = format!("{from}{DELETED_SUFFIX}");
             disk.rename(&from, &to)?;
             paths.push(to);
         }
@@ -516,14 +516,7 @@ pub fn remove(disk: &Disk, dir: &str, base_offset: Offset, has_aborted: bool) ->
 }
 
 fn remove_files(disk: &Disk, path: &str, extensions: &[&str]) -> io::Result<()> {
-    for extension in extensions {
-        match disk.remove_file(&format!("{path}.{extension}")) {
-            Ok(()) => {}
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(())
+    extensions.iter().try_for_each(|extension| remove_if_exists(disk, &format!("{path}.{extension}")))
 }
 
 /// The base offset in the name of a segment's file with this extension, if it is one.
@@ -531,10 +524,6 @@ pub fn base_offset(file_name: &str, extension: &str) -> Option<Offset> {
     let digits = file_name.strip_suffix(extension)?.strip_suffix('.')?;
     let is_number = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
     if is_number { digits.parse().ok().map(Offset) } else { None }
-}
-
-pub fn log_path(dir: &str, base_offset: Offset) -> String {
-    file(dir, base_offset, "log")
 }
 
 /// Path of one of a segment's files.

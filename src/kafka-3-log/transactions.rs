@@ -141,11 +141,6 @@ impl OpenTransactions {
         let (ongoing, unreplicated) = (self.ongoing.first_key_value(), self.unreplicated.first_key_value());
         ongoing.map(first).into_iter().chain(unreplicated.map(|(offset, _)| *offset)).min()
     }
-
-    pub fn clear(&mut self) {
-        self.ongoing.clear();
-        self.unreplicated.clear();
-    }
 }
 
 /// The aborted transactions whose markers a segment holds (`TransactionIndex`): in memory, and in a file that exists once

@@ -199,23 +199,21 @@ impl Log {
             filter.transactions.expect(self.aborted_transactions(segment.base_offset(), segment.next_offset()));
             for stored in segment.batches() {
                 let (header, bytes) = read(segment, stored)?;
-                let kept = filter.filter(&header, &bytes);
-                let kept = match kept {
-                    Ok(kept) => kept,
+                let kept = match filter.filter(&header, &bytes) {
+                    Ok(Some(kept)) => kept,
+                    Ok(None) => continue,
                     Err(error) => {
                         cleaned.remove_cleaned(&self.disk)?;
                         return Err(CleanError::Corrupt { at: header.base_offset, error });
                     }
                 };
-                if let Some(kept) = kept {
-                    let header = Header::parse(&kept).expect("a batch that was kept or has just been encoded");
-                    cleaned.append(
-                        [&kept, &[]],
-                        &[Stored::new(&header, 0)],
-                        self.config.indexes(),
-                        filter.wall_clock_ms,
-                    )?;
-                }
+                let header = Header::parse(&kept).expect("a batch that was kept or has just been encoded");
+                cleaned.append(
+                    [&kept, &[]],
+                    &[Stored::new(&header, 0)],
+                    self.config.indexes(),
+                    filter.wall_clock_ms,
+                )?;
             }
         }
         for transaction in std::mem::take(&mut filter.transactions.indexed) {
