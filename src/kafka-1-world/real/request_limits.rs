@@ -146,10 +146,8 @@ pub async fn read_frame(
                 Ok(read) => read?,
                 Err(_elapsed) if pool.waiting.load(Ordering::Relaxed) == 0 => continue,
                 Err(_elapsed) => {
-                    return Err(io::Error::new(
-                        io::ErrorKind::TimedOut,
-                        "half a frame, and others wait for its memory",
-                    ));
+                    let reason = "half a frame, and others wait for its memory";
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
                 }
             },
         };

@@ -1,6 +1,6 @@
 //! The fingerprint of a run: equal for equal seeds, and almost surely different otherwise.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::cell::Cell;
 
 use super::net::MachineId;
 use crate::BytesList;
@@ -8,7 +8,7 @@ use crate::BytesList;
 /// A rolling 64-bit digest over everything that happens, in order. Only values that are a function of the seed may
 /// enter: no pointer, no hash-map order, no wall time.
 #[derive(Debug, Default)]
-pub(super) struct Digest(AtomicU64);
+pub(super) struct Digest(Cell<u64>);
 
 impl Digest {
     /// Mixes in one event: its kind, its machine, and the words that distinguish it from others.
@@ -17,12 +17,11 @@ impl Digest {
         for word in words {
             state = fold(state, word);
         }
-        // One thread runs a simulation, so a load and a store lose nothing.
-        self.0.store(state, Ordering::Relaxed);
+        self.0.set(state);
     }
 
     pub(super) fn value(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.0.get()
     }
 }
 

@@ -35,13 +35,7 @@ impl Draw {
         match self {
             Draw::Uniform(uniform) => uniform.draw(rng),
             Draw::Exponential { min, mean_beyond } => min + exponential(*mean_beyond, rng),
-            Draw::Bimodal { fast, slow, slow_share } => {
-                if happens(*slow_share, rng) {
-                    slow.draw(rng)
-                } else {
-                    fast.draw(rng)
-                }
-            }
+            Draw::Bimodal { fast, slow, slow_share } => if happens(*slow_share, rng) { slow } else { fast }.draw(rng),
         }
     }
 }

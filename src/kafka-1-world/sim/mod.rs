@@ -34,7 +34,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use self::digest::Digest;
@@ -53,7 +53,7 @@ pub use self::programs::{Life, Tap};
 use self::scheduler::{Clock, Task};
 pub use self::tap::{Hit, RuleId, Tap as MessageTap};
 use self::wall_clock::WallClock;
-use super::{Endpoint, Rng, Time, World, streams};
+use super::{Endpoint, Event, Rng, Time, World, streams};
 
 /// The name that takes the place of a machine name in the supervisor's random streams.
 const SUPERVISOR: &str = "lab";
@@ -62,13 +62,13 @@ const SUPERVISOR: &str = "lab";
 struct Core {
     seed: u64,
     clock: Clock,
-    digest: Arc<Digest>,
+    digest: Rc<Digest>,
     network: RefCell<Network>,
 }
 
 impl Core {
     fn new(seed: u64, config: &SimConfig) -> Core {
-        let (clock, digest) = (Clock::default(), Arc::<Digest>::default());
+        let (clock, digest) = (Clock::default(), Rc::<Digest>::default());
         let network = RefCell::new(Network::new(seed, config, clock.clone(), digest.clone()));
         Core { seed, clock, digest, network }
     }
@@ -90,7 +90,7 @@ pub struct SimWorld {
     disk: SimDisk,
     wall_clock: Rc<WallClock>,
     incarnation: Incarnation,
-    fresh_streams: Rc<AtomicU64>,
+    fresh_streams: Rc<Cell<u64>>,
 }
 
 impl SimWorld {
@@ -111,7 +111,7 @@ impl SimWorld {
 
     /// Counts this call and returns the number of earlier ones.
     pub fn fresh_streams(&self) -> u64 {
-        self.fresh_streams.fetch_add(1, Ordering::Relaxed)
+        self.fresh_streams.replace(self.fresh_streams.get() + 1)
     }
 
     pub fn disk(&self) -> SimDisk {
@@ -293,8 +293,7 @@ impl Simulation {
 
     /// Whether the process is running. A paused process counts as running.
     pub fn is_running(&self, name: &str) -> bool {
-        let network = self.core.network();
-        network.machine(network.find(name)).is_running
+        self.on_machine(name, |network, machine| network.machine(machine).is_running)
     }
 
     /// Kills the process; the page cache stays, peers' connections are reset by the machine. No-op if none runs.
@@ -311,22 +310,16 @@ impl Simulation {
 
     /// Like [`Simulation::power_off`], but some unsynced changes survive, drawn from the machine's random stream.
     pub fn power_off_leaving(&self, name: &str, survivors: Survivors) {
-        let mut rng = {
-            let network = self.core.network();
-            let machine = network.machine(network.find(name));
-            self.core.rng(&machine.name, machine.incarnation, "power-loss")
-        };
+        let incarnation = self.on_machine(name, |network, machine| network.machine(machine).incarnation);
+        let mut rng = self.core.rng(name, incarnation, "power-loss");
         self.power_off_choosing(name, &mut |pending| survivors.choose(pending, &mut rng));
     }
 
     /// Like [`Simulation::power_off`], but `choose` decides which unsynced changes survive.
     pub fn power_off_choosing(&self, name: &str, choose: &mut Chooser<'_>) {
         let machine = self.find(name);
-        {
-            let mut network = self.core.network();
-            network.lose_power(machine);
-            network.machine(machine).disk.lose_power(choose);
-        }
+        self.core.network().lose_power(machine);
+        self.core.network().machine(machine).disk.lose_power(choose);
         self.forget_process(machine);
     }
 
@@ -339,46 +332,42 @@ impl Simulation {
 
     /// Freezes the process until `resume`; its machine still accepts connections and receives. No-op if it does not run.
     pub fn pause(&self, name: &str) {
-        let machine = self.find(name);
-        self.core.network().pause(machine);
+        self.on_machine(name, Network::pause);
     }
 
     pub fn resume(&self, name: &str) {
-        let machine = self.find(name);
-        self.core.network().resume(machine);
+        self.on_machine(name, Network::resume);
     }
 
-    /// Delivers [`Event::Terminate`](super::Event::Terminate) to the process. No-op if it does not run.
+    /// Delivers [`Event::Terminate`] to the process. No-op if it does not run.
     pub fn terminate(&self, name: &str) {
-        let mut network = self.core.network();
-        let machine = network.find(name);
-        network.terminate(machine);
+        self.on_machine(name, |network, machine| network.signal(machine, Event::Terminate));
     }
 
     /// The machine's address if the simulation has addresses, otherwise its name. The name always resolves.
     pub fn address_of(&self, name: &str) -> String {
-        let network = self.core.network();
-        network.address_of(network.find(name))
+        self.on_machine(name, |network, machine| network.address_of(machine))
     }
 
     /// Gives a machine a new address. The old one stops responding, but established connections stay open.
     pub fn change_address(&self, name: &str) {
-        let mut network = self.core.network();
-        let machine = network.find(name);
-        network.change_address(machine);
+        self.on_machine(name, Network::change_address);
     }
 
     /// Every address that a machine ever had leads to it again.
     pub fn restore_addresses(&self, name: &str) {
-        let mut network = self.core.network();
-        let machine = network.find(name);
-        network.restore_addresses(machine);
+        self.on_machine(name, Network::restore_addresses);
     }
 
     /// A read-only view of a machine's page cache, for the observer.
     pub fn disk(&self, name: &str) -> SimDisk {
         let network = self.core.network();
         SimDisk { disk: network.machine(network.find(name)).disk.clone(), incarnation: None }
+    }
+
+    fn on_machine<T>(&self, name: &str, act: impl FnOnce(&mut Network, MachineId) -> T) -> T {
+        let machine = self.find(name);
+        act(&mut self.core.network(), machine)
     }
 
     fn find(&self, name: &str) -> MachineId {
@@ -409,22 +398,19 @@ impl Core {
 impl Simulation {
     /// Cuts the directed link: frames on it wait for retransmission until `unblock`.
     pub fn block(&self, from: &str, to: &str) {
-        let mut network = self.core.network();
-        let (from, to) = (network.find(from), network.find(to));
-        network.block(from, to);
+        let (from, to) = (self.find(from), self.find(to));
+        self.core.network().block(from, to);
     }
 
     pub fn unblock(&self, from: &str, to: &str) {
-        let mut network = self.core.network();
-        let (from, to) = (network.find(from), network.find(to));
-        network.unblock(from, to);
+        let (from, to) = (self.find(from), self.find(to));
+        self.core.network().unblock(from, to);
     }
 
     /// Replaces the conditions that faults add to the directed link. They apply to packets sent from now on.
     pub fn set_conditions(&self, from: &str, to: &str, conditions: LinkConditions) {
-        let mut network = self.core.network();
-        let (from, to) = (network.find(from), network.find(to));
-        network.set_conditions(from, to, conditions);
+        let (from, to) = (self.find(from), self.find(to));
+        self.core.network().set_conditions(from, to, conditions);
     }
 
     /// Removes every block, condition and message rule.
@@ -464,9 +450,7 @@ impl Simulation {
 impl Simulation {
     /// Replaces the load that faults add to the machine's processes.
     pub fn set_load(&self, name: &str, load: Load) {
-        let mut network = self.core.network();
-        let machine = network.find(name);
-        network.set_load(machine, load);
+        self.on_machine(name, |network, machine| network.set_load(machine, load));
     }
 
     /// Moves the machine's wall clock forward, or back.
@@ -490,13 +474,10 @@ impl Simulation {
 
     /// Undoes everything that was done to the machine's wall clock.
     pub fn reset_clock(&self, name: &str) {
-        let mut network = self.core.network();
-        let machine = network.find(name);
-        network.reset_clock(machine);
+        self.on_machine(name, Network::reset_clock);
     }
 
     fn wall_clock(&self, name: &str) -> Rc<WallClock> {
-        let network = self.core.network();
-        network.machine(network.find(name)).wall_clock.clone()
+        self.on_machine(name, |network, machine| network.machine(machine).wall_clock.clone())
     }
 }

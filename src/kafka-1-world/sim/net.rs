@@ -124,7 +124,7 @@ pub(super) struct Network {
     config: SimConfig,
     clock: Clock,
     pub(super) scheduler: Scheduler,
-    digest: Arc<Digest>,
+    digest: Rc<Digest>,
     machines: Vec<Machine>,
     by_name: BTreeMap<Arc<str>, MachineId>,
     /// Every address that a machine has or had, and whether it leads there.
@@ -161,7 +161,7 @@ fn travels_on(event: &Event) -> Option<ConnId> {
 
 // Machines and their processes.
 impl Network {
-    pub(super) fn new(seed: u64, config: &SimConfig, clock: Clock, digest: Arc<Digest>) -> Network {
+    pub(super) fn new(seed: u64, config: &SimConfig, clock: Clock, digest: Rc<Digest>) -> Network {
         let mut network = Network {
             seed,
             config: config.clone(),
@@ -257,10 +257,8 @@ impl Network {
 
     /// Every address that the machine ever had leads to it again.
     pub(super) fn restore_addresses(&mut self, id: MachineId) {
-        self.addresses
-            .values_mut()
-            .filter(|(machine, _)| *machine == id)
-            .for_each(|(_, leads_there)| *leads_there = true);
+        let own = self.addresses.values_mut().filter(|(machine, _)| *machine == id);
+        own.for_each(|(_, leads_there)| *leads_there = true);
     }
 
     fn route(&self, host: &str) -> Route {
@@ -279,7 +277,7 @@ impl Network {
     }
 
     /// Powers the machine on and makes its next process the running one; it begins when the caller waits.
-    pub(super) fn start(&mut self, id: MachineId) -> Incarnation {
+    pub(super) fn start(&mut self, id: MachineId) {
         let now = self.clock.now();
         let machine = &mut self.machines[id.index()];
         assert!(!machine.is_running, "machine '{}' runs its process already", machine.name);
@@ -292,13 +290,11 @@ impl Network {
             pace.start_over();
         }
         machine.disk.admit(machine.incarnation);
-        let incarnation = machine.incarnation;
         self.scheduler.arm(Task::Process(id), now);
-        self.digest.record(Kind::ProcessStarted, id, [incarnation.0, now.as_nanos()]);
+        self.digest.record(Kind::ProcessStarted, id, [machine.incarnation.0, now.as_nanos()]);
         for conn in std::mem::take(&mut machine.outstanding) {
             self.transmit_late(conn, Packet::Probe, RETRANSMISSION_TIMEOUT, now);
         }
-        incarnation
     }
 
     /// Whether the machine's process is polled when it is woken.
@@ -357,20 +353,11 @@ impl Network {
         }
     }
 
-    /// Tells the process that its disk is no longer stalled or slow.
-    pub(super) fn announce_io_ready(&mut self, id: MachineId) {
-        let now = self.clock.now();
+    /// Gives the process an event that comes from its own machine. No-op if none runs.
+    pub(super) fn signal(&mut self, id: MachineId, event: Event) {
         let machine = &mut self.machines[id.index()];
         if machine.is_running {
-            machine.inbox.push(now, Event::IoReady, &mut self.scheduler);
-        }
-    }
-
-    pub(super) fn terminate(&mut self, id: MachineId) {
-        let now = self.clock.now();
-        let machine = &mut self.machines[id.index()];
-        if machine.is_running {
-            machine.inbox.push(now, Event::Terminate, &mut self.scheduler);
+            machine.inbox.push(self.clock.now(), event, &mut self.scheduler);
         }
     }
 }
@@ -514,9 +501,7 @@ impl Network {
         let from = |network: &Network, conn| u64::from(network.end(peer(conn)).machine.0);
         match event {
             Event::Frame(..) => unreachable!("delivered by whoever calls this"),
-            Event::Accepted(conn) => {
-                self.digest.record(Kind::Accepted, id, [from(self, *conn), at, conn.0]);
-            }
+            Event::Accepted(conn) => self.digest.record(Kind::Accepted, id, [from(self, *conn), at, conn.0]),
             Event::Connected(conn) => {
                 if self.end(*conn).state != EndState::Opening {
                     return false;

@@ -3,20 +3,19 @@
 //! A run is one thread, which always polls the task that is due next. Wake-ups at the same instant are served in the
 //! order in which they were requested, so a change of the code does not reorder them.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::cell::Cell;
+use std::rc::Rc;
 
 use super::net::MachineId;
 use crate::Time;
 
 /// The simulated clock. It stands still while a task runs.
 #[derive(Clone, Default)]
-pub(super) struct Clock(Arc<AtomicU64>);
+pub(super) struct Clock(Rc<Cell<u64>>);
 
 impl Clock {
     pub(super) fn now(&self) -> Time {
-        // One thread runs a simulation.
-        Time::from_nanos(self.0.load(Ordering::Relaxed))
+        Time::from_nanos(self.0.get())
     }
 
     /// Advances to `time`, unless it is there already.
@@ -27,7 +26,7 @@ impl Clock {
 
     fn advance_to(&self, time: Time) {
         assert!(time >= self.now(), "time does not go back");
-        self.0.store(time.as_nanos(), Ordering::Relaxed);
+        self.0.set(time.as_nanos());
     }
 }
 

@@ -1,7 +1,6 @@
 //! A machine's wall clock. It can be offset, drift, jump or freeze. Monotonic time is not affected.
 
-use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::cell::{Cell, RefCell};
 
 use crate::Time;
 
@@ -13,7 +12,7 @@ const NANOS_PER_MILLI: i64 = 1_000_000;
 /// One machine's wall clock, shared with the processes that read it.
 pub(super) struct WallClock {
     /// False while the clock is exact, so that reads can skip `error`.
-    is_wrong: AtomicBool,
+    is_wrong: Cell<bool>,
     error: RefCell<ClockError>,
 }
 
@@ -59,12 +58,12 @@ impl WallClock {
     /// A clock that is `offset_ns` ahead when the simulation begins and gains `drift_ppm`.
     pub(super) fn new(offset_ns: i64, drift_ppm: i64) -> WallClock {
         let error = ClockError { offset_ns, drift_ppm, ..ClockError::default() };
-        WallClock { is_wrong: AtomicBool::new(error != ClockError::default()), error: RefCell::new(error) }
+        WallClock { is_wrong: Cell::new(error != ClockError::default()), error: RefCell::new(error) }
     }
 
     /// Milliseconds since the Unix epoch, as this clock has it.
     pub(super) fn read_ms(&self, now: Time) -> i64 {
-        if !self.is_wrong.load(Ordering::Relaxed) {
+        if !self.is_wrong.get() {
             return WALL_CLOCK_EPOCH_MS + now.as_millis() as i64;
         }
         WALL_CLOCK_EPOCH_MS + self.error.borrow_mut().reading_ns(now).div_euclid(NANOS_PER_MILLI)
@@ -73,7 +72,7 @@ impl WallClock {
     fn change(&self, change: impl FnOnce(&mut ClockError)) {
         let mut error = self.error.borrow_mut();
         change(&mut error);
-        self.is_wrong.store(*error != ClockError::default(), Ordering::Relaxed);
+        self.is_wrong.set(*error != ClockError::default());
     }
 
     /// Moves it forward, or back.

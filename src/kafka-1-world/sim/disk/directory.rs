@@ -111,31 +111,22 @@ fn lose_power_of_file(inode: &mut Inode, path: String, choose: &mut Chooser<'_>)
     let pending = Pending { path, changes };
     let survives = choose(&pending);
     assert_eq!(survives.len(), pending.changes.len(), "every pending change is chosen or not");
-    let mut chosen = pending.changes.iter().zip(survives).filter(|(_, survives)| *survives).map(|(change, _)| change);
-    let cut_survives = cut.is_some() && chosen.clone().any(|change| matches!(change, Change::Cut(_)));
-    let pages: Vec<u64> = chosen
-        .by_ref()
-        .filter_map(|change| match change {
-            Change::Page(page) => Some(*page),
-            Change::Cut(_) | Change::Create(_) | Change::Rename { .. } | Change::Remove(_) => None,
-        })
-        .collect();
-    inode.lose_power(&pages, cut_survives);
+    // The truncation, if there is one, comes before the pages.
+    let (of_cut, of_pages) = survives.split_at(usize::from(cut.is_some()));
+    let pages: Vec<u64> =
+        pages.into_iter().zip(of_pages).filter_map(|(page, survives)| survives.then_some(page)).collect();
+    inode.lose_power(&pages, of_cut == [true]);
 }
 
 impl Entry {
     fn apply(self, entries: &mut BTreeMap<Arc<str>, Node>) {
         match self {
-            Entry::Created { name, node } => {
-                entries.insert(name, node);
-            }
+            Entry::Created { name, node } => drop(entries.insert(name, node)),
             Entry::Renamed { from, to, node } => {
                 entries.remove(&from);
                 entries.insert(to, node);
             }
-            Entry::Removed { name } => {
-                entries.remove(&name);
-            }
+            Entry::Removed { name } => drop(entries.remove(&name)),
         }
     }
 

@@ -62,11 +62,8 @@ impl DiskScope {
     pub fn matches(&self, path: &str) -> bool {
         let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
         let (log_dir, below) = path.split_once('/').unwrap_or((path, ""));
-        self.log_dir.as_deref().is_none_or(|only| only == log_dir)
-            && self
-                .files
-                .as_ref()
-                .is_none_or(|files| files.matches_with(below, options) || files.matches_with(path, options))
+        let selects = |files: &Pattern| files.matches_with(below, options) || files.matches_with(path, options);
+        self.log_dir.as_deref().is_none_or(|only| only == log_dir) && self.files.as_ref().is_none_or(selects)
     }
 }
 

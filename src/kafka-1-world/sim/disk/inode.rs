@@ -16,6 +16,7 @@ pub const PAGE_BYTES: u64 = 4096;
 /// The durable state is stored as a difference from the content: a length, and the old bytes of the ranges that were
 /// overwritten or truncated since the last sync. So the common case, append and sync, copies nothing. A page is pending
 /// (dirty) if it overlaps `shadow` or reaches beyond `durable_len`.
+#[derive(Default)]
 pub(super) struct Inode {
     /// The file's number, unique within its disk.
     pub(super) number: u64,
@@ -36,16 +37,7 @@ pub(super) struct Inode {
 
 impl Inode {
     pub(super) fn new(number: u64, path: &str) -> Inode {
-        Inode {
-            number,
-            path: path.into(),
-            content: Content::default(),
-            durable_len: 0,
-            shadow: BTreeMap::new(),
-            cut: None,
-            touched: BTreeSet::new(),
-            abandoned: BTreeSet::new(),
-        }
+        Inode { number, path: path.into(), ..Inode::default() }
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -149,10 +141,7 @@ impl Inode {
 
     /// Reverts to the durable content, plus the surviving pages and truncation. Gaps left by lost pages read as zeros.
     pub(super) fn lose_power(&mut self, surviving_pages: &[u64], cut_survives: bool) {
-        let survivors: Vec<(u64, Bytes)> = surviving_pages
-            .iter()
-            .map(|page| (page * PAGE_BYTES, self.content.read(page * PAGE_BYTES, PAGE_BYTES as usize).into_bytes()))
-            .collect();
+        let survivors = self.read_pages(surviving_pages);
         self.revert();
         if let Some(cut) = self.cut.take().filter(|_| cut_survives) {
             self.content.truncate(cut);
@@ -170,10 +159,7 @@ impl Inode {
             return;
         }
         let pages = self.pending_pages();
-        let dirty: Vec<(u64, Bytes)> = pages
-            .iter()
-            .map(|page| (page * PAGE_BYTES, self.content.read(page * PAGE_BYTES, PAGE_BYTES as usize).into_bytes()))
-            .collect();
+        let dirty = self.read_pages(&pages);
         let (cut, len) = (self.cut, self.len());
         self.revert();
         if let Some(cut) = cut {
@@ -206,6 +192,12 @@ impl Inode {
             }
         }
         true
+    }
+
+    /// The position and the cached bytes of each page.
+    fn read_pages(&mut self, pages: &[u64]) -> Vec<(u64, Bytes)> {
+        let positions = pages.iter().map(|page| page * PAGE_BYTES);
+        positions.map(|position| (position, self.content.read(position, PAGE_BYTES as usize).into_bytes())).collect()
     }
 
     /// Reverts to the durable content.

@@ -15,11 +15,9 @@ mod power;
 #[cfg(test)]
 mod tests;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -38,47 +36,47 @@ use crate::{BytesList, IoWait, path};
 /// One machine's disk.
 pub(super) struct MachineDisk {
     machine: MachineId,
-    digest: Arc<Digest>,
+    digest: Rc<Digest>,
     clock: Clock,
     root: Rc<RefCell<Directory>>,
     /// The incarnation that may write; 0 while none runs.
-    writer: AtomicU64,
-    inodes: AtomicU64,
+    writer: Cell<u64>,
+    inodes: Cell<u64>,
     faults: RefCell<Faults>,
     /// Some fault is active, so operations must consult `faults`.
-    is_faulty: AtomicBool,
+    is_faulty: Cell<bool>,
     /// The process has an [`IoWait`] to take.
-    has_wait: AtomicBool,
+    has_wait: Cell<bool>,
 }
 
 impl MachineDisk {
-    pub(super) fn new(machine: MachineId, digest: Arc<Digest>, clock: Clock) -> Rc<MachineDisk> {
+    pub(super) fn new(machine: MachineId, digest: Rc<Digest>, clock: Clock) -> Rc<MachineDisk> {
         Rc::new(MachineDisk {
             machine,
             digest,
             clock,
             root: Rc::default(),
-            writer: AtomicU64::new(0),
-            inodes: AtomicU64::new(0),
+            writer: Cell::new(0),
+            inodes: Cell::new(0),
             faults: RefCell::default(),
-            is_faulty: AtomicBool::new(false),
-            has_wait: AtomicBool::new(false),
+            is_faulty: Cell::new(false),
+            has_wait: Cell::new(false),
         })
     }
 
     pub(super) fn admit(&self, incarnation: Incarnation) {
-        assert!(self.writer.load(Ordering::Relaxed) == 0, "the process before it is fenced");
-        self.writer.store(incarnation.0, Ordering::Relaxed);
+        assert!(self.writer.get() == 0, "the process before it is fenced");
+        self.writer.set(incarnation.0);
         let mut faults = self.faults.borrow_mut();
         faults.take_wait();
         faults.set_changes_left(None);
-        self.has_wait.store(false, Ordering::Relaxed);
-        self.is_faulty.store(!faults.is_empty(), Ordering::Relaxed);
+        self.has_wait.set(false);
+        self.is_faulty.set(!faults.is_empty());
     }
 
     /// From now on no process may write.
     pub(super) fn fence(&self) {
-        self.writer.store(0, Ordering::Relaxed);
+        self.writer.set(0);
     }
 
     /// Drops all changes that are not durable, except those that `choose` lets survive.
@@ -109,14 +107,14 @@ impl MachineDisk {
     /// Begins a fault and returns its id.
     pub(super) fn begin_fault(&self, fault: DiskFault, scope: DiskScope) -> u64 {
         let used = self.used_bytes(&|path| scope.matches(path));
-        self.is_faulty.store(true, Ordering::Relaxed);
+        self.is_faulty.set(true);
         self.faults.borrow_mut().begin(fault, scope, used)
     }
 
     /// Fences the running process after `changes` more changes.
     pub(super) fn fence_after(&self, changes: u64) {
         self.faults.borrow_mut().set_changes_left(Some(changes));
-        self.is_faulty.store(true, Ordering::Relaxed);
+        self.is_faulty.set(true);
     }
 
     /// Ends one fault, or all.
@@ -126,15 +124,7 @@ impl MachineDisk {
             Some(id) => faults.end(id),
             None => faults.end_all(),
         }
-        self.is_faulty.store(!faults.is_empty(), Ordering::Relaxed);
-    }
-
-    pub(super) fn is_stalled(&self) -> bool {
-        self.is_faulty.load(Ordering::Relaxed) && self.faults.borrow_mut().is_stalled()
-    }
-
-    pub(super) fn is_slow(&self) -> bool {
-        self.is_faulty.load(Ordering::Relaxed) && self.faults.borrow_mut().is_slow()
+        self.is_faulty.set(!faults.is_empty());
     }
 
     /// Evicts clean pages, so that they are read from the medium again.
@@ -150,21 +140,16 @@ impl MachineDisk {
 
     /// Replaces this disk, or one log directory, with an empty one. Returns the faults that this ends.
     pub(super) fn replace(&self, log_dir: Option<&str>) -> Vec<u64> {
-        let over = {
-            let mut faults = self.faults.borrow_mut();
-            let over = faults.replace(log_dir, |counts| self.used_bytes(counts));
-            self.is_faulty.store(!faults.is_empty(), Ordering::Relaxed);
-            over
-        };
+        let over = self.faults.borrow_mut().replace(log_dir, |counts| self.used_bytes(counts));
+        self.is_faulty.set(!self.faults.borrow().is_empty());
+        let mut root = self.root.borrow_mut();
         match log_dir {
-            None => *self.root.borrow_mut() = Directory::default(),
-            Some(name) => {
-                let mut root = self.root.borrow_mut();
-                if root.get(name).is_some() {
-                    root.remove(name);
-                    root.sync();
-                }
+            None => *root = Directory::default(),
+            Some(name) if root.get(name).is_some() => {
+                root.remove(name);
+                root.sync();
             }
+            Some(_) => {}
         }
         self.record(Kind::DiskReplaced, [fingerprint(log_dir.unwrap_or_default().as_bytes())]);
         over
@@ -195,7 +180,7 @@ impl MachineDisk {
             return Err(fault::no_space());
         }
         let effects = faults.apply_faults(self.clock.now(), operation, path);
-        self.has_wait.store(faults.has_wait(), Ordering::Relaxed);
+        self.has_wait.set(faults.has_wait());
         effects
     }
 
@@ -216,7 +201,7 @@ pub struct SimDisk {
 fn check_writer(disk: &MachineDisk, incarnation: Option<Incarnation>) -> io::Result<()> {
     match incarnation {
         None => Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "the observer does not write")),
-        Some(Incarnation(incarnation)) if incarnation == disk.writer.load(Ordering::Relaxed) => Ok(()),
+        Some(Incarnation(incarnation)) if incarnation == disk.writer.get() => Ok(()),
         Some(_) => Err(dead()),
     }
 }
@@ -229,6 +214,14 @@ fn not_found(path: &str) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("'{path}' does not exist"))
 }
 
+fn is_a_directory(path: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::IsADirectory, format!("'{path}' is a directory"))
+}
+
+fn not_a_directory(path: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::NotADirectory, format!("'{path}' is a file"))
+}
+
 impl SimDisk {
     fn dir(&self, names: &[&str]) -> io::Result<Rc<RefCell<Directory>>> {
         let mut dir = self.disk.root.clone();
@@ -236,9 +229,7 @@ impl SimDisk {
             let node = dir.borrow_mut().get(name).cloned();
             dir = match node {
                 Some(Node::Dir(dir)) => dir,
-                Some(Node::File(_)) => {
-                    return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("'{name}' is a file")));
-                }
+                Some(Node::File(_)) => return Err(not_a_directory(name)),
                 None => return Err(not_found(&names.join("/"))),
             };
         }
@@ -255,7 +246,7 @@ impl SimDisk {
 
     /// Applies the faults, if there are any, to an operation on a directory's entries.
     fn check_faults(&self, operation: Operation, path: &str, growth: Option<u64>) -> io::Result<FaultEffects> {
-        if self.incarnation.is_some() && self.disk.is_faulty.load(Ordering::Relaxed) {
+        if self.incarnation.is_some() && self.disk.is_faulty.get() {
             return self.disk.apply_faults(operation, path, growth);
         }
         Ok(FaultEffects::default())
@@ -264,27 +255,27 @@ impl SimDisk {
     /// See [`Disk::take_wait`](super::super::Disk::take_wait).
     #[inline]
     pub fn take_wait(&self) -> Option<IoWait> {
-        if !self.disk.has_wait.load(Ordering::Relaxed) {
+        if !self.disk.has_wait.get() {
             return None;
         }
-        self.disk.has_wait.store(false, Ordering::Relaxed);
+        self.disk.has_wait.set(false);
         self.disk.faults.borrow_mut().take_wait()
     }
 
     /// See [`Disk::in_background`](super::super::Disk::in_background).
     pub fn restore_wait(&self, wait: Option<IoWait>) {
-        if wait.is_some() || self.disk.has_wait.load(Ordering::Relaxed) {
+        if wait.is_some() || self.disk.has_wait.get() {
             self.disk.faults.borrow_mut().restore_wait(wait);
-            self.disk.has_wait.store(wait.is_some(), Ordering::Relaxed);
+            self.disk.has_wait.set(wait.is_some());
         }
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
-        self.disk.is_stalled()
+        self.disk.is_faulty.get() && self.disk.faults.borrow().is_stalled()
     }
 
     pub(crate) fn is_slow(&self) -> bool {
-        self.disk.is_slow()
+        self.disk.is_faulty.get() && self.disk.faults.borrow().is_slow()
     }
 
     fn file(&self, inode: Rc<RefCell<Inode>>) -> SimFile {
@@ -299,7 +290,7 @@ impl SimDisk {
     pub fn open(&self, path: &str) -> io::Result<SimFile> {
         match self.node(path)? {
             Node::File(inode) => Ok(self.file(inode)),
-            Node::Dir(_) => Err(io::Error::new(io::ErrorKind::IsADirectory, format!("'{path}' is a directory"))),
+            Node::Dir(_) => Err(is_a_directory(path)),
         }
     }
 
@@ -315,11 +306,11 @@ impl SimDisk {
                 file.truncate(0)?;
                 Ok(file)
             }
-            Some(Node::Dir(_)) => Err(io::Error::new(io::ErrorKind::IsADirectory, format!("'{path}' is a directory"))),
+            Some(Node::Dir(_)) => Err(is_a_directory(path)),
             None => {
                 self.check_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
                 self.record(Kind::FileCreated, path);
-                let number = self.disk.inodes.fetch_add(1, Ordering::Relaxed);
+                let number = self.disk.inodes.replace(self.disk.inodes.get() + 1);
                 let inode = Rc::new(RefCell::new(Inode::new(number, path)));
                 parent.borrow_mut().create(last, Node::File(inode.clone()));
                 Ok(self.file(inode))
@@ -341,9 +332,7 @@ impl SimDisk {
             let node = dir.borrow_mut().get(name).cloned();
             dir = match node {
                 Some(Node::Dir(dir)) => dir,
-                Some(Node::File(_)) => {
-                    return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("'{name}' is a file")));
-                }
+                Some(Node::File(_)) => return Err(not_a_directory(name)),
                 None => {
                     self.check_faults(Operation::Write { bytes: 0 }, path, Some(0))?;
                     self.record(Kind::DirCreated, path);
@@ -367,7 +356,7 @@ impl SimDisk {
     pub fn remove_file(&self, path: &str) -> io::Result<()> {
         match self.node(path)? {
             Node::File(_) => self.remove(path),
-            Node::Dir(_) => Err(io::Error::new(io::ErrorKind::IsADirectory, format!("'{path}' is a directory"))),
+            Node::Dir(_) => Err(is_a_directory(path)),
         }
     }
 
@@ -376,7 +365,7 @@ impl SimDisk {
     pub fn remove_dir_all(&self, path: &str) -> io::Result<()> {
         match self.node(path)? {
             Node::Dir(_) => self.remove(path),
-            Node::File(_) => Err(io::Error::new(io::ErrorKind::NotADirectory, format!("'{path}' is a file"))),
+            Node::File(_) => Err(not_a_directory(path)),
         }
     }
 
@@ -397,12 +386,8 @@ impl SimDisk {
         let ((from_parents, from_last), (to_parents, to_last)) = (path::split_last(from)?, path::split_last(to)?);
         let target = self.dir(&to_parents)?.borrow_mut().get(to_last).cloned();
         match (&node, &target) {
-            (Node::File(_), Some(Node::Dir(_))) => {
-                return Err(io::Error::new(io::ErrorKind::IsADirectory, format!("'{to}' is a directory")));
-            }
-            (Node::Dir(_), Some(Node::File(_))) => {
-                return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("'{to}' is a file")));
-            }
+            (Node::File(_), Some(Node::Dir(_))) => return Err(is_a_directory(to)),
+            (Node::Dir(_), Some(Node::File(_))) => return Err(not_a_directory(to)),
             (Node::Dir(from), Some(Node::Dir(to))) if !Rc::ptr_eq(from, to) && !to.borrow_mut().is_empty() => {
                 return Err(io::Error::from(io::ErrorKind::DirectoryNotEmpty));
             }
@@ -474,12 +459,8 @@ impl SimFile {
     fn read_through_faults(&self, position: u64, bytes_max: usize) -> io::Result<BytesList> {
         let (mut read, mut bytes) = (BytesList::new(), 0);
         loop {
-            let (path, wanted) = {
-                let inode = self.inode.borrow_mut();
-                let from = position + bytes as u64;
-                (inode.path.clone(), inode.len().saturating_sub(from).min((bytes_max - bytes) as u64))
-            };
-            let effects = self.disk.apply_faults(Operation::Read { bytes: wanted }, &path, None)?;
+            let wanted = self.len().saturating_sub(position + bytes as u64).min((bytes_max - bytes) as u64);
+            let effects = self.check_faults(Operation::Read { bytes: wanted }, 0)?;
             let some = if effects.short { wanted.div_ceil(2) } else { wanted };
             read.append(self.inode.borrow_mut().read(position + bytes as u64, some as usize));
             bytes += some as usize;
@@ -498,7 +479,7 @@ impl SimFile {
     pub fn append_both(&mut self, first: &[u8], second: &[u8]) -> io::Result<u64> {
         check_writer(&self.disk, self.incarnation)?;
         let bytes = first.len() + second.len();
-        let effects = if self.is_faulty() { self.check_write_faults(bytes, None)? } else { FaultEffects::default() };
+        let effects = self.check_faults(Operation::Write { bytes: bytes as u64 }, bytes as u64)?;
         let inode = &mut *self.inode.borrow_mut();
         let position = inode.len();
         let written = fingerprint(inode.append(first, second));
@@ -513,11 +494,8 @@ impl SimFile {
     /// See [`File::write_at`](super::super::File::write_at). `InvalidInput` beyond the end.
     pub fn write_at(&mut self, position: u64, data: &[u8]) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        let effects = if self.is_faulty() {
-            self.check_write_faults(data.len(), Some(position))?
-        } else {
-            FaultEffects::default()
-        };
+        let growth = (position + data.len() as u64).saturating_sub(self.len());
+        let effects = self.check_faults(Operation::Write { bytes: data.len() as u64 }, growth)?;
         let inode = &mut *self.inode.borrow_mut();
         if position > inode.len() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the position is beyond the end of the file"));
@@ -531,10 +509,7 @@ impl SimFile {
     /// See [`File::truncate`](super::super::File::truncate).
     pub fn truncate(&mut self, len: u64) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        if self.is_faulty() {
-            let path = self.inode.borrow_mut().path.clone();
-            self.disk.apply_faults(Operation::Write { bytes: 0 }, &path, None)?;
-        }
+        self.check_faults(Operation::Write { bytes: 0 }, 0)?;
         let inode = &mut *self.inode.borrow_mut();
         if len < inode.len() {
             inode.truncate(len);
@@ -546,11 +521,7 @@ impl SimFile {
     /// See [`File::sync`](super::super::File::sync).
     pub fn sync(&mut self) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
-        let mut effects = FaultEffects::default();
-        if self.is_faulty() {
-            let path = self.inode.borrow_mut().path.clone();
-            effects = self.disk.apply_faults(Operation::Sync, &path, None)?;
-        }
+        let effects = self.check_faults(Operation::Sync, 0)?;
         let inode = &mut *self.inode.borrow_mut();
         if effects.sync_failed {
             inode.abandon_pending();
@@ -564,17 +535,17 @@ impl SimFile {
     }
 
     fn is_faulty(&self) -> bool {
-        self.disk.is_faulty.load(Ordering::Relaxed) && self.incarnation.is_some()
+        self.disk.is_faulty.get() && self.incarnation.is_some()
     }
 
-    /// Applies the faults to a write at `position`, or to an append if that is `None`.
-    fn check_write_faults(&self, bytes: usize, position: Option<u64>) -> io::Result<FaultEffects> {
-        let (path, len) = {
-            let inode = self.inode.borrow_mut();
-            (inode.path.clone(), inode.len())
-        };
-        let growth = (position.unwrap_or(len) + bytes as u64).saturating_sub(len);
-        self.disk.apply_faults(Operation::Write { bytes: bytes as u64 }, &path, (growth > 0).then_some(growth))
+    /// Applies the faults, if there are any, to an operation that grows the file by `growth` bytes.
+    #[inline]
+    fn check_faults(&self, operation: Operation, growth: u64) -> io::Result<FaultEffects> {
+        if !self.is_faulty() {
+            return Ok(FaultEffects::default());
+        }
+        let path = self.inode.borrow().path.clone();
+        self.disk.apply_faults(operation, &path, (growth > 0).then_some(growth))
     }
 }
 
