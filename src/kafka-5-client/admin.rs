@@ -26,14 +26,14 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse, TopicName, UnregisterBrokerRequest,
     UpdateFeaturesRequest,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
 
 use super::backoff::ExponentialBackoff;
 use super::by_topic::topic_entry;
-use super::delete_records::{CallProgress, RecordsToDelete};
+use super::delete_records::RecordsToDelete;
 use super::error::ClientError;
-use super::metadata::{METADATA_VERSION, NodeChoice, choose_node};
+use super::metadata::{METADATA_VERSION, choose_node};
 use super::voters::VoterToChange;
 
 const CREATE_TOPICS_VERSION: i16 = 7;
@@ -43,12 +43,12 @@ const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 const ALTER_CONFIGS_VERSION: i16 = 1;
 const ELECT_LEADERS_VERSION: i16 = 2;
 const REASSIGN_VERSION: i16 = 1;
-const DELETE_RECORDS_VERSION: i16 = 2;
 /// `ConfigResource.Type`
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 /// The timeouts and backoffs are the defaults of Kafka's `AdminClientConfig`.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const REQUEST_TIMEOUT_MS: i32 = REQUEST_TIMEOUT.as_millis() as i32;
 const API_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -145,25 +145,70 @@ fn first_error(topics: &[(TopicName, Option<ErrorCode>)], done: Option<ErrorCode
     })
 }
 
-enum Call {
-    CreateTopics(CreateTopicsRequest),
-    DeleteTopics(DeleteTopicsRequest),
-    CreatePartitions(CreatePartitionsRequest),
-    DescribeConfigs(DescribeConfigsRequest),
-    AlterConfigs(IncrementalAlterConfigsRequest),
-    Reassign(AlterPartitionReassignmentsRequest),
-    ElectLeaders(ElectLeadersRequest),
-    DeleteRecords(RecordsToDelete),
-    Describe(MetadataRequest),
-    ChangeVoter(VoterToChange),
-    UpdateFeatures(UpdateFeaturesRequest),
-    Unregister(UnregisterBrokerRequest),
-    MoveReplicas(HostPort, AlterReplicaLogDirsRequest),
+/// The requests of one call, and its handling of their responses.
+pub(super) trait Call: Send {
+    /// Returns the broker that must receive the next request, or `None` if any will do.
+    fn broker(&self) -> Option<&HostPort> {
+        None
+    }
+
+    fn send(&self, to: Recipient<'_>);
+
+    /// Handles the response to the last request, which is `None` if it was lost. Returns `None` for a retry.
+    fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress>;
+}
+
+/// The next step of a call after a response.
+pub(super) enum CallProgress {
+    /// The next request is sent at once.
+    Next,
+    End(AdminOutcome),
+    Failed(ErrorCode),
+}
+
+/// The connection that takes the next request of a call.
+pub(super) struct Recipient<'a> {
+    now: Time,
+    rpc: &'a mut RpcClient<AdminRequestId>,
+    peer: PeerId,
+    id: AdminRequestId,
+    net: &'a mut Endpoint,
+}
+
+impl Recipient<'_> {
+    pub fn send(self, version: i16, request: &impl Request) {
+        self.rpc.send(self.now, self.peer, version, request, REQUEST_TIMEOUT, self.id, self.net);
+    }
+}
+
+/// Reads the response to a request of type `R`. It returns `None` for a retry.
+type Read<R> = fn(<R as Request>::Response) -> Option<CallProgress>;
+
+/// A call that needs only one request.
+struct SingleRequest<R: Request> {
+    broker: Option<HostPort>,
+    version: i16,
+    request: R,
+    read: Read<R>,
+}
+
+impl<R: Request + Send> Call for SingleRequest<R> {
+    fn broker(&self) -> Option<&HostPort> {
+        self.broker.as_ref()
+    }
+
+    fn send(&self, to: Recipient<'_>) {
+        to.send(self.version, &self.request);
+    }
+
+    fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress> {
+        (self.read)(reply?.decode::<R>().ok()?)
+    }
 }
 
 struct Pending {
     id: AdminRequestId,
-    call: Call,
+    call: Box<dyn Call>,
     deadline: Time,
     retry_at: Time,
     attempts: u32,
@@ -230,16 +275,21 @@ impl Admin {
         };
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(topic).collect())
-            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
-        self.call(now, Call::CreateTopics(request), net)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS);
+        self.request(now, CREATE_TOPICS_VERSION, request, net, |response| {
+            of_topics(AdminOutcome::TopicsCreated, response.topics.into_iter().map(|t| (t.name, t.error_code)))
+        })
     }
 
     pub fn delete_topics(&mut self, now: Time, topics: &[TopicName], net: &mut Endpoint) -> AdminRequestId {
         let topic = |name: &TopicName| DeleteTopicState::default().with_name(Some(name.clone()));
         let request = DeleteTopicsRequest::default()
             .with_topics(topics.iter().map(topic).collect())
-            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
-        self.call(now, Call::DeleteTopics(request), net)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS);
+        self.request(now, DELETE_TOPICS_VERSION, request, net, |response| {
+            let topics = response.responses.into_iter().filter_map(|t| Some((t.name?, t.error_code)));
+            of_topics(AdminOutcome::TopicsDeleted, topics)
+        })
     }
 
     /// Grows topics to the given partition counts (KIP-195).
@@ -254,8 +304,10 @@ impl Admin {
         };
         let request = CreatePartitionsRequest::default()
             .with_topics(counts.iter().map(topic).collect())
-            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
-        self.call(now, Call::CreatePartitions(request), net)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS);
+        self.request(now, CREATE_PARTITIONS_VERSION, request, net, |response| {
+            of_topics(AdminOutcome::PartitionsCreated, response.results.into_iter().map(|t| (t.name, t.error_code)))
+        })
     }
 
     /// Sets properties of a topic, or else of all brokers (KIP-339). A property without a value returns to its default.
@@ -280,7 +332,10 @@ impl Admin {
             .with_resource_name(topic.map(|name| name.0.clone()).unwrap_or_default())
             .with_configs(configs.iter().map(config).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        self.call(now, Call::AlterConfigs(request), net)
+        self.request(now, ALTER_CONFIGS_VERSION, request, net, |response| {
+            let resources = response.responses.into_iter().map(|r| (TopicName(r.resource_name), r.error_code));
+            of_topics(AdminOutcome::ConfigsAltered, resources)
+        })
     }
 
     /// Asks for the properties of topics.
@@ -292,7 +347,9 @@ impl Admin {
                 .with_configuration_keys(None)
         };
         let request = DescribeConfigsRequest::default().with_resources(topics.iter().map(resource).collect());
-        self.call(now, Call::DescribeConfigs(request), net)
+        self.request(now, DESCRIBE_CONFIGS_VERSION, request, net, |response| {
+            Some(CallProgress::End(AdminOutcome::ConfigsDescribed(response)))
+        })
     }
 
     /// Moves partitions to `replicas`, or cancels their move if that is `None` (KIP-455).
@@ -312,23 +369,33 @@ impl Admin {
         };
         let request = AlterPartitionReassignmentsRequest::default()
             .with_topics(by_topic(partitions).into_iter().map(topic).collect())
-            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
-        self.call(now, Call::Reassign(request), net)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS);
+        self.request(now, REASSIGN_VERSION, request, net, |response| {
+            let partitions = response
+                .responses
+                .iter()
+                .flat_map(|t| t.partitions.iter().map(|p| of_partition(&t.name, p.partition_index, p.error_code)));
+            unless_failed(response.error_code, AdminOutcome::Reassigned(partitions.collect()))
+        })
     }
 
-    /// Elects the preferred replicas, or with `is_unclean` any live one. `None` means all partitions.
+    /// Elects the preferred replicas. `None` means all partitions.
     pub fn elect_leaders(
         &mut self,
         now: Time,
-        is_unclean: bool,
         partitions: Option<&[TopicPartition]>,
         net: &mut Endpoint,
     ) -> AdminRequestId {
         let request = ElectLeadersRequest::default()
-            .with_election_type(i8::from(is_unclean))
             .with_topic_partitions(partitions.map(by_topic))
-            .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32);
-        self.call(now, Call::ElectLeaders(request), net)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS);
+        self.request(now, ELECT_LEADERS_VERSION, request, net, |response| {
+            let partitions = response
+                .replica_election_results
+                .iter()
+                .flat_map(|t| t.partition_result.iter().map(|p| of_partition(&t.topic, p.partition_id, p.error_code)));
+            unless_failed(response.error_code, AdminOutcome::LeadersElected(partitions.collect()))
+        })
     }
 
     /// Deletes the records before an offset, which may be [`crate::HIGH_WATERMARK`] (`DeleteRecordsHandler`). The call
@@ -339,7 +406,7 @@ impl Admin {
         offsets: BTreeMap<TopicPartition, Offset>,
         net: &mut Endpoint,
     ) -> AdminRequestId {
-        self.call(now, Call::DeleteRecords(RecordsToDelete::new(offsets)), net)
+        self.call(now, RecordsToDelete::new(offsets), net)
     }
 
     /// Describes the cluster and `topics` (all if none is given), without creating any.
@@ -348,7 +415,9 @@ impl Admin {
         let request = MetadataRequest::default()
             .with_topics(topics.map(|names| names.iter().map(topic).collect()))
             .with_allow_auto_topic_creation(false);
-        self.call(now, Call::Describe(request), net)
+        self.request(now, METADATA_VERSION, request, net, |response| {
+            Some(CallProgress::End(AdminOutcome::Described(response)))
+        })
     }
 
     /// Makes the controller at `endpoint` a voter once it is an observer. Without an endpoint it removes the voter.
@@ -359,7 +428,7 @@ impl Admin {
         endpoint: Option<HostPort>,
         net: &mut Endpoint,
     ) -> AdminRequestId {
-        self.call(now, Call::ChangeVoter(VoterToChange { id, endpoint, directory: None }), net)
+        self.call(now, VoterToChange { id, endpoint, directory: None }, net)
     }
 
     /// Changes the levels of features (KIP-584). A downgrade is rejected if it could lose metadata.
@@ -380,11 +449,12 @@ impl Admin {
                 .with_upgrade_type(if is_downgrade { SAFE_DOWNGRADE } else { UPGRADE })
         };
         let request = UpdateFeaturesRequest::default().with_feature_updates(levels.iter().map(update).collect());
-        self.call(now, Call::UpdateFeatures(request), net)
+        self.request(now, 2, request, net, |response| done(response.error_code, response.error_message))
     }
 
     pub fn unregister_broker(&mut self, now: Time, id: BrokerId, net: &mut Endpoint) -> AdminRequestId {
-        self.call(now, Call::Unregister(UnregisterBrokerRequest::default().with_broker_id(id.0.into())), net)
+        let request = UnregisterBrokerRequest::default().with_broker_id(id.0.into());
+        self.request(now, 0, request, net, |response| done(response.error_code, response.error_message))
     }
 
     /// Moves a broker's replicas to another of its log directories (KIP-113).
@@ -401,7 +471,14 @@ impl Admin {
         let dir = AlterReplicaLogDir::default()
             .with_path(StrBytes::from_string(log_dir))
             .with_topics(by_topic(partitions).into_iter().map(topic).collect());
-        self.call(now, Call::MoveReplicas(broker, AlterReplicaLogDirsRequest::default().with_dirs(vec![dir])), net)
+        let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
+        let read: Read<AlterReplicaLogDirsRequest> = |response| {
+            let partitions = response.results.iter().flat_map(|t| {
+                t.partitions.iter().map(|p| of_partition(&t.topic_name, p.partition_index, p.error_code))
+            });
+            Some(CallProgress::End(AdminOutcome::Reassigned(partitions.collect())))
+        };
+        self.call(now, SingleRequest { broker: Some(broker), version: 2, request, read }, net)
     }
 
     /// Returns the results that have arrived since the last call of this method.
@@ -438,10 +515,22 @@ impl Admin {
         Time::earliest([self.wake_at, self.rpc.deadline()])
     }
 
-    fn call(&mut self, now: Time, call: Call, net: &mut Endpoint) -> AdminRequestId {
+    /// Starts a call with one request, which any broker can take.
+    fn request<R: Request + Send + 'static>(
+        &mut self,
+        now: Time,
+        version: i16,
+        request: R,
+        net: &mut Endpoint,
+        read: Read<R>,
+    ) -> AdminRequestId {
+        self.call(now, SingleRequest { broker: None, version, request, read }, net)
+    }
+
+    fn call(&mut self, now: Time, call: impl Call + 'static, net: &mut Endpoint) -> AdminRequestId {
         let id = AdminRequestId(self.next_id);
         self.next_id += 1;
-        let deadline = now + API_TIMEOUT;
+        let (call, deadline) = (Box::new(call), now + API_TIMEOUT);
         self.pending.push(Pending { id, call, deadline, retry_at: now, attempts: 0, is_in_flight: false });
         self.run_once(now, net);
         id
@@ -470,183 +559,70 @@ impl Admin {
     /// Sends a call, or returns when to try again if no broker can be reached now.
     fn send(&mut self, now: Time, index: usize, net: &mut Endpoint) -> Option<Time> {
         let start = self.rng.random_range(0..=u32::MAX) as usize;
-        let leader = match &self.pending[index].call {
-            Call::DeleteRecords(records) => records.next_leader().map(|address| self.rpc.peer(address)),
-            Call::CreateTopics(_)
-            | Call::DeleteTopics(_)
-            | Call::CreatePartitions(_)
-            | Call::DescribeConfigs(_)
-            | Call::AlterConfigs(_)
-            | Call::Reassign(_)
-            | Call::ElectLeaders(_)
-            | Call::ChangeVoter(_)
-            | Call::UpdateFeatures(_)
-            | Call::Unregister(_)
-            | Call::Describe(_) => None,
-            Call::MoveReplicas(broker, _) => Some(self.rpc.peer(broker)),
-        };
-        let nodes = leader.as_ref().map_or(&self.bootstrap[..], std::slice::from_ref);
-        let peer = match choose_node(now, nodes, start, &self.rpc) {
-            NodeChoice::Ready(peer) => peer,
-            NodeChoice::Connecting => return None,
-            NodeChoice::Connect(peer) => {
-                self.rpc.connect(now, peer, net);
-                return None;
-            }
-            NodeChoice::Blocked { until } => return Some(until),
-        };
         let pending = &mut self.pending[index];
+        let broker = pending.call.broker().map(|address| self.rpc.peer(address));
+        let nodes = broker.as_ref().map_or(&self.bootstrap[..], std::slice::from_ref);
+        let peer = match choose_node(now, nodes, start, &self.rpc).or_connect(now, &mut self.rpc, net) {
+            Ok(peer) => peer,
+            Err(retry_at) => return retry_at,
+        };
         pending.is_in_flight = true;
-        let (rpc, id) = (&mut self.rpc, pending.id);
-        match &pending.call {
-            Call::CreateTopics(body) => rpc.send(now, peer, CREATE_TOPICS_VERSION, body, REQUEST_TIMEOUT, id, net),
-            Call::DeleteTopics(body) => rpc.send(now, peer, DELETE_TOPICS_VERSION, body, REQUEST_TIMEOUT, id, net),
-            Call::CreatePartitions(body) => {
-                rpc.send(now, peer, CREATE_PARTITIONS_VERSION, body, REQUEST_TIMEOUT, id, net);
-            }
-            Call::DescribeConfigs(body) => {
-                rpc.send(now, peer, DESCRIBE_CONFIGS_VERSION, body, REQUEST_TIMEOUT, id, net);
-            }
-            Call::AlterConfigs(body) => rpc.send(now, peer, ALTER_CONFIGS_VERSION, body, REQUEST_TIMEOUT, id, net),
-            Call::Reassign(body) => rpc.send(now, peer, REASSIGN_VERSION, body, REQUEST_TIMEOUT, id, net),
-            Call::ElectLeaders(body) => rpc.send(now, peer, ELECT_LEADERS_VERSION, body, REQUEST_TIMEOUT, id, net),
-            Call::DeleteRecords(records) => match records.next_request() {
-                Some(body) => rpc.send(now, peer, DELETE_RECORDS_VERSION, &body, REQUEST_TIMEOUT, id, net),
-                None => rpc.send(now, peer, METADATA_VERSION, &records.lookup(), REQUEST_TIMEOUT, id, net),
-            },
-            Call::ChangeVoter(voter) => voter.send(now, rpc, peer, id, net),
-            Call::UpdateFeatures(body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
-            Call::Unregister(body) => rpc.send(now, peer, 0, body, REQUEST_TIMEOUT, id, net),
-            Call::MoveReplicas(_, body) => rpc.send(now, peer, 2, body, REQUEST_TIMEOUT, id, net),
-            Call::Describe(body) => rpc.send(now, peer, METADATA_VERSION, body, REQUEST_TIMEOUT, id, net),
-        }
+        pending.call.send(Recipient { now, rpc: &mut self.rpc, peer, id: pending.id, net });
         None
     }
 
     fn complete(&mut self, now: Time, completions: Vec<Completion<AdminRequestId>>) {
-        for completion in completions {
-            let Some(index) = self.pending.iter().position(|p| p.id == completion.tag) else { continue };
+        for Completion { tag: id, result, .. } in completions {
+            let Some(index) = self.pending.iter().position(|p| p.id == id) else { continue };
             let pending = &mut self.pending[index];
             pending.is_in_flight = false;
-            let step = match (&mut pending.call, completion.result) {
-                (Call::DeleteRecords(records), result) => records.take_response(result),
-                (Call::ChangeVoter(voter), Ok(reply)) => voter.take_response(&reply).unwrap_or(CallProgress::Again),
-                (call, result) => outcome_of(call, result).map_or(CallProgress::Again, CallProgress::End),
+            let progress = match result {
+                Err(RpcError::UnsupportedVersion) => Some(CallProgress::Failed(ErrorCode::UnsupportedVersion)),
+                result => pending.call.take_response(result.ok()),
             };
-            match step {
-                CallProgress::Next => {}
-                CallProgress::End(outcome) => {
-                    let id = self.pending.remove(index).id;
-                    self.results.push(AdminResult { id, outcome });
-                }
-                CallProgress::Again => {
+            let outcome = match progress {
+                Some(CallProgress::Next) => continue,
+                Some(CallProgress::End(outcome)) => Ok(outcome),
+                Some(CallProgress::Failed(error)) => Err(ClientError::Broker(error)),
+                None => {
                     pending.retry_at = now + self.retry_backoff.after(pending.attempts, &mut self.rng);
                     pending.attempts += 1;
+                    continue;
                 }
-            }
+            };
+            self.pending.remove(index);
+            self.results.push(AdminResult { id, outcome });
         }
     }
 }
 
-/// Returns the outcome of a call with a single error code, or `None` for a retry.
-pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<Result<AdminOutcome, ClientError>> {
-    match ErrorCode::try_from_code(error) {
-        None => Some(Ok(AdminOutcome::Done)),
-        Some(error) if error.is_retriable() => None,
-        Some(error) => Some(Ok(AdminOutcome::Rejected(error, message.unwrap_or_default().to_string()))),
-    }
+/// Ends a call that has a single error code, or returns `None` for a retry.
+pub(super) fn done(error: i16, message: Option<StrBytes>) -> Option<CallProgress> {
+    Some(CallProgress::End(match ErrorCode::try_from_code(error) {
+        None => AdminOutcome::Done,
+        Some(error) if error.is_retriable() => return None,
+        Some(error) => AdminOutcome::Rejected(error, message.unwrap_or_default().to_string()),
+    }))
 }
 
-/// Returns the outcome of a call from its response, or `None` for a retry.
-fn outcome_of(call: &Call, result: Result<Reply, RpcError>) -> Option<Result<AdminOutcome, ClientError>> {
-    let reply = match result {
-        Ok(reply) => reply,
-        Err(RpcError::UnsupportedVersion) => return Some(Err(ClientError::Broker(ErrorCode::UnsupportedVersion))),
-        Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => return None,
-    };
-    let code = ErrorCode::try_from_code;
-    match call {
-        Call::CreateTopics(_) => {
-            let response = reply.decode::<CreateTopicsRequest>().ok()?;
-            let topics = response.topics.into_iter().map(|t| (t.name, code(t.error_code)));
-            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::TopicsCreated(topics)))
-        }
-        Call::DeleteTopics(_) => {
-            let response = reply.decode::<DeleteTopicsRequest>().ok()?;
-            let deleted = response.responses.into_iter();
-            let topics = deleted.filter_map(|t| Some((t.name?, code(t.error_code))));
-            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::TopicsDeleted(topics)))
-        }
-        Call::CreatePartitions(_) => {
-            let response = reply.decode::<CreatePartitionsRequest>().ok()?;
-            let topics = response.results.into_iter().map(|t| (t.name, code(t.error_code)));
-            unless_moved(topics.collect()).map(|topics| Ok(AdminOutcome::PartitionsCreated(topics)))
-        }
-        Call::AlterConfigs(_) => {
-            let response = reply.decode::<IncrementalAlterConfigsRequest>().ok()?;
-            let resources = response.responses.into_iter().map(|r| (TopicName(r.resource_name), code(r.error_code)));
-            unless_moved(resources.collect()).map(|resources| Ok(AdminOutcome::ConfigsAltered(resources)))
-        }
-        Call::DescribeConfigs(_) => {
-            let response = reply.decode::<DescribeConfigsRequest>().ok()?;
-            Some(Ok(AdminOutcome::ConfigsDescribed(response)))
-        }
-        Call::Reassign(_) => {
-            let response = reply.decode::<AlterPartitionReassignmentsRequest>().ok()?;
-            if let Some(error) = code(response.error_code) {
-                return (!error.is_retriable()).then_some(Err(ClientError::Broker(error)));
-            }
-            let partitions = response.responses.into_iter().flat_map(|topic| {
-                let of_topic = topic.partitions.into_iter();
-                of_topic.map(move |p| (TopicPartition::new(&topic.name, p.partition_index), code(p.error_code)))
-            });
-            Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
-        }
-        Call::ElectLeaders(_) => {
-            let response = reply.decode::<ElectLeadersRequest>().ok()?;
-            if let Some(error) = code(response.error_code) {
-                return (!error.is_retriable()).then_some(Err(ClientError::Broker(error)));
-            }
-            let mut elected = Vec::new();
-            for topic in response.replica_election_results {
-                for result in topic.partition_result {
-                    let partition = TopicPartition::new(&topic.topic, result.partition_id);
-                    elected.push((partition, code(result.error_code)));
-                }
-            }
-            Some(Ok(AdminOutcome::LeadersElected(elected)))
-        }
-        Call::Describe(_) => {
-            let response = reply.decode::<MetadataRequest>().ok()?;
-            Some(Ok(AdminOutcome::Described(response)))
-        }
-        Call::UpdateFeatures(_) => {
-            let response = reply.decode::<UpdateFeaturesRequest>().ok()?;
-            done(response.error_code, response.error_message)
-        }
-        Call::Unregister(_) => {
-            let response = reply.decode::<UnregisterBrokerRequest>().ok()?;
-            done(response.error_code, response.error_message)
-        }
-        Call::MoveReplicas(..) => {
-            let response = reply.decode::<AlterReplicaLogDirsRequest>().ok()?;
-            let partitions = response.results.iter().flat_map(|topic| {
-                topic
-                    .partitions
-                    .iter()
-                    .map(|p| (TopicPartition::new(&topic.topic_name, p.partition_index), code(p.error_code)))
-            });
-            Some(Ok(AdminOutcome::Reassigned(partitions.collect())))
-        }
-        Call::DeleteRecords(_) | Call::ChangeVoter(_) => unreachable!("these calls handle their own responses"),
-    }
+/// Ends a call with `outcome`, unless the whole request has failed. Returns `None` for a retry.
+fn unless_failed(error: i16, outcome: AdminOutcome) -> Option<CallProgress> {
+    let Some(error) = ErrorCode::try_from_code(error) else { return Some(CallProgress::End(outcome)) };
+    (!error.is_retriable()).then_some(CallProgress::Failed(error))
 }
 
-type OfTopics = Vec<(TopicName, Option<ErrorCode>)>;
+/// Ends a call with each topic's error, or returns `None` for a retry if the controller has moved.
+fn of_topics(
+    outcome: impl Fn(Vec<(TopicName, Option<ErrorCode>)>) -> AdminOutcome,
+    codes: impl Iterator<Item = (TopicName, i16)>,
+) -> Option<CallProgress> {
+    let topics: Vec<_> = codes.map(|(name, code)| (name, ErrorCode::try_from_code(code))).collect();
+    let has_moved = topics.iter().any(|(_, error)| *error == Some(ErrorCode::NotController));
+    (!has_moved).then(|| CallProgress::End(outcome(topics)))
+}
 
-/// Returns the results, or `None` for a retry if the controller has moved.
-fn unless_moved(topics: OfTopics) -> Option<OfTopics> {
-    topics.iter().all(|(_, error)| *error != Some(ErrorCode::NotController)).then_some(topics)
+fn of_partition(topic: &str, index: i32, code: i16) -> (TopicPartition, Option<ErrorCode>) {
+    (TopicPartition::new(topic, index), ErrorCode::try_from_code(code))
 }
 
 fn by_topic(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {

@@ -105,6 +105,7 @@ struct FetchedPartition {
 }
 
 /// One entry of a ListOffsets request.
+#[derive(Clone, Copy)]
 struct OffsetQuery {
     partition: TopicPartition,
     timestamp: i64,
@@ -179,7 +180,6 @@ impl Consumer {
             request_timeout: config.request_timeout,
             recovery: config.metadata_recovery_strategy,
             rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
-            allow_auto_topic_creation: true,
         };
         Consumer {
             rack_id: StrBytes::from_string(config.client_rack.clone()),
@@ -342,18 +342,18 @@ impl Consumer {
 
     /// Resets the positions to the log start. An empty list means all assigned partitions.
     pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
-        for assigned in &mut self.partitions {
-            if partitions.is_empty() || partitions.contains(&assigned.partition) {
-                assigned.reset(OffsetReset::Earliest, None);
-            }
-        }
+        self.reset(partitions, OffsetReset::Earliest);
     }
 
     /// Resets the positions to the high watermark. An empty list means all assigned partitions.
     pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
+        self.reset(partitions, OffsetReset::Latest);
+    }
+
+    fn reset(&mut self, partitions: &[TopicPartition], policy: OffsetReset) {
         for assigned in &mut self.partitions {
             if partitions.is_empty() || partitions.contains(&assigned.partition) {
-                assigned.reset(OffsetReset::Latest, None);
+                assigned.reset(policy, None);
             }
         }
     }
@@ -664,13 +664,8 @@ impl Consumer {
             }
         }
         wanted.sort_by_key(|&(node, ..)| node);
-        let mut wanted = wanted.into_iter().peekable();
-        while let Some((node, peer, epoch, asked)) = wanted.next() {
-            let mut of_node = vec![(epoch, asked)];
-            while let Some((_, _, epoch, asked)) = wanted.next_if(|w| w.0 == node) {
-                of_node.push((epoch, asked));
-            }
-            self.send_list_offsets_to(now, peer, of_node, net);
+        for of_node in wanted.chunk_by(|a, b| a.0 == b.0) {
+            self.send_list_offsets_to(now, of_node, net);
         }
     }
 
@@ -696,26 +691,24 @@ impl Consumer {
     fn send_list_offsets_to(
         &mut self,
         now: Time,
-        peer: PeerId,
-        of_node: Vec<(LeaderEpoch, OffsetQuery)>,
+        of_node: &[(BrokerId, PeerId, LeaderEpoch, OffsetQuery)],
         net: &mut Endpoint,
     ) {
         let mut topics: Vec<ListOffsetsTopic> = Vec::new();
         let mut asked = Vec::with_capacity(of_node.len());
-        for (epoch, entry) in of_node {
+        for &(_, _, epoch, entry) in of_node {
             let partition = ListOffsetsPartition::default()
                 .with_partition_index(entry.partition.partition)
                 .with_current_leader_epoch(epoch.0)
                 .with_timestamp(entry.timestamp);
             let name = &entry.partition.topic;
-            match topics.iter_mut().find(|t| t.name == *name) {
-                // A broker rejects a repeated partition, so the second entry waits for the next request.
-                Some(t) if t.partitions.iter().any(|p| p.partition_index == partition.partition_index) => continue,
-                Some(of_topic) => of_topic.partitions.push(partition),
-                None => {
-                    topics.push(ListOffsetsTopic::default().with_name(name.clone()).with_partitions(vec![partition]))
-                }
+            let new = || ListOffsetsTopic::default().with_name(name.clone());
+            let partitions = &mut topic_entry(&mut topics, |t| t.name == *name, new).partitions;
+            // A broker rejects a repeated partition, so the second entry waits for the next request.
+            if partitions.iter().any(|p| p.partition_index == partition.partition_index) {
+                continue;
             }
+            partitions.push(partition);
             self.set_offset_retry(&entry, now + self.config.request_timeout);
             asked.push(entry);
         }
@@ -724,7 +717,7 @@ impl Consumer {
             .with_isolation_level(self.config.isolation_level.level())
             .with_topics(topics);
         let tag = Tag::ListOffsets { assignment: self.assignment, asked };
-        self.rpc.send(now, peer, LIST_OFFSETS_VERSION, &request, self.config.request_timeout, tag, net);
+        self.rpc.send(now, of_node[0].1, LIST_OFFSETS_VERSION, &request, self.config.request_timeout, tag, net);
     }
 
     /// Sets the earliest time to request an offset again. For a request in flight, that is its timeout.

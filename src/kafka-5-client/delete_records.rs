@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use faultline_protocol::rpc::{Reply, RpcError};
+use faultline_protocol::rpc::Reply;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_world::HostPort;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{DeleteRecordsRequest, MetadataRequest, MetadataResponse};
 
-use super::admin::{AdminOutcome, REQUEST_TIMEOUT};
+use super::admin::{AdminOutcome, Call, CallProgress, REQUEST_TIMEOUT_MS, Recipient};
 use super::by_topic::topic_entry;
-use super::error::ClientError;
+use super::metadata::METADATA_VERSION;
 
 /// This offset deletes all committed records (`RecordsToDelete.beforeOffset(-1)`).
 pub const HIGH_WATERMARK: Offset = Offset(-1);
+const DELETE_RECORDS_VERSION: i16 = 2;
 
 pub(super) struct RecordsToDelete {
     offsets: BTreeMap<TopicPartition, Offset>,
@@ -23,13 +24,34 @@ pub(super) struct RecordsToDelete {
     results: BTreeMap<TopicPartition, Result<Offset, ErrorCode>>,
 }
 
-/// The next step of a call after a response.
-pub(super) enum CallProgress {
-    /// The next request is sent at once.
-    Next,
-    /// The request is retried after the backoff.
-    Again,
-    End(Result<AdminOutcome, ClientError>),
+impl Call for RecordsToDelete {
+    /// Returns the leader to ask next, or `None` if the leaders must be looked up first.
+    fn broker(&self) -> Option<&HostPort> {
+        self.leaders.values().next()
+    }
+
+    fn send(&self, to: Recipient<'_>) {
+        match self.broker() {
+            Some(leader) => to.send(DELETE_RECORDS_VERSION, &self.request_to(leader)),
+            None => to.send(METADATA_VERSION, &self.lookup()),
+        }
+    }
+
+    fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress> {
+        let is_understood = reply.is_some_and(|reply| match self.leaders.is_empty() {
+            true => reply.decode::<MetadataRequest>().map(|found| self.note_leaders(&found)).is_ok(),
+            false => self.note_deleted(&reply),
+        });
+        if self.outstanding().next().is_none() {
+            let results = std::mem::take(&mut self.results);
+            return Some(CallProgress::End(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
+        }
+        if !is_understood {
+            // The leadership may have moved.
+            self.leaders.clear();
+        }
+        (!self.leaders.is_empty()).then_some(CallProgress::Next)
+    }
 }
 
 impl RecordsToDelete {
@@ -37,14 +59,7 @@ impl RecordsToDelete {
         RecordsToDelete { offsets, leaders: BTreeMap::new(), results: BTreeMap::new() }
     }
 
-    /// Returns the leader to ask next, or `None` if the leaders must be looked up first.
-    pub(super) fn next_leader(&self) -> Option<&HostPort> {
-        self.leaders.values().next()
-    }
-
-    /// Builds the request for the next leader.
-    pub(super) fn next_request(&self) -> Option<DeleteRecordsRequest> {
-        let leader = self.next_leader()?;
+    fn request_to(&self, leader: &HostPort) -> DeleteRecordsRequest {
         let mut topics: Vec<DeleteRecordsTopic> = Vec::new();
         for (partition, _) in self.leaders.iter().filter(|(_, address)| *address == leader) {
             let asked = DeleteRecordsPartition::default()
@@ -53,12 +68,11 @@ impl RecordsToDelete {
             let new = || DeleteRecordsTopic::default().with_name(partition.topic.clone());
             topic_entry(&mut topics, |t| t.name == partition.topic, new).partitions.push(asked);
         }
-        let timeout_ms = REQUEST_TIMEOUT.as_millis() as i32;
-        Some(DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms))
+        DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(REQUEST_TIMEOUT_MS)
     }
 
     /// Builds the request that looks up the leaders.
-    pub(super) fn lookup(&self) -> MetadataRequest {
+    fn lookup(&self) -> MetadataRequest {
         let mut topics: Vec<MetadataRequestTopic> = Vec::new();
         for name in self.outstanding().map(|partition| &partition.topic) {
             if topics.last().is_none_or(|last| last.name.as_ref() != Some(name)) {
@@ -70,28 +84,6 @@ impl RecordsToDelete {
 
     fn outstanding(&self) -> impl Iterator<Item = &TopicPartition> {
         self.offsets.keys().filter(|partition| !self.results.contains_key(*partition))
-    }
-
-    /// Handles the response to the last request.
-    pub(super) fn take_response(&mut self, response: Result<Reply, RpcError>) -> CallProgress {
-        let was_lookup = self.leaders.is_empty();
-        let is_understood = match response {
-            Ok(reply) if was_lookup => reply.decode::<MetadataRequest>().map(|found| self.note_leaders(&found)).is_ok(),
-            Ok(reply) => self.note_deleted(&reply),
-            Err(RpcError::UnsupportedVersion) => {
-                return CallProgress::End(Err(ClientError::Broker(ErrorCode::UnsupportedVersion)));
-            }
-            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => false,
-        };
-        if self.outstanding().next().is_none() {
-            let results = std::mem::take(&mut self.results);
-            return CallProgress::End(Ok(AdminOutcome::RecordsDeleted(results.into_iter().collect())));
-        }
-        if !is_understood {
-            // The leadership may have moved.
-            self.leaders.clear();
-        }
-        if self.leaders.is_empty() { CallProgress::Again } else { CallProgress::Next }
     }
 
     fn note_leaders(&mut self, found: &MetadataResponse) {
@@ -111,7 +103,7 @@ impl RecordsToDelete {
     /// Returns false if the response is unreadable.
     fn note_deleted(&mut self, reply: &Reply) -> bool {
         let Ok(response) = reply.decode::<DeleteRecordsRequest>() else { return false };
-        let asked = self.next_leader().cloned();
+        let asked = self.broker().cloned();
         for topic in response.topics {
             for result in topic.partitions {
                 let key = TopicPartition::new(&topic.name, result.partition_index);

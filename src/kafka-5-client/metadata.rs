@@ -84,8 +84,6 @@ pub(super) struct MetadataConfig {
     /// `metadata.recovery.strategy`
     pub recovery: MetadataRecovery,
     pub rebootstrap_trigger: Duration,
-    /// `allow.auto.create.topics`, which is always true for producers.
-    pub allow_auto_topic_creation: bool,
 }
 
 struct Node {
@@ -179,25 +177,15 @@ impl Metadata {
     pub fn add_topic(&mut self, name: &TopicName) {
         if !self.topics.contains_key(name) {
             self.topics.insert(name.clone(), TopicMetadata::default());
-            self.request_update_at_once();
+            self.need_update = true;
+            self.equivalent_responses = 0;
+            (self.attempts_allow_at, self.equivalent_allow_at) = (Time::ZERO, Time::ZERO);
         }
     }
 
     /// Asks for a refresh, subject to backoff.
     pub fn request_update(&mut self) {
         self.need_update = true;
-    }
-
-    /// Requests a refresh and resets the backoff for equivalent responses (`requestUpdate(true)`).
-    pub fn request_fresh_update(&mut self) {
-        self.need_update = true;
-        self.equivalent_responses = 0;
-        self.equivalent_allow_at = Time::ZERO;
-    }
-
-    fn request_update_at_once(&mut self) {
-        self.request_fresh_update();
-        self.attempts_allow_at = Time::ZERO;
     }
 
     /// Notes a leader epoch from another response. A newer epoch invalidates the cached leader until the next refresh
@@ -256,10 +244,7 @@ impl Metadata {
     /// Sends a request if one is due and a node can take it; starts a connection if none can. Callers end every
     /// step with it, so that [`Metadata::deadline`] holds.
     pub fn maybe_update<T>(&mut self, now: Time, rpc: &mut RpcClient<T>, tag: T, net: &mut Endpoint) {
-        self.wake_at = match self.update_at() {
-            Some(at) if !self.in_progress => Some(at),
-            Some(_) | None => None,
-        };
+        self.wake_at = self.update_at().filter(|_| !self.in_progress);
         if self.wake_at.is_some_and(|at| at <= now) {
             self.update_from_any(now, rpc, tag, net);
         }
@@ -274,18 +259,13 @@ impl Metadata {
             self.rebootstrap(now);
             choice = self.choose_node(now, start, rpc);
         }
-        self.wake_at = match choice {
-            NodeChoice::Ready(peer) => {
+        self.wake_at = match choice.or_connect(now, rpc, net) {
+            Ok(peer) => {
                 rpc.send(now, peer, METADATA_VERSION, &self.request(), self.config.request_timeout, tag, net);
                 self.in_progress = true;
                 None
             }
-            NodeChoice::Connecting => None,
-            NodeChoice::Connect(peer) => {
-                rpc.connect(now, peer, net);
-                None
-            }
-            NodeChoice::Blocked { until } => Some(until),
+            Err(retry_at) => retry_at,
         };
     }
 
@@ -344,7 +324,7 @@ impl Metadata {
         let topic = |name: &TopicName| MetadataRequestTopic::default().with_name(Some(name.clone()));
         MetadataRequest::default()
             .with_topics(Some(self.topics.keys().map(topic).collect()))
-            .with_allow_auto_topic_creation(self.config.allow_auto_topic_creation)
+            .with_allow_auto_topic_creation(true)
     }
 
     /// Returns the time of the next refresh, or `None` while there are no topics.
@@ -468,6 +448,22 @@ pub(super) enum NodeChoice {
     },
 }
 
+impl NodeChoice {
+    /// Returns the peer if it is ready, and starts to connect if that is needed. The error is the time to try again, or
+    /// `None` if an event will report the outcome of a connection attempt.
+    pub fn or_connect<T>(self, now: Time, rpc: &mut RpcClient<T>, net: &mut Endpoint) -> Result<PeerId, Option<Time>> {
+        match self {
+            NodeChoice::Ready(peer) => Ok(peer),
+            NodeChoice::Connecting => Err(None),
+            NodeChoice::Connect(peer) => {
+                rpc.connect(now, peer, net);
+                Err(None)
+            }
+            NodeChoice::Blocked { until } => Err(Some(until)),
+        }
+    }
+}
+
 /// Prefers the ready connection with the fewest requests in flight, then one that is being opened, then a new one
 /// (`NetworkClient.leastLoadedNode`). The search begins at `start`.
 pub(super) fn choose_node<T>(now: Time, nodes: &[PeerId], start: usize, rpc: &RpcClient<T>) -> NodeChoice {
@@ -560,7 +556,6 @@ pub(super) mod tests {
             request_timeout: Duration::from_secs(30),
             recovery: MetadataRecovery::Rebootstrap,
             rebootstrap_trigger: Duration::from_secs(300),
-            allow_auto_topic_creation: false,
         };
         let mut metadata = Metadata::new(config, bootstrap, Rng::seed_from_u64(1));
         metadata.add_topic(&topic_name());

@@ -127,7 +127,6 @@ impl Producer {
             request_timeout: config.request_timeout,
             recovery: config.metadata_recovery_strategy,
             rebootstrap_trigger: config.metadata_recovery_rebootstrap_trigger,
-            allow_auto_topic_creation: true,
         };
         Producer {
             rpc,
@@ -145,16 +144,8 @@ impl Producer {
                 let (backoff, timeout) = (config.retry_backoff, config.request_timeout);
                 TransactionManager::new(is_transactional, backoff, timeout, world.rng("producer-id"), config.defects)
             }),
-            transactions: is_transactional.then(|| {
-                let (id, rng) = (&config.transactional_id, world.rng("producer-transactions"));
-                Box::new(Transactions::new(
-                    id,
-                    config.transaction_timeout,
-                    config.request_timeout,
-                    config.retry_backoff,
-                    rng,
-                ))
-            }),
+            transactions: is_transactional
+                .then(|| Box::new(Transactions::new(&config, world.rng("producer-transactions")))),
             world: world.clone(),
             config,
             waiting: VecDeque::new(),
@@ -226,7 +217,7 @@ impl Producer {
         self.pending += 1;
         let rejected = if self.is_closed { Some(ClientError::Closed) } else { self.fatal_error() };
         if let Some(error) = rejected {
-            self.report(id, None, Outcome::Failed { error });
+            self.fail_record(id, error);
             return id;
         }
         let mut waiting = Waiting { id, record, deadline: now + self.config.max_block };
@@ -336,7 +327,7 @@ impl Producer {
 
     fn fail_waiting(&mut self, error: ClientError) {
         for waiting in std::mem::take(&mut self.waiting) {
-            self.report(waiting.id, None, Outcome::Failed { error });
+            self.fail_record(waiting.id, error);
         }
     }
 
@@ -472,7 +463,7 @@ impl Producer {
                 break;
             }
             self.fail_transaction(error);
-            self.report(waiting.id, None, Outcome::Failed { error });
+            self.fail_record(waiting.id, error);
         }
         has_placed
     }
@@ -485,18 +476,15 @@ impl Producer {
             self.metadata.add_topic(&record.topic);
             return Err(Blocked::NoMetadata);
         };
-        let fatal = match metadata.error {
-            Some(e @ (ErrorCode::InvalidTopicException | ErrorCode::TopicAuthorizationFailed)) => {
-                Some(ClientError::Broker(e))
-            }
-            Some(_) | None => None,
-        };
+        let is_fatal =
+            |e: &ErrorCode| matches!(e, ErrorCode::InvalidTopicException | ErrorCode::TopicAuthorizationFailed);
+        let fatal = metadata.error.filter(is_fatal).map(ClientError::Broker);
         let bytes_max = batch_bytes_max(record);
         let is_too_large = bytes_max > self.config.max_request_size || bytes_max > self.config.buffer_memory;
         if let Some(error) = fatal.or(is_too_large.then_some(ClientError::RecordTooLarge)) {
             let id = *id;
             self.fail_transaction(error);
-            self.report(id, None, Outcome::Failed { error });
+            self.fail_record(id, error);
             return Ok(false);
         }
         let count = metadata.partitions.len();
@@ -749,14 +737,8 @@ impl Producer {
         let (leader, epoch) = of_partition.current_leader.unwrap_or((BrokerId::NONE, LeaderEpoch::NONE));
         let endpoint = response.node_endpoints.iter().find(|e| e.node_id.0 == leader.0);
         let address = endpoint.and_then(|e| Some(HostPort::new(e.host.as_str(), u16::try_from(e.port).ok()?)));
-        self.metadata.update_leadership(
-            self.accumulator.topic_name(topic),
-            of_partition.index,
-            leader,
-            epoch,
-            address,
-            &mut self.rpc,
-        );
+        let topic = self.accumulator.topic_name(topic);
+        self.metadata.update_leadership(topic, of_partition.index, leader, epoch, address, &mut self.rpc);
     }
 
     /// Reports the records of an acknowledged batch. `base_offset` is `None` under acks=0, and for a duplicate that the
@@ -775,7 +757,7 @@ impl Producer {
         let Sent::Pending(batch) = batch else { return };
         let mut offset = base_offset.filter(|&o| o >= Offset::ZERO);
         self.accumulator.deallocate(&batch);
-        self.report_batch(&batch, |_| {
+        self.report_batch(&batch, || {
             let outcome = Outcome::Ok { offset };
             offset = offset.map(|o| o + 1);
             outcome
@@ -884,24 +866,22 @@ impl Producer {
     fn fail_batch(&mut self, batch: ProducerBatch, error: ClientError) {
         self.accumulator.deallocate(&batch);
         let outcome = Outcome::failed(error, batch.maybe_appended);
-        self.report_batch(&batch, |_| outcome);
+        self.report_batch(&batch, || outcome);
     }
 
-    fn report_batch(&mut self, batch: &ProducerBatch, mut outcome: impl FnMut(RecordId) -> Outcome) {
+    fn report_batch(&mut self, batch: &ProducerBatch, mut outcome: impl FnMut() -> Outcome) {
         let partition = self.accumulator.topic_partition(batch.topic, batch.partition);
         assert!(self.pending >= batch.ids.len(), "each record is reported once");
         self.pending -= batch.ids.len();
-        self.reports.extend(batch.ids.iter().map(|&id| DeliveryReport {
-            id,
-            partition: Some(partition),
-            outcome: outcome(id),
-        }));
+        let report = |&id| DeliveryReport { id, partition: Some(partition), outcome: outcome() };
+        self.reports.extend(batch.ids.iter().map(report));
     }
 
-    fn report(&mut self, id: RecordId, partition: Option<TopicPartition>, outcome: Outcome) {
+    /// Reports a record that has failed before a partition was chosen.
+    fn fail_record(&mut self, id: RecordId, error: ClientError) {
         assert!(self.pending > 0, "each record is reported once");
         self.pending -= 1;
-        self.reports.push(DeliveryReport { id, partition, outcome });
+        self.reports.push(DeliveryReport { id, partition: None, outcome: Outcome::Failed { error } });
     }
 }
 

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use rand::RngExt;
 
 use super::error::ClientError;
-use super::metadata::{Metadata, NodeChoice};
+use super::metadata::Metadata;
 
 /// InitProducerId v4 is the last version before `transaction.version` 2.
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
@@ -238,8 +238,8 @@ impl TransactionManager {
             return;
         }
         let start = self.rng.random_range(0..=u32::MAX) as usize;
-        let retry_at = match metadata.choose_node(now, start, rpc) {
-            NodeChoice::Ready(peer) => {
+        match metadata.choose_node(now, start, rpc).or_connect(now, rpc, net) {
+            Ok(peer) => {
                 let request = InitProducerIdRequest::default()
                     .with_transactional_id(None)
                     .with_transaction_timeout_ms(i32::MAX)
@@ -247,17 +247,9 @@ impl TransactionManager {
                     .with_producer_epoch(NO_PRODUCER_EPOCH);
                 rpc.send(now, peer, INIT_PRODUCER_ID_VERSION, &request, self.request_timeout, tag, net);
                 self.state = ManagerState::Initializing;
-                return;
             }
-            // An event will report the outcome.
-            NodeChoice::Connecting => Time::ZERO,
-            NodeChoice::Connect(peer) => {
-                rpc.connect(now, peer, net);
-                Time::ZERO
-            }
-            NodeChoice::Blocked { until } => until,
-        };
-        self.state = ManagerState::Uninitialized { retry_at };
+            Err(at) => self.state = ManagerState::Uninitialized { retry_at: at.unwrap_or(Time::ZERO) },
+        }
     }
 
     /// Handles the response to [`TransactionManager::maybe_init`]. A returned error fails all pending records.

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use faultline_config::ProducerConfig;
 use faultline_protocol::rpc::{PeerId, Reply, RpcClient, RpcError};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicAndIndex, TopicPartition, millis_of};
 use faultline_world::{Endpoint, HostPort, Rng, Time};
@@ -17,12 +18,12 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, GroupId,
     InitProducerIdRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Request, StrBytes};
 use rand::RngExt;
 
 use super::by_topic::topic_entry;
 use super::error::ClientError;
-use super::metadata::{Metadata, NodeChoice};
+use super::metadata::Metadata;
 use super::transaction_manager::{ProducerIdAndEpoch, TransactionManager};
 
 const FIND_COORDINATOR_VERSION: i16 = 4;
@@ -89,12 +90,6 @@ pub(super) enum Call {
     End { is_commit: bool },
 }
 
-impl Call {
-    fn is_for_group_coordinator(self) -> bool {
-        self == Call::CommitOffsets
-    }
-}
-
 struct Offsets {
     group: ConsumerGroupMetadata,
     /// The offsets that the group coordinator has not accepted yet.
@@ -133,12 +128,12 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    pub fn new(id: &str, timeout: Duration, request_timeout: Duration, retry_backoff: Duration, rng: Rng) -> Self {
+    pub fn new(config: &ProducerConfig, rng: Rng) -> Self {
         Transactions {
-            id: StrBytes::from_string(id.to_owned()),
-            timeout,
-            request_timeout,
-            retry_backoff,
+            id: StrBytes::from_string(config.transactional_id.clone()),
+            timeout: config.transaction_timeout,
+            request_timeout: config.request_timeout,
+            retry_backoff: config.retry_backoff,
             state: TransactionPhase::Initializing,
             is_version_2: false,
             is_next_version_2: None,
@@ -303,7 +298,7 @@ impl Transactions {
             self.complete();
             return self.drive(now, is_idle, manager, metadata, rpc, tag, net);
         }
-        let is_for_group = call.is_for_group_coordinator();
+        let is_for_group = call == Call::CommitOffsets;
         match if is_for_group { self.group_coordinator } else { self.coordinator } {
             Some(peer) => {
                 self.send(now, call, peer, manager, rpc, tag(call), net);
@@ -324,8 +319,8 @@ impl Transactions {
         net: &mut Endpoint,
     ) {
         let start = self.rng.random_range(0..=u32::MAX) as usize;
-        match metadata.choose_node(now, start, rpc) {
-            NodeChoice::Ready(peer) => {
+        match metadata.choose_node(now, start, rpc).or_connect(now, rpc, net) {
+            Ok(peer) => {
                 let group = self.offsets.as_ref().map(|offsets| offsets.group.group_id.clone()).unwrap_or_default();
                 let (key_type, key) =
                     if is_for_group { (GROUP, StrBytes::from_string(group)) } else { (TRANSACTION, self.id.clone()) };
@@ -335,10 +330,7 @@ impl Transactions {
                 rpc.send(now, peer, FIND_COORDINATOR_VERSION, &request, self.request_timeout, tag, net);
                 self.is_in_flight = true;
             }
-            // An event will report the outcome.
-            NodeChoice::Connecting => {}
-            NodeChoice::Connect(peer) => rpc.connect(now, peer, net),
-            NodeChoice::Blocked { until } => self.retry_at = until,
+            Err(retry_at) => self.retry_at = retry_at.unwrap_or(Time::ZERO),
         }
     }
 
@@ -439,97 +431,85 @@ impl Transactions {
         self.is_in_flight = false;
         let pending = std::mem::take(&mut self.pending_partitions);
         self.retry_at = Time::ZERO;
-        let error = match result {
+        let outcome = match result {
             Err(RpcError::UnsupportedVersion) => return Some(ClientError::Broker(ErrorCode::UnsupportedVersion)),
-            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => Some(ErrorCode::NetworkException),
+            Err(RpcError::Disconnected { .. } | RpcError::TimedOut { .. }) => Err(ErrorCode::NetworkException),
             Ok(reply) => match call {
                 Call::FindCoordinator { key_type } => self.on_coordinator(key_type, &reply, rpc),
                 Call::InitProducerId => self.on_producer_id(&reply, manager),
                 Call::AddPartitions => self.on_partitions_added(&reply, &pending),
-                Call::AddOffsets => {
-                    let error = reply.decode::<AddOffsetsToTxnRequest>().ok().map(|response| response.error_code);
-                    let error = error_of(error);
-                    if error.is_none() {
-                        self.is_started = true;
-                        self.offsets.iter_mut().for_each(|offsets| offsets.is_added = true);
-                    }
-                    error
-                }
+                Call::AddOffsets => self.on_offsets_added(&reply),
                 Call::CommitOffsets => self.on_offsets_committed(&reply),
                 Call::End { .. } => self.on_ended(&reply, manager),
             },
         };
-        if error.is_some() && !self.drops_unsent() {
+        let error = outcome.err()?;
+        if !self.drops_unsent() {
             self.new_partitions.extend(pending);
         }
-        error.and_then(|error| self.on_error(now, call, error))
+        self.on_error(now, call, error)
     }
 
-    fn on_coordinator<T>(&mut self, key_type: i8, reply: &Reply, rpc: &mut RpcClient<T>) -> Option<ErrorCode> {
-        let response = reply.decode::<FindCoordinatorRequest>().ok();
-        let found = response.and_then(|response| response.coordinators.into_iter().next());
-        let error = error_of(found.as_ref().map(|found| found.error_code));
-        if let (Some(found), None) = (found, error) {
-            let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
-            let coordinator = if key_type == GROUP { &mut self.group_coordinator } else { &mut self.coordinator };
-            *coordinator = Some(rpc.peer(&address));
-        }
-        error
+    fn on_coordinator<T>(&mut self, key_type: i8, reply: &Reply, rpc: &mut RpcClient<T>) -> Result<(), ErrorCode> {
+        let response = decode::<FindCoordinatorRequest>(reply)?;
+        let found = response.coordinators.first().ok_or(ErrorCode::NetworkException)?;
+        check(found.error_code)?;
+        let address = HostPort::new(found.host.as_str(), u16::try_from(found.port).unwrap_or(0));
+        let coordinator = if key_type == GROUP { &mut self.group_coordinator } else { &mut self.coordinator };
+        *coordinator = Some(rpc.peer(&address));
+        Ok(())
     }
 
-    fn on_producer_id(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Option<ErrorCode> {
-        let response = reply.decode::<InitProducerIdRequest>().ok();
-        let error = error_of(response.as_ref().map(|response| response.error_code));
-        if let (Some(response), None) = (response, error) {
-            manager.begin_epoch(response.producer_id.0, response.producer_epoch);
-            self.needs_epoch = false;
-            self.state = TransactionPhase::Ready;
-        }
-        error
+    fn on_producer_id(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Result<(), ErrorCode> {
+        let response = decode::<InitProducerIdRequest>(reply)?;
+        check(response.error_code)?;
+        manager.begin_epoch(response.producer_id.0, response.producer_epoch);
+        self.needs_epoch = false;
+        self.state = TransactionPhase::Ready;
+        Ok(())
     }
 
-    fn on_partitions_added(&mut self, reply: &Reply, pending: &BTreeSet<(StrBytes, i32)>) -> Option<ErrorCode> {
-        let response = reply.decode::<AddPartitionsToTxnRequest>().ok();
-        let topics = response.map(|response| response.results_by_topic_v3_and_below);
-        let partitions = topics.iter().flatten().flat_map(|topic| &topic.results_by_partition);
+    fn on_partitions_added(&mut self, reply: &Reply, pending: &BTreeSet<(StrBytes, i32)>) -> Result<(), ErrorCode> {
+        let topics = decode::<AddPartitionsToTxnRequest>(reply)?.results_by_topic_v3_and_below;
+        let partitions = topics.iter().flat_map(|topic| &topic.results_by_partition);
         let errors = partitions.filter_map(|partition| ErrorCode::try_from_code(partition.partition_error_code));
         // If one partition is rejected, the others report OPERATION_NOT_ATTEMPTED.
-        let error = errors.max_by_key(|error| *error != ErrorCode::OperationNotAttempted);
-        if topics.is_none() {
-            return Some(ErrorCode::NetworkException);
-        }
-        if error.is_none() {
-            self.partitions.extend(pending.iter().cloned());
-            self.is_started = true;
-        }
-        error
+        errors.max_by_key(|error| *error != ErrorCode::OperationNotAttempted).map_or(Ok(()), Err)?;
+        self.partitions.extend(pending.iter().cloned());
+        self.is_started = true;
+        Ok(())
     }
 
-    fn on_offsets_committed(&mut self, reply: &Reply) -> Option<ErrorCode> {
-        let Ok(response) = reply.decode::<TxnOffsetCommitRequest>() else { return Some(ErrorCode::NetworkException) };
-        let Some(offsets) = &mut self.offsets else { return None };
+    fn on_offsets_added(&mut self, reply: &Reply) -> Result<(), ErrorCode> {
+        check(decode::<AddOffsetsToTxnRequest>(reply)?.error_code)?;
+        self.is_started = true;
+        self.offsets.iter_mut().for_each(|offsets| offsets.is_added = true);
+        Ok(())
+    }
+
+    fn on_offsets_committed(&mut self, reply: &Reply) -> Result<(), ErrorCode> {
+        let response = decode::<TxnOffsetCommitRequest>(reply)?;
+        let Some(offsets) = &mut self.offsets else { return Ok(()) };
         let error_for = |partition: &TopicPartition| {
             let topic = response.topics.iter().find(|topic| topic.name == partition.topic)?;
             topic.partitions.iter().find(|of| of.partition_index == partition.partition).map(|of| of.error_code)
         };
         offsets.pending.retain(|(partition, ..)| error_for(partition) != Some(0));
-        let error = offsets.pending.iter().find_map(|(partition, ..)| error_of(error_for(partition)));
-        if offsets.pending.is_empty() {
-            self.offsets = None;
+        if let Some((failed, ..)) = offsets.pending.first() {
+            return check(error_for(failed).ok_or(ErrorCode::NetworkException)?);
         }
-        error
+        self.offsets = None;
+        Ok(())
     }
 
-    fn on_ended(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Option<ErrorCode> {
-        let response = reply.decode::<EndTxnRequest>().ok();
-        let error = error_of(response.as_ref().map(|response| response.error_code));
-        if let (Some(response), None) = (response, error) {
-            if response.producer_id.0 >= 0 {
-                manager.begin_epoch(response.producer_id.0, response.producer_epoch);
-            }
-            self.complete();
+    fn on_ended(&mut self, reply: &Reply, manager: &mut TransactionManager) -> Result<(), ErrorCode> {
+        let response = decode::<EndTxnRequest>(reply)?;
+        check(response.error_code)?;
+        if response.producer_id.0 >= 0 {
+            manager.begin_epoch(response.producer_id.0, response.producer_epoch);
         }
-        error
+        self.complete();
+        Ok(())
     }
 
     /// `completeTransaction`
@@ -589,7 +569,11 @@ impl Transactions {
     }
 }
 
-/// Converts a response's error code. An unreadable response counts as a lost connection.
-fn error_of(code: Option<i16>) -> Option<ErrorCode> {
-    code.map_or(Some(ErrorCode::NetworkException), ErrorCode::try_from_code)
+/// Decodes a response. An unreadable one counts as a lost connection.
+fn decode<R: Request>(reply: &Reply) -> Result<R::Response, ErrorCode> {
+    reply.decode::<R>().map_err(|_| ErrorCode::NetworkException)
+}
+
+fn check(code: i16) -> Result<(), ErrorCode> {
+    ErrorCode::try_from_code(code).map_or(Ok(()), Err)
 }

@@ -1,17 +1,16 @@
 //! Adds a controller to the voters, or removes it (KIP-853). An operator reads the directory id from
 //! `kafka-metadata-quorum describe` first, and so does this call.
 
-use faultline_protocol::rpc::{PeerId, Reply, RpcClient};
+use faultline_protocol::rpc::Reply;
 use faultline_protocol::{BrokerId, ErrorCode, Voter};
-use faultline_world::{Endpoint, HostPort, Time};
+use faultline_world::HostPort;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::admin::{AdminOutcome, AdminRequestId, REQUEST_TIMEOUT, done};
-use super::delete_records::CallProgress;
+use super::admin::{AdminOutcome, Call, CallProgress, REQUEST_TIMEOUT_MS, Recipient, done};
 
 pub(super) struct VoterToChange {
     pub id: BrokerId,
@@ -26,17 +25,10 @@ pub fn describe_quorum_request() -> DescribeQuorumRequest {
     DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![PartitionData::default()])])
 }
 
-impl VoterToChange {
-    pub fn send(
-        &self,
-        now: Time,
-        rpc: &mut RpcClient<AdminRequestId>,
-        peer: PeerId,
-        tag: AdminRequestId,
-        net: &mut Endpoint,
-    ) {
+impl Call for VoterToChange {
+    fn send(&self, to: Recipient<'_>) {
         match (self.directory, &self.endpoint) {
-            (None, _) => rpc.send(now, peer, 2, &describe_quorum_request(), REQUEST_TIMEOUT, tag, net),
+            (None, _) => to.send(2, &describe_quorum_request()),
             (Some(directory), Some(HostPort { host, port })) => {
                 let listener = Listener::default()
                     .with_name(StrBytes::from_static_str(Voter::LISTENER))
@@ -44,43 +36,43 @@ impl VoterToChange {
                     .with_port(*port);
                 let request = AddRaftVoterRequest::default()
                     .with_cluster_id(None)
-                    .with_timeout_ms(REQUEST_TIMEOUT.as_millis() as i32)
+                    .with_timeout_ms(REQUEST_TIMEOUT_MS)
                     .with_voter_id(self.id.0)
                     .with_voter_directory_id(directory)
                     .with_listeners(vec![listener]);
-                rpc.send(now, peer, 0, &request, REQUEST_TIMEOUT, tag, net);
+                to.send(0, &request);
             }
             (Some(directory), None) => {
                 let request = RemoveRaftVoterRequest::default()
                     .with_cluster_id(None)
                     .with_voter_id(self.id.0)
                     .with_voter_directory_id(directory);
-                rpc.send(now, peer, 0, &request, REQUEST_TIMEOUT, tag, net);
+                to.send(0, &request);
             }
         }
     }
 
-    /// Returns `None` if the request must be retried.
-    pub fn take_response(&mut self, reply: &Reply) -> Option<CallProgress> {
+    fn take_response(&mut self, reply: Option<Reply>) -> Option<CallProgress> {
+        let reply = reply?;
         let error = match (self.directory, &self.endpoint) {
-            (None, _) => return self.find_directory(reply),
+            (None, _) => return self.find_directory(&reply),
             (Some(_), Some(_)) => reply.decode::<AddRaftVoterRequest>().ok()?.error_code,
             (Some(_), None) => reply.decode::<RemoveRaftVoterRequest>().ok()?.error_code,
         };
         match ErrorCode::try_from_code(error) {
             // DescribeQuorum showed the opposite, so an earlier attempt has succeeded.
-            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => {
-                Some(CallProgress::End(Ok(AdminOutcome::Done)))
-            }
-            _ => done(error, None).map(CallProgress::End),
+            Some(ErrorCode::DuplicateVoter | ErrorCode::VoterNotFound) => Some(CallProgress::End(AdminOutcome::Done)),
+            _ => done(error, None),
         }
     }
+}
 
+impl VoterToChange {
     fn find_directory(&mut self, reply: &Reply) -> Option<CallProgress> {
         let response = reply.decode::<DescribeQuorumRequest>().ok()?;
         let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
         let voters = &quorum.current_voters;
-        let rejected = |error, why: &str| Some(CallProgress::End(Ok(AdminOutcome::Rejected(error, why.to_owned()))));
+        let rejected = |error, why: &str| Some(CallProgress::End(AdminOutcome::Rejected(error, why.to_owned())));
         if voters.iter().any(|voter| voter.replica_directory_id.is_nil()) {
             return rejected(ErrorCode::UnsupportedVersion, "The voters cannot change, because kraft.version is 0.");
         }

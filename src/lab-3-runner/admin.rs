@@ -25,7 +25,7 @@ pub fn send(action: &AdminAction, admin: &mut Admin, now: Time, context: &AdminC
     let AdminContext { partitions, topics, brokers, controllers } = context;
     let name = |topic: &String| TopicName(StrBytes::from_string(topic.clone()));
     match action {
-        AdminAction::ElectPreferred { .. } => drop(admin.elect_leaders(now, false, Some(partitions), net)),
+        AdminAction::ElectPreferred { .. } => drop(admin.elect_leaders(now, Some(partitions), net)),
         AdminAction::CreatePartitions { topic, count } => {
             admin.create_partitions(now, &BTreeMap::from([(name(topic), *count)]), net);
         }

@@ -61,8 +61,8 @@ pub(super) fn assign(
     assignment
 }
 
-fn nothing(subscribers: &[&Subscriber]) -> Assignment {
-    subscribers.iter().map(|subscriber| (subscriber.member.clone(), Vec::new())).collect()
+fn nothing<'a>(subscribers: impl Iterator<Item = &'a Subscriber>) -> Assignment {
+    subscribers.map(|subscriber| (subscriber.member.clone(), Vec::new())).collect()
 }
 
 fn give(assignment: &mut Assignment, member: &StrBytes, topic: &TopicName, partition: i32) {
@@ -72,7 +72,7 @@ fn give(assignment: &mut Assignment, member: &StrBytes, topic: &TopicName, parti
 
 /// Gives each member a range of each topic. The first members get one more if the count does not divide evenly.
 fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assignment {
-    let mut assignment = nothing(sorted);
+    let mut assignment = nothing(sorted.iter().copied());
     for (topic, count) in partitions {
         let readers: Vec<_> = sorted.iter().filter(|subscriber| subscriber.reads(topic)).collect();
         let Ok(members) = i32::try_from(readers.len()) else { continue };
@@ -92,7 +92,7 @@ fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assig
 
 /// Deals out the partitions of all topics in turn.
 fn round_robin(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assignment {
-    let mut assignment = nothing(sorted);
+    let mut assignment = nothing(sorted.iter().copied());
     let mut turn = 0;
     for (topic, count) in partitions {
         if !sorted.iter().any(|subscriber| subscriber.reads(topic)) {
@@ -142,7 +142,7 @@ fn claims(
     partitions: &BTreeMap<TopicName, i32>,
     subscribers: &[Subscriber],
     defects: Defects,
-) -> (BTreeMap<StrBytes, Vec<TopicPartition>>, BTreeSet<TopicPartition>) {
+) -> (Assignment, BTreeSet<TopicPartition>) {
     let mut owners: BTreeMap<TopicPartition, (i32, &StrBytes)> = BTreeMap::new();
     let mut contested = BTreeSet::new();
     for Subscriber { member, owned, generation, .. } in subscribers {
@@ -163,8 +163,7 @@ fn claims(
             owners.insert(*partition, (*generation, member));
         }
     }
-    let mut owned: BTreeMap<StrBytes, Vec<TopicPartition>> =
-        subscribers.iter().map(|subscriber| (subscriber.member.clone(), Vec::new())).collect();
+    let mut owned = nothing(subscribers.iter());
     for (partition, (_, owner)) in owners {
         let reads = subscribers.iter().any(|s| s.member == *owner && s.reads(&partition.topic));
         if reads && !contested.contains(&partition) {
@@ -175,7 +174,7 @@ fn claims(
 }
 
 /// Gives each member the smaller or the larger quota, when all subscribe alike (`ConstrainedAssignmentBuilder`).
-fn uniform(wanted: &[TopicPartition], owned: &BTreeMap<StrBytes, Vec<TopicPartition>>) -> Assignment {
+fn uniform(wanted: &[TopicPartition], owned: &Assignment) -> Assignment {
     let members = owned.len();
     let (min, extra) = (wanted.len() / members, wanted.len() % members);
     let max = min + usize::from(extra > 0);
@@ -220,26 +219,21 @@ fn uniform(wanted: &[TopicPartition], owned: &BTreeMap<StrBytes, Vec<TopicPartit
 
 /// Assigns when subscriptions differ. Each free partition goes to its least loaded subscriber, and then partitions move
 /// from fuller to emptier members. This simplifies Kafka's `GeneralAssignmentBuilder`.
-fn mixed(
-    wanted: &[TopicPartition],
-    subscribers: &[Subscriber],
-    owned: &BTreeMap<StrBytes, Vec<TopicPartition>>,
-) -> Assignment {
+fn mixed(wanted: &[TopicPartition], subscribers: &[Subscriber], owned: &Assignment) -> Assignment {
     let mut assignment: Assignment = owned.clone();
     let assigned: BTreeSet<TopicPartition> = assignment.values().flatten().cloned().collect();
-    let readers = |partition: &TopicPartition| -> Vec<StrBytes> {
+    let least_loaded = |assignment: &Assignment, partition: &TopicPartition| {
         let readers = subscribers.iter().filter(|subscriber| subscriber.reads(&partition.topic));
-        readers.map(|subscriber| subscriber.member.clone()).collect()
+        readers.map(|reader| &reader.member).min_by_key(|member| (assignment[*member].len(), *member)).cloned()
     };
     for partition in wanted.iter().filter(|partition| !assigned.contains(partition)) {
-        let least = readers(partition).into_iter().min_by_key(|member| (assignment[member].len(), member.clone()));
-        let least = least.expect("a wanted topic has a reader");
+        let least = least_loaded(&assignment, partition).expect("a wanted topic has a reader");
         assignment.get_mut(&least).expect("every member has an entry").push(*partition);
     }
     // The loop ends because each move lowers the sum of the squared loads.
     while let Some((from, to, partition)) = wanted.iter().find_map(|partition| {
         let from = assignment.iter().find(|(_, of)| of.contains(partition)).map(|(member, _)| member.clone())?;
-        let to = readers(partition).into_iter().min_by_key(|member| (assignment[member].len(), member.clone()))?;
+        let to = least_loaded(&assignment, partition)?;
         (assignment[&from].len() > assignment[&to].len() + 1).then_some((from, to, *partition))
     }) {
         assignment.get_mut(&from).expect("it has the partition").retain(|other| *other != partition);

@@ -47,9 +47,14 @@ pub(super) fn encode_subscription(
         .with_user_data(user_data(assignor, previous, generation))
         .with_owned_partitions(owned.collect())
         .with_generation_id(generation);
+    encode(&message)
+}
+
+/// Encodes a message after its version.
+fn encode(message: &impl Encodable) -> Bytes {
     let mut out = BytesMut::new();
     out.put_i16(VERSION);
-    message.encode(&mut out, VERSION).expect("a subscription fits its own version");
+    message.encode(&mut out, VERSION).expect("a message fits its own version");
     out.freeze()
 }
 
@@ -126,11 +131,7 @@ pub(super) fn encode_assignment(partitions: &[TopicPartition]) -> Bytes {
     let assigned = by_topic(partitions)
         .into_iter()
         .map(|(topic, partitions)| assignment::TopicPartition::default().with_topic(topic).with_partitions(partitions));
-    let message = ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect());
-    let mut out = BytesMut::new();
-    out.put_i16(VERSION);
-    message.encode(&mut out, VERSION).expect("an assignment fits its own version");
-    out.freeze()
+    encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(assigned.collect()))
 }
 
 /// Returns the sorted partitions, or `None` if the assignment is unreadable.

@@ -87,7 +87,7 @@ fn an_election_reports_every_partition() {
         Box::pin(async move {
             let mut admin = Admin::new(&world, "admin", vec![address(1)]);
             let partitions = [TopicPartition::new("t", 0), TopicPartition::new("t", 1)];
-            admin.elect_leaders(world.now(), false, Some(&partitions), &mut net);
+            admin.elect_leaders(world.now(), Some(&partitions), &mut net);
             finish(&mut admin, &mut net).await
         })
     });
@@ -171,7 +171,7 @@ fn a_call_that_nobody_responses_times_out() {
         |world, mut net| {
             Box::pin(async move {
                 let mut admin = Admin::new(&world, "admin", vec![address(1)]);
-                admin.elect_leaders(world.now(), false, None, &mut net);
+                admin.elect_leaders(world.now(), None, &mut net);
                 finish(&mut admin, &mut net).await
             })
         },
