@@ -79,9 +79,9 @@ impl Broker {
         if has_fetched {
             if let Some(active) = self.controller.metadata.take_new_controller() {
                 let (_, address) = &self.cx.options.controllers[active];
-                self.controller.lifecycle.follow_controller(address);
+                self.controller.lifecycle.channel.follow(address);
                 self.replicas.follow_controller(address);
-                self.controller.forwarding.follow_controller(address);
+                self.controller.forwarding.channel.follow(address);
             }
             self.maybe_publish_metadata(net);
         }

@@ -5,7 +5,7 @@
 //! and the polling of its own connections (`channels`). All other state belongs to parts with private fields:
 //!
 //! - `replica_manager` owns the partitions, log directories, waiting requests and fetchers. It leaves every decision
-//!   about a single partition to [`replica`].
+//!   about a single partition to `replica`.
 //! - `controller` holds the clients of the controller: heartbeats, the metadata log, forwarding, ISR changes.
 //! - `groups` and `transactions` connect the two coordinators to requests and to their logs.
 //!
@@ -17,7 +17,7 @@ mod context;
 mod controller;
 mod deadline;
 mod groups;
-pub mod replica;
+mod replica;
 mod replica_manager;
 #[cfg(test)]
 mod tests;

@@ -51,12 +51,12 @@ impl Admin {
     }
 
     pub(crate) fn handle_metadata(&mut self, host: &mut Host<'_>, to: ReplyTo, request: &MetadataRequest) {
+        let failed =
+            |error: ErrorCode, name| MetadataResponseTopic::default().with_error_code(error.code()).with_name(name);
         let asks_by_id = |topic: &MetadataRequestTopic| topic.name.is_none() || !topic.topic_id.is_nil();
         if to.api_version < METADATA_KNOWS_IDS && request.topics.iter().flatten().any(asks_by_id) {
             let rejected = request.topics.iter().flatten().map(|topic| {
-                MetadataResponseTopic::default()
-                    .with_error_code(ErrorCode::InvalidRequest.code())
-                    .with_name(Some(topic.name.clone().unwrap_or_default()))
+                failed(ErrorCode::InvalidRequest, Some(topic.name.clone().unwrap_or_default()))
                     .with_topic_id(topic.topic_id)
             });
             let response = MetadataResponse::default().with_topics(rejected.collect());
@@ -83,20 +83,11 @@ impl Admin {
                 (Some(topic), Some(name))
                     if host.controller.metadata.is_being_created(host.cx, host.replicas, topic) =>
                 {
-                    topics.push(
-                        MetadataResponseTopic::default()
-                            .with_error_code(ErrorCode::UnknownTopicOrPartition.code())
-                            .with_name(Some(name.clone())),
-                    )
+                    topics.push(failed(ErrorCode::UnknownTopicOrPartition, Some(name.clone())))
                 }
                 (Some(topic), _) => topics.push(known(image, topic, to.api_version)),
                 (None, Some(name)) => missing.push(name.clone()),
-                (None, None) => topics.push(
-                    MetadataResponseTopic::default()
-                        .with_error_code(ErrorCode::UnknownTopicId.code())
-                        .with_name(None)
-                        .with_topic_id(asked.topic_id),
-                ),
+                (None, None) => topics.push(failed(ErrorCode::UnknownTopicId, None).with_topic_id(asked.topic_id)),
             }
         }
         let may_create = host.cx.options.config.auto_create_topics_enable && request.allow_auto_topic_creation;
@@ -226,42 +217,31 @@ pub(crate) fn handle_describe_topic_partitions(
 pub(crate) fn handle_find_coordinator(host: &mut Host<'_>, to: ReplyTo, request: &FindCoordinatorRequest) {
     /// From this version on, a request may ask for several coordinators (KIP-699).
     const SEVERAL: i16 = 4;
-    let mut response = FindCoordinatorResponse::default();
-    if to.api_version < SEVERAL {
-        match find_coordinator(host, request.key_type, &request.key) {
-            Ok(broker) => {
-                response.error_message = Some(StrBytes::from_static_str("NONE"));
-                response.node_id = broker.id.0.into();
-                response.host = StrBytes::from_string(broker.endpoint.host);
-                response.port = i32::from(broker.endpoint.port);
-            }
-            Err(error) => {
-                response.error_code = error.code();
-                response.error_message = Some(StrBytes::from_string(message_of(error)));
-                response.node_id = BrokerId::NONE.0.into();
-                response.port = -1;
-            }
-        }
+    let response = FindCoordinatorResponse::default();
+    let response = if to.api_version < SEVERAL {
+        let found = describe_coordinator(host, request.key_type, &request.key);
+        let message = ErrorCode::try_from_code(found.error_code).map_or_else(|| "NONE".to_owned(), message_of);
+        let response = response.with_error_code(found.error_code).with_error_message(Some(message.into()));
+        response.with_node_id(found.node_id).with_host(found.host).with_port(found.port)
     } else {
-        for key in &request.coordinator_keys {
-            let found = Coordinator::default().with_key(key.clone());
-            response.coordinators.push(match find_coordinator(host, request.key_type, key) {
-                Ok(broker) => found
-                    .with_node_id(broker.id.0.into())
-                    .with_host(StrBytes::from_string(broker.endpoint.host))
-                    .with_port(i32::from(broker.endpoint.port)),
-                Err(error) => {
-                    let message = Some(message_of(error)).filter(|_| error == ErrorCode::InvalidRequest);
-                    found
-                        .with_error_code(error.code())
-                        .with_error_message(Some(StrBytes::from_string(message.unwrap_or_default())))
-                        .with_node_id(BrokerId::NONE.0.into())
-                        .with_port(-1)
-                }
-            });
+        let found = request.coordinator_keys.iter().map(|key| describe_coordinator(host, request.key_type, key));
+        response.with_coordinators(found.collect())
+    };
+    host.respond::<FindCoordinatorRequest>(to, &response);
+}
+
+fn describe_coordinator(host: &mut Host<'_>, key_type: i8, key: &StrBytes) -> Coordinator {
+    let found = Coordinator::default().with_key(key.clone());
+    match find_coordinator(host, key_type, key) {
+        Ok(BrokerRegistration { id, endpoint, .. }) => {
+            found.with_node_id(id.0.into()).with_host(endpoint.host.into()).with_port(endpoint.port.into())
+        }
+        Err(error) => {
+            let message = if error == ErrorCode::InvalidRequest { message_of(error) } else { String::new() };
+            let failed = found.with_error_code(error.code()).with_error_message(Some(message.into()));
+            failed.with_node_id(BrokerId::NONE.0.into()).with_port(-1)
         }
     }
-    host.respond::<FindCoordinatorRequest>(to, &response);
 }
 
 /// The leader of the key's partition in the coordinator's topic. The first request creates that topic.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, PartitionEpoch};
-use faultline_world::{Endpoint, HostPort, Time};
+use faultline_world::{Endpoint, Time};
 use indexmap::IndexMap;
 use kafka_protocol::messages::AlterPartitionRequest;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
@@ -19,7 +19,7 @@ use crate::replica::{AlterPartitionResult, CommittedIsr, IsrProposal};
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 pub(crate) struct AlterPartitionManager {
-    channel: ControllerChannel<()>,
+    pub channel: ControllerChannel<()>,
     request_timeout: Duration,
     /// Each partition has at most one proposal, which stays here until the controller decides it.
     outstanding: IndexMap<Key, IsrProposal>,
@@ -37,10 +37,6 @@ impl AlterPartitionManager {
             in_flight: None,
             retry_at: None,
         }
-    }
-
-    pub fn follow_controller(&mut self, address: &HostPort) {
-        self.channel.follow(address);
     }
 
     pub fn deadline(&self) -> Option<Time> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_world::{Endpoint, HostPort, Time};
+use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::AssignReplicasToDirsRequest;
 use kafka_protocol::messages::assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use crate::context::Context;
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) struct AssignmentsManager {
-    channel: ControllerChannel<()>,
+    pub channel: ControllerChannel<()>,
     request_timeout: Duration,
     /// The assignments that have not been sent yet.
     pending: BTreeMap<Key, Uuid>,
@@ -35,10 +35,6 @@ impl AssignmentsManager {
             in_flight: BTreeMap::new(),
             retry_at: None,
         }
-    }
-
-    pub fn follow_controller(&mut self, address: &HostPort) {
-        self.channel.follow(address);
     }
 
     pub fn deadline(&self) -> Option<Time> {

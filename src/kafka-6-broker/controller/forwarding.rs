@@ -1,15 +1,15 @@
 //! Forwards requests to the controller in an envelope, and returns its responses (`ForwardingManager`, KIP-590). A
 //! forwarded request must be [`Rejectable`], and needs a line in `apis/mod.rs`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_protocol::ErrorCode;
-use faultline_protocol::rpc::Reply;
+use faultline_protocol::rpc::{Completion, Reply};
 use faultline_protocol::wire::{self};
 use faultline_server::{Connections, Rejectable};
-use faultline_world::{Endpoint, HostPort, Time};
+use faultline_world::{Endpoint, Time};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, CreateTopicsRequest, EnvelopeRequest, TopicName};
 use kafka_protocol::protocol::{Message, StrBytes};
 
@@ -38,16 +38,14 @@ enum Origin {
     ProducerIds(AllocateProducerIdsRequest),
 }
 
-struct Call {
+pub(crate) struct Call {
     origin: Origin,
     deadline: Time,
 }
 
 pub(crate) struct ForwardingManager {
-    channel: ControllerChannel<u64>,
+    pub channel: ControllerChannel<Call>,
     request_timeout: Duration,
-    next_id: u64,
-    in_flight: BTreeMap<u64, Call>,
     /// The requests that an inactive controller has rejected. They are retried at `held_until`.
     held: Vec<Call>,
     held_until: Option<Time>,
@@ -61,17 +59,11 @@ impl ForwardingManager {
         ForwardingManager {
             channel: ControllerChannel::new(cx, "forwarding"),
             request_timeout: cx.options.config.controller_socket_timeout,
-            next_id: 0,
-            in_flight: BTreeMap::new(),
             held: Vec::new(),
             held_until: None,
             creating: BTreeSet::new(),
             producer_ids: ProducerIdManager::default(),
         }
-    }
-
-    pub fn follow_controller(&mut self, address: &HostPort) {
-        self.channel.follow(address);
     }
 
     pub fn deadline(&self) -> Option<Time> {
@@ -107,9 +99,8 @@ impl ForwardingManager {
 
     /// Delivers the controller's responses, and retries requests until their deadline.
     pub fn poll(&mut self, cx: &mut Context, wakeup: &mut Wakeup<'_>, net: &mut Endpoint) {
-        for completion in wakeup.poll(cx.now, &mut self.channel.rpc, net) {
-            let Some(call) = self.in_flight.remove(&completion.tag) else { continue };
-            match completion.result {
+        for Completion { tag: call, result, .. } in wakeup.poll(cx.now, &mut self.channel.rpc, net) {
+            match result {
                 Ok(reply) => self.on_response(cx, call, &reply, net),
                 // Kafka also retries, although the controller may have processed the request.
                 Err(_) => self.retry(cx, call, net),
@@ -159,21 +150,17 @@ impl ForwardingManager {
     }
 
     fn send(&mut self, now: Time, call: Call, net: &mut Endpoint) {
-        self.next_id += 1;
-        let (id, controller) = (self.next_id, self.channel.active);
+        let controller = self.channel.active;
         let timeout = self.request_timeout.min(call.deadline.since(now));
         let frame = match &call.origin {
             Origin::Client { incoming, .. } => &incoming.frame.frame,
             Origin::AutoCreation(_, frame) => frame,
             Origin::ProducerIds(request) => {
-                self.channel.rpc.send(now, controller, 0, request, timeout, id, net);
-                self.in_flight.insert(id, call);
-                return;
+                return self.channel.rpc.send(now, controller, 0, &request.clone(), timeout, call, net);
             }
         };
         let envelope = EnvelopeRequest::default().with_request_data(frame.clone()).with_request_principal(None);
-        self.channel.rpc.send(now, controller, 0, &envelope, timeout, id, net);
-        self.in_flight.insert(id, call);
+        self.channel.rpc.send(now, controller, 0, &envelope, timeout, call, net);
     }
 }
 

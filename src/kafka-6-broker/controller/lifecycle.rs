@@ -6,7 +6,7 @@ use std::time::Duration;
 use faultline_protocol::observe::{BrokerEvent, Observation};
 use faultline_protocol::rpc::{Reply, RpcError};
 use faultline_protocol::{BrokerEpoch, ErrorCode};
-use faultline_world::{Endpoint, HostPort, Rng, Time};
+use faultline_world::{Endpoint, Rng, Time};
 use kafka_protocol::messages::broker_registration_request::Listener;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest};
 use kafka_protocol::protocol::StrBytes;
@@ -33,7 +33,7 @@ enum BrokerState {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Call {
+pub(crate) enum Call {
     Registration,
     Heartbeat,
 }
@@ -50,7 +50,7 @@ const RESEND_BACKOFF: Duration = Duration::from_millis(100);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) struct BrokerLifecycleManager {
-    channel: ControllerChannel<Call>,
+    pub channel: ControllerChannel<Call>,
     /// The unique id of this run of the process.
     incarnation: Uuid,
     /// The log directories that were online when the broker was started.
@@ -80,38 +80,11 @@ pub(crate) struct BrokerLifecycleManager {
 /// The progress of reporting a failed log directory. The broker stops if `deadline` passes first
 /// (`log.dir.failure.timeout.ms`).
 #[derive(Clone, Copy, Debug)]
-enum OfflineDir {
-    Unknown {
-        deadline: Time,
-    },
-    /// A heartbeat has named the directory, but no response has arrived.
-    Sent {
-        deadline: Time,
-    },
-    Known,
-}
-
-impl OfflineDir {
-    fn deadline(&self) -> Option<Time> {
-        match *self {
-            OfflineDir::Unknown { deadline } | OfflineDir::Sent { deadline } => Some(deadline),
-            OfflineDir::Known => None,
-        }
-    }
-
-    /// The broker is sending a heartbeat that names the directory.
-    fn on_sent(&mut self) {
-        if let OfflineDir::Unknown { deadline } = *self {
-            *self = OfflineDir::Sent { deadline };
-        }
-    }
-
-    /// The controller has answered the heartbeat.
-    fn on_acknowledged(&mut self) {
-        if let OfflineDir::Sent { .. } = *self {
-            *self = OfflineDir::Known;
-        }
-    }
+struct OfflineDir {
+    /// This is `None` once the controller knows of the failure.
+    deadline: Option<Time>,
+    /// A heartbeat has named the directory.
+    is_sent: bool,
 }
 
 /// The result of polling the channel.
@@ -153,10 +126,6 @@ impl BrokerLifecycleManager {
         }
     }
 
-    pub fn follow_controller(&mut self, address: &HostPort) {
-        self.channel.follow(address);
-    }
-
     pub fn deadline(&self) -> Option<Time> {
         let send_at = self.send_at.filter(|_| !self.is_in_flight);
         Time::earliest([self.channel.rpc.deadline(), send_at, self.shut_down_by, self.failure_deadline()])
@@ -182,7 +151,7 @@ impl BrokerLifecycleManager {
     /// Schedules a heartbeat at once for log directories that have failed (`propagateDirectoryFailure`).
     pub fn take_failed_dirs(&mut self, cx: &Context, replicas: &mut ReplicaManager) {
         for (directory, deadline) in replicas.take_failed_dirs() {
-            self.offline_dirs.insert(directory, OfflineDir::Unknown { deadline });
+            self.offline_dirs.insert(directory, OfflineDir { deadline: Some(deadline), is_sent: false });
             if self.is_registered {
                 self.schedule(cx.now, Duration::ZERO);
             }
@@ -274,9 +243,7 @@ impl BrokerLifecycleManager {
         let timeout = (self.called_at + self.request_timeout).since(cx.now);
         if self.is_registered {
             let request = self.heartbeat(&cx.env);
-            for dir in self.offline_dirs.values_mut() {
-                dir.on_sent();
-            }
+            self.offline_dirs.values_mut().for_each(|dir| dir.is_sent = true);
             self.channel.rpc.send(cx.now, self.channel.active, 1, &request, timeout, Call::Heartbeat, net);
         } else {
             let request = self.registration(&cx.options);
@@ -310,7 +277,7 @@ impl BrokerLifecycleManager {
     }
 
     fn failure_deadline(&self) -> Option<Time> {
-        self.offline_dirs.values().filter_map(|dir| dir.deadline()).min()
+        self.offline_dirs.values().filter_map(|dir| dir.deadline).min()
     }
 
     fn on_response(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, call: Call, reply: &Reply) -> Progress {
@@ -344,7 +311,7 @@ impl BrokerLifecycleManager {
 
     fn on_heartbeat(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, response: &BrokerHeartbeatResponse) {
         self.failed_attempts = 0;
-        self.offline_dirs.values_mut().for_each(OfflineDir::on_acknowledged);
+        self.offline_dirs.values_mut().filter(|dir| dir.is_sent).for_each(|dir| dir.deadline = None);
         let mut interval = self.heartbeat_interval;
         match self.state {
             BrokerState::Starting => {

@@ -38,7 +38,7 @@ impl HasDeadline for ControllerChannels {
 }
 
 /// A connection to the active controller (`NodeToControllerChannelManager`).
-struct ControllerChannel<T> {
+pub(crate) struct ControllerChannel<T> {
     rpc: RpcClient<T>,
     /// The controller that last served the metadata log.
     active: PeerId,
@@ -51,7 +51,7 @@ impl<T> ControllerChannel<T> {
         ControllerChannel { active: rpc.peer(&cx.options.controllers[0].1), rpc }
     }
 
-    fn follow(&mut self, address: &HostPort) {
+    pub fn follow(&mut self, address: &HostPort) {
         self.active = self.rpc.peer(address);
     }
 }

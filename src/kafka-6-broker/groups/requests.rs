@@ -24,7 +24,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::responses::{UNKNOWN_ID, respond_gathered, respond_group};
+use super::responses::{FETCH_NAMES_GROUPS, LEAVE_NAMES_MEMBERS, UNKNOWN_ID, respond_gathered, respond_group};
 use super::{Gathering, Groups, Rejected, TransactionalCommit, Waiting};
 use crate::Key;
 use crate::apis::{Incoming, Malformed};
@@ -32,12 +32,8 @@ use crate::context::Host;
 
 /// Version 0 of JoinGroup knows one timeout only.
 const JOIN_HAS_REBALANCE_TIMEOUT: i16 = 1;
-/// From this version on, a LeaveGroup names several members.
-const LEAVE_NAMES_MEMBERS: i16 = 3;
 /// From this version on, a SyncGroup says which protocol it is about.
 const SYNC_NAMES_PROTOCOL: i16 = 5;
-/// From this version on, an OffsetFetch asks for several groups (KIP-709).
-const FETCH_NAMES_GROUPS: i16 = 8;
 
 impl Groups {
     /// Handles a request about groups. Returns false for any other API.

@@ -23,13 +23,15 @@ use crate::context::Host;
 
 /// From this version on, the protocol of a JoinGroup response may be null.
 const JOIN_PROTOCOL_IS_NULLABLE: i16 = 7;
-const LEAVE_NAMES_MEMBERS: i16 = 3;
+/// From this version on, a LeaveGroup names several members.
+pub(super) const LEAVE_NAMES_MEMBERS: i16 = 3;
 /// From this version on, an unknown group is an error (KIP-1043). Older versions report it as dead.
 const DESCRIBE_KNOWS_NOT_FOUND: i16 = 6;
 const DELETION_HAS_REASONS: i16 = 3;
 /// Older producers do not expect COORDINATOR_LOAD_IN_PROGRESS after a TxnOffsetCommit (KAFKA-7296).
 const COMMIT_KNOWS_LOADING: i16 = 2;
-const FETCH_NAMES_GROUPS: i16 = 8;
+/// From this version on, an OffsetFetch asks for several groups (KIP-709).
+pub(super) const FETCH_NAMES_GROUPS: i16 = 8;
 /// From this version on, an OffsetFetch response has a top-level error.
 const FETCH_HAS_ERROR: i16 = 2;
 
@@ -70,19 +72,11 @@ fn id_of(host: &Host<'_>, topic: &TopicName) -> Uuid {
 
 pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response, rejected: Rejected) {
     match response {
-        Response::Join(response) => {
-            let response = join_in_version(response, to.api_version);
-            host.respond::<JoinGroupRequest>(to, &response);
-        }
+        Response::Join(response) => host.respond::<JoinGroupRequest>(to, &join_in_version(response, to.api_version)),
         Response::Sync(response) => host.respond::<SyncGroupRequest>(to, &response),
         Response::Heartbeat(response) => host.respond::<HeartbeatRequest>(to, &response),
-        Response::ConsumerHeartbeat(response) => {
-            host.respond::<ConsumerGroupHeartbeatRequest>(to, &response);
-        }
-        Response::Leave(response) => {
-            let response = leave_in_version(response, to.api_version);
-            host.respond::<LeaveGroupRequest>(to, &response);
-        }
+        Response::ConsumerHeartbeat(response) => host.respond::<ConsumerGroupHeartbeatRequest>(to, &response),
+        Response::Leave(response) => host.respond::<LeaveGroupRequest>(to, &leave_in_version(response, to.api_version)),
         Response::Commit(mut response) => {
             add_rejected!(response, rejected, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
             if to.api_version < OFFSET_COMMIT_HAS_IDS {

@@ -2,7 +2,7 @@
 
 use faultline_log::{CleanError, Dirt, OFFSET_MAP_KEYS, Rewritten};
 use faultline_protocol::Offset;
-use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::observe::LogEvent;
 use faultline_world::Time;
 
 use super::Environment;
@@ -19,13 +19,9 @@ impl Partition {
     ) -> Result<Offset, CleanError> {
         let cleaned = self.log.clean(dirt, wall_clock_ms, OFFSET_MAP_KEYS)?;
         let Rewritten { from, to, batches } = cleaned.rewritten;
-        let partition = self.topic_partition;
         let delete_retention_ms = self.log.config().compaction.delete_retention.as_millis() as i64;
         let tombstones = cleaned.tombstones;
-        env.observe(
-            now,
-            Observation::Log(partition, LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones }),
-        );
+        self.observe_log(now, env, LogEvent::Compacted { from, to, batches, delete_retention_ms, tombstones });
         Ok(cleaned.end)
     }
 }

@@ -6,18 +6,12 @@ use std::io;
 use bytes::Bytes;
 use faultline_log::{AppendError, Appended, EpochCache, LogStartMove};
 use faultline_protocol::defect::Defect;
-use faultline_protocol::observe::{LogEvent, LogStartReason, Observation, ReplicaEvent, TruncationReason};
+use faultline_protocol::observe::{LogEvent, LogStartReason, ReplicaEvent, TruncationReason};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use faultline_world::Time;
 
 use super::Environment;
 use super::partition::{Partition, Role};
-
-#[derive(Default)]
-pub(super) struct FollowerState {
-    /// `None` while there is no leader to fetch from.
-    pub fetch: Option<FetchState>,
-}
 
 /// The position of a follower (`PartitionFetchState`).
 #[derive(Clone, Debug, PartialEq)]
@@ -90,12 +84,12 @@ impl Partition {
     pub fn fetch_state(&self) -> Option<&FetchState> {
         match &self.role {
             Role::Leader(_) => None,
-            Role::Follower(follower) => follower.fetch.as_ref(),
+            Role::Follower(fetch) => fetch.as_ref(),
         }
     }
 
     fn set_phase(&mut self, phase: FetchPhase) {
-        if let Role::Follower(FollowerState { fetch: Some(fetch) }) = &mut self.role {
+        if let Role::Follower(Some(fetch)) = &mut self.role {
             fetch.phase = phase;
         }
     }
@@ -138,8 +132,7 @@ impl Partition {
         }
         let offset = self.log.log_end();
         let fetch = FetchState { offset, last_fetched_epoch, lag: None, phase: FetchPhase::Ready };
-        let fetch = has_leader.then_some(fetch);
-        self.role = Role::Follower(FollowerState { fetch });
+        self.role = Role::Follower(has_leader.then_some(fetch));
         Ok(())
     }
 
@@ -154,8 +147,8 @@ impl Partition {
 
     /// Stops fetching, for a controlled shutdown.
     pub fn stop_fetching(&mut self) {
-        if let Role::Follower(follower) = &mut self.role {
-            follower.fetch = None;
+        if let Role::Follower(fetch) = &mut self.role {
+            *fetch = None;
         }
     }
 
@@ -190,13 +183,13 @@ impl Partition {
                 self.set_phase(FetchPhase::OutOfRange);
                 Ok(FetchOutcome::OutOfRange)
             }
-            Some(ErrorCode::FencedLeaderEpoch) => Ok(self.on_fenced()),
+            Some(ErrorCode::FencedLeaderEpoch) => Ok(self.fail()),
             Some(_) => Ok(FetchOutcome::Retry),
         }
     }
 
-    /// The leader knows a later epoch, so the follower waits for new metadata (`onPartitionFenced`).
-    fn on_fenced(&mut self) -> FetchOutcome {
+    /// Stops fetching until the metadata brings a new leader epoch (`markPartitionFailed`, `onPartitionFenced`).
+    fn fail(&mut self) -> FetchOutcome {
         self.set_phase(FetchPhase::Failed);
         FetchOutcome::Failed
     }
@@ -213,29 +206,19 @@ impl Partition {
             Err(AppendError::Io(error)) => return Err(error),
             // A bad batch may be a temporary state of the leader's log, so the follower retries.
             Err(AppendError::Batch(_)) => return Ok(FetchOutcome::Retry),
-            // Only a leader rejects a batch because of its producer.
-            Err(
-                error @ (AppendError::TooLarge { .. }
-                | AppendError::BeyondSegment { .. }
-                | AppendError::OutOfOrder { .. }
-                | AppendError::Producer(_)),
-            ) => {
-                let partition = self.topic_partition;
-                match error {
-                    AppendError::BeyondSegment { .. } => {
-                        env.observe(now, Observation::Replica(partition, ReplicaEvent::BeyondSegment))
-                    }
-                    AppendError::OutOfOrder { .. } => {
-                        env.observe(now, Observation::Replica(partition, ReplicaEvent::BeforeLogEnd))
-                    }
-                    _ => {}
-                }
-                self.set_phase(FetchPhase::Failed);
-                return Ok(FetchOutcome::Failed);
+            Err(AppendError::BeyondSegment { .. }) => {
+                self.observe(now, env, ReplicaEvent::BeyondSegment);
+                return Ok(self.fail());
             }
+            Err(AppendError::OutOfOrder { .. }) => {
+                self.observe(now, env, ReplicaEvent::BeforeLogEnd);
+                return Ok(self.fail());
+            }
+            // Only a leader rejects a batch because of its producer.
+            Err(AppendError::TooLarge { .. } | AppendError::Producer(_)) => return Ok(self.fail()),
         };
         let last_fetched_epoch = self.last_fetched_epoch();
-        if let Role::Follower(FollowerState { fetch: Some(fetch) }) = &mut self.role
+        if let Role::Follower(Some(fetch)) = &mut self.role
             && (appended || fetch.lag.is_none())
         {
             fetch.offset = self.log.log_end();
@@ -274,13 +257,8 @@ impl Partition {
         if batches.is_empty() {
             return Ok(false);
         }
-        env.observe(
-            now,
-            Observation::Log(
-                self.topic_partition,
-                LogEvent::Appended { as_leader: false, leader_epoch: self.leader_epoch, batches, sequences: None },
-            ),
-        );
+        let leader_epoch = self.leader_epoch;
+        self.observe_log(now, env, LogEvent::Appended { as_leader: false, leader_epoch, batches, sequences: None });
         self.observe_flushed(now, env, flushed_to);
         Ok(true)
     }
@@ -345,7 +323,7 @@ impl Partition {
         if !self.still_asks(asked) {
             return FetchOutcome::Ignored;
         }
-        if error == ErrorCode::FencedLeaderEpoch { self.on_fenced() } else { FetchOutcome::Retry }
+        if error == ErrorCode::FencedLeaderEpoch { self.fail() } else { FetchOutcome::Retry }
     }
 
     fn fetch_on_from_log_end(&mut self) {
@@ -355,7 +333,7 @@ impl Partition {
             lag: self.fetch_state().and_then(|fetch| fetch.lag),
             phase: FetchPhase::Ready,
         };
-        self.role = Role::Follower(FollowerState { fetch: Some(fetch) });
+        self.role = Role::Follower(Some(fetch));
     }
 
     fn truncate(&mut self, now: Time, env: &Environment, to: Offset, reason: TruncationReason) -> io::Result<()> {
@@ -364,17 +342,12 @@ impl Partition {
         // This runs even if no record is removed, because an empty epoch at the log end must be forgotten.
         self.log.truncate_to(to)?;
         if self.log.log_end() != from {
-            self.observe_truncated(now, env, from, reason);
+            self.observe_log(now, env, LogEvent::Truncated { from, to: self.log.log_end(), reason });
         }
         if self.log.high_watermark() != high_watermark {
             self.observe_high_watermark(now, env, None);
         }
         Ok(())
-    }
-
-    fn observe_truncated(&self, now: Time, env: &Environment, from: Offset, reason: TruncationReason) {
-        let (partition, to) = (self.topic_partition, self.log.log_end());
-        env.observe(now, Observation::Log(partition, LogEvent::Truncated { from, to, reason }));
     }
 }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use faultline_log::{AppendError, Appended, Appender};
 use faultline_protocol::defect::{Defect, Defects};
-use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
+use faultline_protocol::observe::{LogEvent, ReplicaEvent};
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, Offset};
 use faultline_world::Time;
 
@@ -84,11 +84,6 @@ impl Partition {
         self.leader_state().map(|l| &l.isr)
     }
 
-    /// The offset at which this leader's epoch began, or `None` on a follower.
-    pub fn leader_epoch_start(&self) -> Option<Offset> {
-        self.leader_state().map(|l| l.epoch_start)
-    }
-
     fn is_under_min_isr(&self) -> bool {
         self.leader_state().is_some_and(|l| l.isr.isr().len() < l.effective_min_isr(self.min_insync_replicas()))
     }
@@ -120,18 +115,8 @@ impl Partition {
             return Ok(LeaderAppend { appended, high_watermark_advanced: false });
         }
         assert!(appended.last_offset + 1 == self.log.log_end());
-        env.observe(
-            now,
-            Observation::Log(
-                self.topic_partition,
-                LogEvent::Appended {
-                    as_leader: true,
-                    leader_epoch: self.leader_epoch,
-                    batches: appended.batches.clone(),
-                    sequences: appended.sequences,
-                },
-            ),
-        );
+        let (leader_epoch, batches, sequences) = (self.leader_epoch, appended.batches.clone(), appended.sequences);
+        self.observe_log(now, env, LogEvent::Appended { as_leader: true, leader_epoch, batches, sequences });
         self.observe_flushed(now, env, appended.flushed_to);
         let high_watermark_advanced = self.maybe_advance_high_watermark(now, env, None);
         Ok(LeaderAppend { appended, high_watermark_advanced })
@@ -374,20 +359,10 @@ impl Partition {
     }
 
     fn observe_isr_view(&self, now: Time, env: &Environment, refused: bool) {
-        if let Some(isr) = self.isr_state() {
-            env.observe(
-                now,
-                Observation::Replica(
-                    self.topic_partition,
-                    ReplicaEvent::IsrView {
-                        isr: isr.isr().to_vec(),
-                        maximal_isr: isr.maximal_isr().to_vec(),
-                        pending: isr.in_flight().is_some(),
-                        refused,
-                    },
-                ),
-            );
-        }
+        let Some(state) = self.isr_state() else { return };
+        let (isr, maximal_isr) = (state.isr().to_vec(), state.maximal_isr().to_vec());
+        let pending = state.in_flight().is_some();
+        self.observe(now, env, ReplicaEvent::IsrView { isr, maximal_isr, pending, refused });
     }
 }
 

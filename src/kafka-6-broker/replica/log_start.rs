@@ -4,7 +4,7 @@
 use std::io;
 
 use faultline_log::LogStartMove;
-use faultline_protocol::observe::{LogEvent, LogStartReason, Observation};
+use faultline_protocol::observe::{LogEvent, LogStartReason};
 use faultline_protocol::{ErrorCode, Offset};
 use faultline_world::Time;
 
@@ -70,7 +70,6 @@ impl Partition {
 
     pub(super) fn observe_log_start(&self, now: Time, env: &Environment, moved: LogStartMove) {
         let LogStartMove { from, to, reason, log_bytes } = moved;
-        let partition = self.topic_partition;
-        env.observe(now, Observation::Log(partition, LogEvent::StartMoved { from, to, reason, log_bytes }));
+        self.observe_log(now, env, LogEvent::StartMoved { from, to, reason, log_bytes });
     }
 }

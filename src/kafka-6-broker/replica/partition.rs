@@ -9,10 +9,9 @@ use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 use faultline_server::metadata::PartitionState;
 use faultline_world::Time;
-use uuid::Uuid;
 
 use super::Environment;
-use super::follower::FollowerState;
+use super::follower::FetchState;
 use super::isr::{IsrProposal, IsrState};
 use super::leader::LeaderState;
 use super::remote::RemoteReplica;
@@ -20,7 +19,6 @@ use super::remote::RemoteReplica;
 /// One partition's replica on this broker.
 pub struct Partition {
     pub(super) topic_partition: TopicPartition,
-    pub(super) topic_id: Uuid,
     pub(super) log: Log,
     /// `min.insync.replicas` of the topic.
     pub(super) min_insync_replicas: i32,
@@ -36,7 +34,8 @@ pub struct Partition {
 
 pub(super) enum Role {
     Leader(LeaderState),
-    Follower(FollowerState),
+    /// A follower has no position while there is no leader to fetch from.
+    Follower(Option<FetchState>),
 }
 
 /// The work that a change of a partition leaves to the broker.
@@ -66,16 +65,15 @@ pub enum Transition {
 
 impl Partition {
     /// A replica that has heard nothing from the controller yet.
-    pub fn new(topic_partition: TopicPartition, topic_id: Uuid, log: Log, min_insync_replicas: i32) -> Partition {
+    pub fn new(topic_partition: TopicPartition, log: Log, min_insync_replicas: i32) -> Partition {
         Partition {
             topic_partition,
-            topic_id,
             log,
             min_insync_replicas,
             leader: BrokerId::NONE,
             leader_epoch: LeaderEpoch::NONE,
             partition_epoch: PartitionEpoch(-1),
-            role: Role::Follower(FollowerState::default()),
+            role: Role::Follower(None),
             proposals: 0,
             former_remotes: Vec::new(),
         }
@@ -88,10 +86,6 @@ impl Partition {
 
     pub fn topic_partition(&self) -> &TopicPartition {
         &self.topic_partition
-    }
-
-    pub fn topic_id(&self) -> Uuid {
-        self.topic_id
     }
 
     pub fn log(&self) -> &Log {
@@ -110,14 +104,6 @@ impl Partition {
     pub fn replace_log(&mut self, log: Log) {
         let before = std::mem::replace(&mut self.log, log);
         self.log.inherit_producers(before);
-    }
-
-    pub fn into_log(self) -> Log {
-        self.log
-    }
-
-    pub fn leader(&self) -> BrokerId {
-        self.leader
     }
 
     pub fn leader_epoch(&self) -> LeaderEpoch {
@@ -144,7 +130,7 @@ impl Partition {
     fn make_leader(&mut self, now: Time, env: &Environment, state: &PartitionState) -> io::Result<Transition> {
         let is_new_leader = !self.is_leader();
         let is_new_leader_epoch = is_new_leader || state.leader_epoch > self.leader_epoch;
-        let mut leader = match std::mem::replace(&mut self.role, Role::Follower(FollowerState::default())) {
+        let mut leader = match std::mem::replace(&mut self.role, Role::Follower(None)) {
             Role::Leader(leader) => leader,
             Role::Follower(_) => LeaderState::new(),
         };
@@ -175,15 +161,12 @@ impl Partition {
             // An epoch may have no records. A follower with records of a later epoch than any here must still find
             // where this epoch begins, or it truncates to the wrong offset (KIP-279).
             self.log.assign_epoch_start(state.leader_epoch)?;
+            let forgets = is_new_leader && !keeps_old_state;
             for remote in &mut leader.remotes {
-                remote.reset(
-                    now,
-                    leader.epoch_start,
-                    is_new_leader && !keeps_old_state,
-                    state.isr.contains(&remote.id),
-                );
+                remote.reset(now, leader.epoch_start, forgets, state.isr.contains(&remote.id));
             }
-            env.observe(now, self.became_leader(&state.isr));
+            let (leader_epoch, log_end, isr) = (self.leader_epoch, self.log.log_end(), state.isr.clone());
+            self.observe(now, env, ReplicaEvent::BecameLeader { leader_epoch, log_end, isr });
         }
         self.role = Role::Leader(leader);
         self.observe_isr(now, env);
@@ -200,23 +183,14 @@ impl Partition {
         self.set_partition_epoch(state.partition_epoch);
         if let Role::Leader(leader) = &mut self.role {
             self.former_remotes = std::mem::take(&mut leader.remotes);
-            self.role = Role::Follower(FollowerState::default());
+            self.role = Role::Follower(None);
         }
         if is_new_leader_epoch {
             // Even the same leader may have another log in a new epoch. So fetching starts again with the last local
             // epoch, and the leader finds any divergence (KAFKA-7164).
             self.restart_fetching(now, env, is_same_leader)?;
-            env.observe(
-                now,
-                Observation::Replica(
-                    self.topic_partition,
-                    ReplicaEvent::BecameFollower {
-                        leader_epoch: self.leader_epoch,
-                        leader: self.leader,
-                        log_end: self.log.log_end(),
-                    },
-                ),
-            );
+            let (leader_epoch, leader, log_end) = (self.leader_epoch, self.leader, self.log.log_end());
+            self.observe(now, env, ReplicaEvent::BecameFollower { leader_epoch, leader, log_end });
         }
         Ok(Transition::BecameFollower { is_new_leader_epoch })
     }
@@ -226,34 +200,22 @@ impl Partition {
         self.partition_epoch = epoch;
     }
 
-    fn became_leader(&self, isr: &[BrokerId]) -> Observation {
-        Observation::Replica(
-            self.topic_partition,
-            ReplicaEvent::BecameLeader {
-                leader_epoch: self.leader_epoch,
-                log_end: self.log.log_end(),
-                isr: isr.to_vec(),
-            },
-        )
+    pub(super) fn observe(&self, now: Time, env: &Environment, event: ReplicaEvent) {
+        env.observe(now, Observation::Replica(self.topic_partition, event));
+    }
+
+    pub fn observe_log(&self, now: Time, env: &Environment, event: LogEvent) {
+        env.observe(now, Observation::Log(self.topic_partition, event));
     }
 
     pub(super) fn observe_high_watermark(&self, now: Time, env: &Environment, follower: Option<BrokerId>) {
-        env.observe(
-            now,
-            Observation::Replica(
-                self.topic_partition,
-                ReplicaEvent::HighWatermark {
-                    offset: self.log.high_watermark(),
-                    as_leader: self.is_leader(),
-                    follower,
-                },
-            ),
-        );
+        let (offset, as_leader) = (self.log.high_watermark(), self.is_leader());
+        self.observe(now, env, ReplicaEvent::HighWatermark { offset, as_leader, follower });
     }
 
     pub fn observe_flushed(&self, now: Time, env: &Environment, offset: Option<Offset>) {
         if let Some(offset) = offset {
-            env.observe(now, Observation::Log(self.topic_partition, LogEvent::Flushed { offset }));
+            self.observe_log(now, env, LogEvent::Flushed { offset });
         }
     }
 }

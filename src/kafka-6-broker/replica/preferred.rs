@@ -30,15 +30,7 @@ impl Partition {
     /// The response that refers a consumer to `replica`. It has this log's offsets and no records.
     pub fn refer_to(&self, replica: BrokerId, request: &ReadRequest) -> Result<FetchedData, ReplicaError> {
         self.check_readable(request.current_leader_epoch, false)?;
-        Ok(FetchedData {
-            records: BytesList::new(),
-            high_watermark: self.log.high_watermark(),
-            last_stable_offset: self.log.last_stable_offset(),
-            log_start: self.log.log_start(),
-            aborted_transactions: None,
-            diverging_epoch: None,
-            preferred_read_replica: Some(replica),
-        })
+        Ok(FetchedData { preferred_read_replica: Some(replica), ..self.with_offsets(BytesList::new()) })
     }
 }
 

@@ -185,20 +185,22 @@ impl Partition {
         let diverging_epoch = self.diverging_epoch(request)?;
         let records = match diverging_epoch {
             Some(_) => BytesList::new(),
-            None => self
-                .log
-                .read(request.offset, up_to, request.bytes_max, request.at_least_one)
-                .map_err(out_of_range_or_failed)?,
+            None => self.log.read(request.offset, up_to, request.bytes_max, request.at_least_one)?,
         };
-        Ok(FetchedData {
+        Ok(FetchedData { diverging_epoch, ..self.with_offsets(records) })
+    }
+
+    /// Returns a result with these records and the log's offsets.
+    pub(super) fn with_offsets(&self, records: BytesList) -> FetchedData {
+        FetchedData {
             records,
             high_watermark: self.log.high_watermark(),
             last_stable_offset: self.log.last_stable_offset(),
             log_start: self.log.log_start(),
             aborted_transactions: None,
-            diverging_epoch,
+            diverging_epoch: None,
             preferred_read_replica: None,
-        })
+        }
     }
 
     /// Checks whether the reader's last epoch and offset match this log (KIP-595, truncation on fetch).
@@ -307,12 +309,11 @@ impl Partition {
     fn check_offsets_available(&self) -> Result<(), ReplicaError> {
         // A new leader's high watermark may lag behind its predecessor's. A response now could move the end of the
         // partition backwards for clients (KIP-207).
-        match self.leader_epoch_start() {
-            Some(start) if start > self.log.high_watermark() && !self.defects().has(Defect::ListoffsetsRawHw) => {
-                Err(ReplicaError::Refused(ErrorCode::OffsetNotAvailable))
-            }
-            _ => Ok(()),
+        let may_lag = self.leader_state().is_some_and(|leader| leader.epoch_start > self.log.high_watermark());
+        if may_lag && !self.defects().has(Defect::ListoffsetsRawHw) {
+            return Err(ReplicaError::Refused(ErrorCode::OffsetNotAvailable));
         }
+        Ok(())
     }
 }
 
@@ -333,9 +334,11 @@ pub fn end_of_records(records: &BytesList) -> Option<Offset> {
     end
 }
 
-fn out_of_range_or_failed(error: ReadError) -> ReplicaError {
-    match error {
-        ReadError::OutOfRange { .. } => ReplicaError::Refused(ErrorCode::OffsetOutOfRange),
-        ReadError::Io(error) => ReplicaError::Io(error),
+impl From<ReadError> for ReplicaError {
+    fn from(error: ReadError) -> ReplicaError {
+        match error {
+            ReadError::OutOfRange { .. } => ReplicaError::Refused(ErrorCode::OffsetOutOfRange),
+            ReadError::Io(error) => ReplicaError::Io(error),
+        }
     }
 }

@@ -20,6 +20,8 @@ use faultline_testkit::log::{Machine, TOPIC_ID, batch_of, orders};
 use faultline_testkit::script::{self, Args};
 use faultline_world::{Disk, HostPort};
 
+use super::follower::truncation_offset;
+use super::isr::IsrState;
 use super::*;
 
 #[test]
@@ -107,12 +109,12 @@ impl Node {
             LogDirectory::open(disk.clone(), path, |_| LogConfig::default(), uuid::Uuid::nil, Defects::NONE).unwrap();
         let mut directory = opened.0;
         let log = directory.create_log(&orders(), TOPIC_ID, config).unwrap();
-        let partition = Partition::new(orders(), TOPIC_ID, log, 1);
+        let partition = Partition::new(orders(), log, 1);
         Node { env, partition, fetched: None, proposal: None, told, shown: String::new(), _directory: directory }
     }
 
     fn line(&self) -> String {
-        let (leader, epoch) = (self.partition.leader(), self.partition.leader_epoch());
+        let (leader, epoch) = (self.partition.leader, self.partition.leader_epoch());
         let role = match (self.partition.isr_state(), self.partition.fetch_state()) {
             (Some(IsrState::Committed(isr)), _) => format!("leads in {epoch}, isr {isr:?}"),
             (Some(IsrState::PendingExpand { committed, maximal, .. }), _) => {
@@ -354,7 +356,7 @@ impl Bench {
             log_start: partition.log().log_start(),
             ..request(asked.offset.0)
         };
-        let (leader, reader) = (partition.leader().0, Reader::Follower { id: env.id, epoch: env.broker_epoch });
+        let (leader, reader) = (partition.leader.0, Reader::Follower { id: env.id, epoch: env.broker_epoch });
         let response = self.read(leader, reader, &request);
         let error = response.as_ref().err().copied();
         let data = response.unwrap_or(FetchedData {

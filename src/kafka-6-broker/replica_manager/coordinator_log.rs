@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use faultline_coordinator::{CoordinatorLog, LogBounds};
-use faultline_log::{Appender, ReadError, VerificationGuard};
+use faultline_log::{Appender, VerificationGuard};
 use faultline_protocol::observe::{Observation, ResponseEvent};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_world::IoWait;
@@ -125,11 +125,8 @@ impl CoordinatorLog for Logs<'_> {
         let key = self.key(partition)?;
         let hosted = self.partitions.get(&key).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let log = hosted.partition.log();
-        match log.read(from, log.log_end(), bytes_max, true) {
-            Ok(records) => Ok(records.to_vec().into()),
-            Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
-            Err(ReadError::Io(error)) => Err(self.note(key, ReplicaError::Io(error))),
-        }
+        let records = log.read(from, log.log_end(), bytes_max, true).map_err(|error| self.note(key, error.into()))?;
+        Ok(records.to_vec().into())
     }
 
     fn take_wait(&mut self) -> Option<IoWait> {

@@ -3,13 +3,12 @@
 
 use faultline_protocol::{ErrorCode, Offset, duration_of};
 use faultline_server::{Connections, ReplyTo};
-use faultline_world::{Endpoint, Time};
+use faultline_world::Endpoint;
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 
-use super::log_dirs::not_here;
 use super::purgatory::Delayed;
 use super::{Partitions, ReplicaManager, Touched};
 use crate::Key;
@@ -24,7 +23,6 @@ pub(super) struct DelayedDeleteRecords {
     to: ReplyTo,
     response: DeleteRecordsResponse,
     pending: Vec<Pending>,
-    pub deadline: Time,
 }
 
 struct Pending {
@@ -48,17 +46,11 @@ impl DelayedDeleteRecords {
                 None => Err(ErrorCode::UnknownTopicOrPartition),
             };
             let result = &mut self.response.topics[pending.at.0].partitions[pending.at.1];
-            match low_watermark {
-                Ok(low_watermark) if low_watermark < pending.required => continue,
-                Ok(low_watermark) => {
-                    result.error_code = 0;
-                    result.low_watermark = low_watermark.0;
-                }
-                Err(error) => {
-                    result.error_code = error.code();
-                    result.low_watermark = INVALID_LOW_WATERMARK;
-                }
+            if low_watermark.is_ok_and(|offset| offset < pending.required) {
+                continue;
             }
+            result.error_code = low_watermark.err().map_or(0, |error| error.code());
+            result.low_watermark = low_watermark.map_or(INVALID_LOW_WATERMARK, |offset| offset.0);
             pending.is_done = true;
         }
         self.pending.iter().all(|p| p.is_done)
@@ -103,12 +95,11 @@ impl ReplicaManager {
         if self.is_closed {
             return;
         }
-        let timeout = duration_of(request.timeout_ms);
-        let mut delayed = Box::new(DelayedDeleteRecords { to, response, pending, deadline: cx.now + timeout });
+        let mut delayed = Box::new(DelayedDeleteRecords { to, response, pending });
         if delayed.is_complete(&self.partitions, &cx.env) {
             return delayed.respond(&mut cx.connections, net);
         }
-        self.delay(Delayed::DeleteRecords(delayed));
+        self.delay(Delayed::DeleteRecords(delayed), cx.now + duration_of(request.timeout_ms));
     }
 
     fn delete_on_leader(&mut self, cx: &Context, key: Option<Key>, up_to: Offset) -> Result<(Key, Offset), ErrorCode> {
@@ -117,10 +108,7 @@ impl ReplicaManager {
         if self.is_of_coordinator(key) {
             return Err(ErrorCode::InvalidTopicException);
         }
-        let hosted = self
-            .partitions
-            .get_mut(&key)
-            .ok_or_else(|| not_here(&self.offline, key, ErrorCode::NotLeaderOrFollower))?;
+        let Some(hosted) = self.partitions.get_mut(&key) else { return Err(self.why_not_here(key)) };
         let required = hosted.partition.delete_records(cx.now, &cx.env, up_to);
         let required = required.map_err(|error| self.error_code(cx, key, error))?;
         self.touched.push((key, Touched::LowWatermark));

@@ -136,7 +136,7 @@ impl ReplicaManager {
             }
         };
         let throttled = Throttled::of(&config.throttled_leaders, &config.throttled_followers, key.1, cx.env.id);
-        let partition = Partition::new(topic_partition, key.0, log, config.min_insync_replicas);
+        let partition = Partition::new(topic_partition, log, config.min_insync_replicas);
         self.partitions.insert(key, Hosted { partition, dir, throttled, waiting: WaitLists::default() });
         Ok(())
     }

@@ -6,7 +6,7 @@ use faultline_protocol::fetch::{FetchRequest, FetchResponse, FetchedTopic, Parti
 use faultline_protocol::observe::{ClientActivity, Observation, ResponseEvent};
 use faultline_protocol::{ErrorCode, Few, LeaderEpoch, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
-use faultline_world::{BytesList, Endpoint, Time};
+use faultline_world::{BytesList, Endpoint};
 use kafka_protocol::messages::fetch_response::{self, NodeEndpoint};
 use kafka_protocol::protocol::StrBytes;
 
@@ -22,7 +22,6 @@ use crate::replica::{Effects, FetchProgress, FetchedData, ReadRequest, Reader, R
 pub(super) struct DelayedFetch {
     to: ReplyTo,
     fetch: Fetch,
-    pub deadline: Time,
 }
 
 /// A fetch request whose partitions have been looked up.
@@ -137,12 +136,12 @@ impl ReplicaManager {
                 return self.respond_to_fetch(cx, to, &mut fetch, outcome.response, net);
             }
         }
-        let delayed = Box::new(DelayedFetch { to, fetch, deadline: cx.now + wait });
+        let delayed = Box::new(DelayedFetch { to, fetch });
         // The follower's progress may have moved the high watermark that this fetch waits for.
         if !is_idle && delayed.is_complete(&self.partitions, self.sends_too_much(cx)) {
             return self.finish_fetch(cx, delayed, net);
         }
-        self.delay(Delayed::Fetch(delayed));
+        self.delay(Delayed::Fetch(delayed), cx.now + wait);
     }
 
     /// Records the fetch of a caught-up follower without a read, which is the common case. Returns false if a read is

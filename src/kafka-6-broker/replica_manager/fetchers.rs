@@ -83,8 +83,8 @@ enum Request {
     Fetch(Few<(Key, AskedFetch)>),
     /// Asks for the leader's log end, for partitions whose offset is out of range.
     LogEnd(Few<(Key, AskedFetch)>),
-    /// Asks for the leader's log start. Each partition carries the log end from the previous response.
-    LogStart(Vec<(Key, AskedFetch, Offset)>),
+    /// Asks for the leader's log start. The map has the log ends from the previous response.
+    LogStart(Vec<(Key, AskedFetch)>, BTreeMap<Key, Offset>),
 }
 
 impl Fetchers {
@@ -150,7 +150,7 @@ impl ReplicaManager {
                 }
                 fetcher.io_wait = None;
             }
-            let (mut lost, mut ready, mut is_held_back) = (Few::new(), Few::new(), false);
+            let (mut lost, mut ready, mut wake_at) = (Few::new(), Few::new(), None);
             for key in &fetcher.partitions {
                 let Some(hosted) = self.partitions.get_mut(key) else { continue };
                 hosted.partition.end_delay(cx.now);
@@ -160,10 +160,12 @@ impl ReplicaManager {
                     FetchPhase::OutOfRange => lost.push((*key, asked)),
                     // `RemoteLeaderEndPoint.shouldFollowerThrottle`
                     FetchPhase::Ready if fetches_too_much && hosted.throttled.as_follower && fetch.lag != Some(0) => {
-                        is_held_back = true;
+                        // Kafka's thread also backs off when it has nothing to send (`maybeFetch`).
+                        wake_at = Time::earliest([wake_at, Some(cx.now + cx.options.config.replica_fetch_backoff)]);
                     }
                     FetchPhase::Ready => ready.push((*key, asked)),
-                    FetchPhase::DelayedUntil(_) | FetchPhase::Failed => {}
+                    FetchPhase::DelayedUntil(at) => wake_at = Time::earliest([wake_at, Some(at)]),
+                    FetchPhase::Failed => {}
                 }
             }
             if !lost.is_empty() {
@@ -171,20 +173,7 @@ impl ReplicaManager {
             } else if !ready.is_empty() {
                 self.ask(cx, leader, Request::Fetch(ready), net);
             } else {
-                let phases =
-                    fetcher.partitions.iter().filter_map(|key| self.partitions.get(key)?.partition.fetch_state());
-                fetcher.wake_at = phases
-                    .filter_map(|fetch| match fetch.phase {
-                        FetchPhase::DelayedUntil(at) => Some(at),
-                        FetchPhase::Ready | FetchPhase::OutOfRange | FetchPhase::Failed => None,
-                    })
-                    .min();
-                if is_held_back {
-                    // Kafka's thread also backs off when it has no request to send
-                    // (`AbstractFetcherThread.maybeFetch`).
-                    let look_again_at = cx.now + cx.options.config.replica_fetch_backoff;
-                    fetcher.wake_at = Time::earliest([fetcher.wake_at, Some(look_again_at)]);
-                }
+                fetcher.wake_at = wake_at;
             }
         }
     }
@@ -196,21 +185,14 @@ impl ReplicaManager {
         *next_call += 1;
         let call = Call { leader, number: *next_call };
         let timeout = cx.options.config.replica_socket_timeout;
+        let list_offsets = |asked, timestamp| list_offsets_request(&cx.env, &self.partitions, asked, timestamp);
+        let (now, peer) = (cx.now, fetcher.peer);
         match &request {
             Request::Fetch(asked) => {
-                let request = fetch_request(cx, &self.partitions, asked);
-                rpc.send(cx.now, fetcher.peer, 16, &request, timeout, call, net);
+                rpc.send(now, peer, 16, &fetch_request(cx, &self.partitions, asked), timeout, call, net)
             }
-            Request::LogEnd(asked) => {
-                let asked = asked.iter().map(|(key, asked)| (*key, asked.leader_epoch));
-                let request = list_offsets_request(&cx.env, &self.partitions, asked, LATEST);
-                rpc.send(cx.now, fetcher.peer, 9, &request, timeout, call, net);
-            }
-            Request::LogStart(asked) => {
-                let asked = asked.iter().map(|(key, asked, _)| (*key, asked.leader_epoch));
-                let request = list_offsets_request(&cx.env, &self.partitions, asked, EARLIEST);
-                rpc.send(cx.now, fetcher.peer, 9, &request, timeout, call, net);
-            }
+            Request::LogEnd(asked) => rpc.send(now, peer, 9, &list_offsets(asked, LATEST), timeout, call, net),
+            Request::LogStart(asked, _) => rpc.send(now, peer, 9, &list_offsets(asked, EARLIEST), timeout, call, net),
         }
         fetcher.in_flight = Some(InFlight { number: call.number, request });
     }
@@ -259,21 +241,22 @@ impl ReplicaManager {
         match request {
             Request::Fetch(asked) => self.on_fetched(cx, leader, &asked, reply),
             Request::LogEnd(asked) => {
-                let mut known = Vec::with_capacity(asked.len());
-                for (key, asked, response) in self.list_offsets_responses(asked.into_iter(), reply) {
+                let (mut known, mut ends) = (Vec::new(), BTreeMap::new());
+                for (key, asked, response) in self.list_offsets_responses(&asked, reply) {
                     match response {
-                        Ok(end) => known.push((key, asked, end)),
+                        Ok(end) => {
+                            known.push((key, asked));
+                            ends.insert(key, end);
+                        }
                         Err(error) => self.on_leader_offsets_refused(cx, key, asked, error),
                     }
                 }
                 if !known.is_empty() {
-                    self.ask(cx, leader, Request::LogStart(known), net);
+                    self.ask(cx, leader, Request::LogStart(known, ends), net);
                 }
             }
-            Request::LogStart(asked) => {
-                let ends: BTreeMap<Key, Offset> = asked.iter().map(|(key, _, end)| (*key, *end)).collect();
-                let asked = asked.into_iter().map(|(key, asked, _)| (key, asked));
-                for (key, asked, response) in self.list_offsets_responses(asked, reply) {
+            Request::LogStart(asked, ends) => {
+                for (key, asked, response) in self.list_offsets_responses(&asked, reply) {
                     match (response, self.partitions.get_mut(&key)) {
                         (Ok(log_start), Some(hosted)) => {
                             let offsets = LeaderOffsets { log_start, log_end: ends[&key] };
@@ -294,7 +277,7 @@ impl ReplicaManager {
     /// The leader's result for each requested partition. A missing result counts as an error.
     fn list_offsets_responses(
         &self,
-        asked: impl Iterator<Item = (Key, AskedFetch)>,
+        asked: &[(Key, AskedFetch)],
         reply: &Reply,
     ) -> Vec<(Key, AskedFetch, Result<Offset, ErrorCode>)> {
         let response = reply.decode::<ListOffsetsRequest>().unwrap_or_default();
@@ -308,7 +291,8 @@ impl ReplicaManager {
                 None => Ok(Offset(partition.offset)),
             })
         };
-        asked.map(|(key, asked)| (key, asked, offset_of(key).unwrap_or(Err(ErrorCode::UnknownServerError)))).collect()
+        let missing = Err(ErrorCode::UnknownServerError);
+        asked.iter().map(|&(key, asked)| (key, asked, offset_of(key).unwrap_or(missing))).collect()
     }
 
     fn on_leader_offsets_refused(&mut self, cx: &Context, key: Key, asked: AskedFetch, error: ErrorCode) {
@@ -419,11 +403,11 @@ fn fetch_request(cx: &Context, partitions: &Partitions, asked: &[(Key, AskedFetc
 fn list_offsets_request(
     env: &Environment,
     partitions: &Partitions,
-    asked: impl Iterator<Item = (Key, LeaderEpoch)>,
+    asked: &[(Key, AskedFetch)],
     timestamp: i64,
 ) -> ListOffsetsRequest {
     let mut topics: Vec<ListOffsetsTopic> = Vec::new();
-    for (key, leader_epoch) in asked {
+    for &(key, AskedFetch { leader_epoch, .. }) in asked {
         let Some(hosted) = partitions.get(&key) else { continue };
         let name = &hosted.partition.topic_partition().topic;
         let data = ListOffsetsPartition::default()

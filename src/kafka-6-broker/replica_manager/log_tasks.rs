@@ -8,7 +8,7 @@ use std::time::Duration;
 use faultline_config::BrokerConfig;
 use faultline_log::{LoadedLog, Log, LogDirectory};
 use faultline_protocol::TopicPartition;
-use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::observe::LogEvent;
 use faultline_world::Time;
 
 use super::log_dirs::{DirFailure, DirIndex, InDir};
@@ -144,10 +144,8 @@ impl ReplicaManager {
     fn flush_dirty_logs(&mut self, cx: &Context) {
         let wall_clock_ms = cx.world.wall_clock_ms();
         self.for_each_log(cx, |partition, env| {
-            if let Some(offset) = partition.log_mut().flush_if_due(wall_clock_ms)? {
-                let partition = *partition.topic_partition();
-                env.observe(cx.now, Observation::Log(partition, LogEvent::Flushed { offset }));
-            }
+            let flushed_to = partition.log_mut().flush_if_due(wall_clock_ms)?;
+            partition.observe_flushed(cx.now, env, flushed_to);
             Ok(())
         });
     }
@@ -158,8 +156,7 @@ impl ReplicaManager {
         for Hosted { partition, .. } in self.partitions.values_mut() {
             let producer_ids = partition.log_mut().remove_expired_producers(wall_clock_ms, expiration_ms);
             if !producer_ids.is_empty() {
-                let partition = *partition.topic_partition();
-                cx.observe(Observation::Log(partition, LogEvent::ProducersExpired { producer_ids }));
+                partition.observe_log(cx.now, &cx.env, LogEvent::ProducersExpired { producer_ids });
             }
         }
     }

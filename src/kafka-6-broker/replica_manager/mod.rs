@@ -135,11 +135,7 @@ impl ReplicaManager {
                 let (position, bytes, reason) = (dropped.position, dropped.bytes, dropped.reason);
                 tracing::warn!(%partition, %segment, position, bytes, %reason, "recovery dropped part of a log");
             }
-            cx.observe(Observation::Log(log.partition, LogEvent::OfTopic { topic_id: log.topic_id }));
-            if let Some(finished) = finished_swap(&log) {
-                cx.observe(finished);
-            }
-            cx.observe(log_loaded(&log));
+            observe_loaded(cx, &log);
             if let Some((_, other)) = unclaimed.insert(log.partition, (dir, log)) {
                 // The broker died when the last move of this replica was nearly over (`LogManager.loadLog`).
                 let message = format!("{} is in two log directories: delete it in one of them", other.partition);
@@ -189,8 +185,8 @@ impl ReplicaManager {
     }
 
     pub fn follow_controller(&mut self, address: &HostPort) {
-        self.background.isr.follow_controller(address);
-        self.background.assignments.follow_controller(address);
+        self.background.isr.channel.follow(address);
+        self.background.assignments.channel.follow(address);
     }
 
     /// Sends the requests that the last event has caused, to the controller and to leaders.
@@ -272,27 +268,19 @@ impl ReplicaManager {
     }
 }
 
-/// Reports a compaction that a crash interrupted and that recovery finished.
-fn finished_swap(loaded: &LoadedLog) -> Option<Observation> {
-    let Rewritten { from, to, batches } = loaded.recovery.finished_swap.clone()?;
-    let partition = loaded.partition;
-    // Its start time and the tombstones that it removed are no longer known.
-    Some(Observation::Log(
-        partition,
-        LogEvent::Compacted { from, to, batches, delete_retention_ms: 0, tombstones: Vec::new() },
-    ))
-}
-
-fn log_loaded(loaded: &LoadedLog) -> Observation {
-    Observation::Log(
-        loaded.partition,
-        LogEvent::Loaded {
-            log_start: loaded.log.log_start(),
-            log_end: loaded.log.log_end(),
-            high_watermark: loaded.log.high_watermark(),
-            batches: loaded.recovery.batches.clone(),
-            dropped_bytes: loaded.recovery.dropped_bytes(),
-            clean: loaded.recovery.clean,
-        },
-    )
+fn observe_loaded(cx: &Context, LoadedLog { partition, topic_id, log, recovery, .. }: &LoadedLog) {
+    let observe = |event| cx.observe(Observation::Log(*partition, event));
+    observe(LogEvent::OfTopic { topic_id: *topic_id });
+    if let Some(Rewritten { from, to, batches }) = recovery.finished_swap.clone() {
+        // Recovery has finished an interrupted compaction. Its start time and removed tombstones are no longer known.
+        observe(LogEvent::Compacted { from, to, batches, delete_retention_ms: 0, tombstones: Vec::new() });
+    }
+    observe(LogEvent::Loaded {
+        log_start: log.log_start(),
+        log_end: log.log_end(),
+        high_watermark: log.high_watermark(),
+        batches: recovery.batches.clone(),
+        dropped_bytes: recovery.dropped_bytes(),
+        clean: recovery.clean,
+    });
 }

@@ -20,13 +20,13 @@ use super::ReplicaManager;
 use crate::context::Context;
 use crate::replica::{OffsetAndTimestamp, ReplicaError};
 
-/// The special timestamps of ListOffsets, some with the first version that supports them.
+/// The special timestamps of ListOffsets.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-const MAX_TIMESTAMP: (i64, i16) = (-3, 7);
-const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
-const LATEST_TIERED: (i64, i16) = (-5, 9);
-const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
+const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 const CONSUMER_REPLICA_ID: i32 = -1;
 const DEBUGGING_REPLICA_ID: i32 = -2;
@@ -44,15 +44,8 @@ impl ReplicaManager {
         net: &mut Endpoint,
     ) {
         let mut seen = BTreeSet::new();
-        let mut duplicates = BTreeSet::new();
-        for topic in &request.topics {
-            for partition in &topic.partitions {
-                let key = (&topic.name, partition.partition_index);
-                if !seen.insert(key) {
-                    duplicates.insert(key);
-                }
-            }
-        }
+        let keys = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p.partition_index)));
+        let duplicates: BTreeSet<_> = keys.filter(|key| !seen.insert(*key)).collect();
         let mut topics = Vec::with_capacity(request.topics.len());
         for topic in &request.topics {
             let of_partition = |partition: &ListOffsetsPartition| {
@@ -96,18 +89,14 @@ impl ReplicaManager {
         let isolation = (replica == CONSUMER_REPLICA_ID).then(|| Isolation::of_level(request.isolation_level));
         let requires_leader = replica != DEBUGGING_REPLICA_ID;
         let partition = self.partition_by_name(cx, topic, asked.partition_index).map_err(ReplicaError::Refused)?;
-        match asked.timestamp {
-            LATEST => partition.latest_offset(current, isolation, requires_leader).map(Some),
-            EARLIEST => partition.earliest_offset(current, requires_leader).map(Some),
-            timestamp if timestamp >= 0 || (timestamp == MAX_TIMESTAMP.0 && api_version >= MAX_TIMESTAMP.1) => {
-                partition.offset_for_timestamp(timestamp, current, isolation, requires_leader)
-            }
-            timestamp if timestamp == EARLIEST_LOCAL.0 && api_version >= EARLIEST_LOCAL.1 => {
-                partition.earliest_offset(current, requires_leader).map(Some)
+        match (asked.timestamp, api_version) {
+            (LATEST, _) => partition.latest_offset(current, isolation, requires_leader).map(Some),
+            (EARLIEST, _) | (EARLIEST_LOCAL, 8..) => partition.earliest_offset(current, requires_leader).map(Some),
+            (0.., _) | (MAX_TIMESTAMP, 7..) => {
+                partition.offset_for_timestamp(asked.timestamp, current, isolation, requires_leader)
             }
             // There is no tiered storage.
-            timestamp if timestamp == LATEST_TIERED.0 && api_version >= LATEST_TIERED.1 => Ok(None),
-            timestamp if timestamp == EARLIEST_PENDING_UPLOAD.0 && api_version >= EARLIEST_PENDING_UPLOAD.1 => Ok(None),
+            (LATEST_TIERED, 9..) | (EARLIEST_PENDING_UPLOAD, 11..) => Ok(None),
             _ => Err(ReplicaError::Refused(ErrorCode::UnsupportedVersion)),
         }
     }

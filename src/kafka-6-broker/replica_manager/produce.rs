@@ -13,7 +13,7 @@ use faultline_protocol::produce::{
 };
 use faultline_protocol::{ErrorCode, Few, Offset, TopicPartition, duration_of};
 use faultline_server::ReplyTo;
-use faultline_world::{Endpoint, Time};
+use faultline_world::Endpoint;
 use kafka_protocol::messages::produce_response::NodeEndpoint;
 
 use super::log_dirs::not_here;
@@ -31,7 +31,6 @@ pub(super) struct DelayedProduce {
     to: ReplyTo,
     response: ProduceResponse,
     appended: Few<AppendedPartition>,
-    pub deadline: Time,
 }
 
 /// A partition of a request whose records were appended.
@@ -129,12 +128,11 @@ impl ReplicaManager {
             // The response keeps this error if the request expires.
             response.topics[appended.at.0].partitions[appended.at.1].error = Some(ErrorCode::RequestTimedOut);
         }
-        let deadline = cx.now + duration_of(request.timeout_ms);
-        let mut delayed = Box::new(DelayedProduce { to, response, appended, deadline });
+        let mut delayed = Box::new(DelayedProduce { to, response, appended });
         if delayed.is_complete(cx, &self.partitions, &self.offline) {
             return self.finish_produce(cx, delayed, net);
         }
-        self.delay(Delayed::Produce(delayed));
+        self.delay(Delayed::Produce(delayed), cx.now + duration_of(request.timeout_ms));
     }
 
     /// Appends every partition's records. The response is complete for acks 0 and 1.

@@ -46,15 +46,6 @@ impl Delayed {
             Delayed::Markers(markers) => markers.keys().for_each(|key| visit(key, |lists| &mut lists.produce)),
         }
     }
-
-    fn deadline(&self) -> Time {
-        match self {
-            Delayed::Produce(produce) => produce.deadline,
-            Delayed::Fetch(fetch) => fetch.deadline,
-            Delayed::DeleteRecords(delete) => delete.deadline,
-            Delayed::Markers(markers) => markers.deadline,
-        }
-    }
 }
 
 /// Each connection has one request in progress, so there are hardly more operations than connections. A linear search
@@ -111,10 +102,10 @@ impl Purgatory {
 
 impl ReplicaManager {
     /// Keeps an operation until its partitions complete it or it expires.
-    pub(super) fn delay(&mut self, operation: Delayed) {
+    pub(super) fn delay(&mut self, operation: Delayed, deadline: Time) {
         let purgatory = &mut self.purgatory;
         purgatory.next_id += 1;
-        let (id, deadline) = (purgatory.next_id, operation.deadline());
+        let id = purgatory.next_id;
         operation.for_each_list(&mut self.partitions, None, |list| match list {
             // A request may name a partition several times.
             Some(list) if list.last() == Some(&id) => {}

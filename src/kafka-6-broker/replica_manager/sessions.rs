@@ -61,13 +61,21 @@ pub(super) struct FetchSessions {
 }
 
 /// The partitions of a message with their topics.
-fn named<T: Copy>(topics: &[FetchedTopic], partitions: &[T], index: impl Fn(T) -> i32) -> Vec<Named> {
+fn named<T>(topics: &[FetchedTopic], partitions: &[T], index: impl Fn(&T) -> i32) -> Vec<Named> {
     let mut partitions = partitions.iter();
     let of_topic = |topic: &FetchedTopic| -> Vec<Named> {
         let of_topic = partitions.by_ref().take(topic.partitions);
-        of_topic.map(|partition| (topic.name.clone(), topic.id, index(*partition))).collect()
+        of_topic.map(|partition| (topic.name.clone(), topic.id, index(partition))).collect()
     };
     topics.iter().flat_map(of_topic).collect()
+}
+
+/// Counts one more partition of a message. It belongs to the last topic, or else starts a new one.
+fn count_partition(topics: &mut Few<FetchedTopic>, (name, id, _): &Named) {
+    match topics.last_mut().filter(|topic| topic.name == *name && topic.id == *id) {
+        Some(topic) => topic.partitions += 1,
+        None => topics.push(FetchedTopic { name: name.clone(), id: *id, partitions: 1 }),
+    }
 }
 
 fn next_epoch(epoch: i32) -> i32 {
@@ -124,24 +132,15 @@ impl FetchSessions {
         }
         session.epoch = next_epoch(epoch);
         session.used_at = now;
-        let mut topics: Few<FetchedTopic> = Few::new();
-        for (name, id, _) in session.partitions.keys() {
-            match topics.last_mut().filter(|topic| topic.name == *name && topic.id == *id) {
-                Some(topic) => topic.partitions += 1,
-                None => topics.push(FetchedTopic { name: name.clone(), id: *id, partitions: 1 }),
-            }
-        }
-        request.topics = topics;
+        request.topics.clear();
+        session.partitions.keys().for_each(|key| count_partition(&mut request.topics, key));
         request.partitions = session.partitions.values().map(|cached| cached.request).collect();
         Ok(Some(InSession::Known { id, epoch: session.epoch }))
     }
 
     /// Removes unchanged partitions from an incremental response, or starts a new session.
     pub fn finish(&mut self, now: Time, in_session: InSession, response: &mut FetchResponse) {
-        let keys: Vec<Named> = {
-            let indexes: Vec<i32> = response.partitions.iter().map(|partition| partition.index).collect();
-            named(&response.topics, &indexes, |index| index)
-        };
+        let keys = named(&response.topics, &response.partitions, |partition| partition.index);
         match in_session {
             InSession::New { has_ids, is_of_follower, requests } => {
                 if !self.has_room(now, is_of_follower, keys.len()) {
@@ -175,11 +174,7 @@ impl FetchSessions {
                 response.topics.clear();
                 for (key, partition) in keys.into_iter().zip(all) {
                     if session.must_respond(&key, &partition) {
-                        let (name, id, _) = key;
-                        match response.topics.last_mut().filter(|topic| topic.name == name && topic.id == id) {
-                            Some(topic) => topic.partitions += 1,
-                            None => response.topics.push(FetchedTopic { name, id, partitions: 1 }),
-                        }
+                        count_partition(&mut response.topics, &key);
                         response.partitions.push(partition);
                     }
                 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use faultline_log::{Appender, EndMarker};
 use faultline_protocol::markers::{Marker, WriteMarkers};
-use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::observe::LogEvent;
 use faultline_protocol::{ErrorCode, Offset};
 use faultline_server::{Connections, ReplyTo};
-use faultline_world::{Endpoint, Time};
+use faultline_world::Endpoint;
 use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
@@ -32,7 +32,6 @@ const ACKS_ALL: i16 = -1;
 pub(super) struct DelayedMarkers {
     to: ReplyTo,
     written: Vec<Written>,
-    pub deadline: Time,
 }
 
 /// One marker in one partition.
@@ -124,11 +123,11 @@ impl ReplicaManager {
         if self.is_closed {
             return;
         }
-        let mut delayed = DelayedMarkers { to, written, deadline: cx.now + TIMEOUT };
+        let mut delayed = DelayedMarkers { to, written };
         if delayed.is_complete(&self.partitions, &self.offline) {
             return delayed.respond(&mut cx.connections, net);
         }
-        self.delay(Delayed::Markers(Box::new(delayed)));
+        self.delay(Delayed::Markers(Box::new(delayed)), cx.now + TIMEOUT);
     }
 
     /// Appends a marker and returns the new log end. In `__consumer_offsets` the group coordinator appends it, because
@@ -164,10 +163,9 @@ impl ReplicaManager {
             self.touched.push((key, Touched::by(&append)));
             append.appended.last_offset + 1
         };
-        let (offset, (producer_id, _), is_commit) = (end + -1, producer, marker.is_commit);
-        let partition = *self.partitions[&key].partition.topic_partition();
-        let ended = LogEvent::TransactionEnded { offset, producer_id, is_commit };
-        cx.observe(Observation::Log(partition, ended));
+        let ended =
+            LogEvent::TransactionEnded { offset: end + -1, producer_id: producer.0, is_commit: marker.is_commit };
+        self.partitions[&key].partition.observe_log(cx.now, &cx.env, ended);
         Ok((key, end))
     }
 }

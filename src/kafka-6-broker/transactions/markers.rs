@@ -6,7 +6,7 @@ use std::time::Duration;
 use faultline_coordinator::{Markers, TopicAndPartition};
 use faultline_protocol::defect::Defect;
 use faultline_protocol::markers::{Marker, WriteMarkers};
-use faultline_protocol::rpc::RpcClient;
+use faultline_protocol::rpc::{Completion, RpcClient};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch};
 use faultline_world::{Time, World};
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersResponse};
@@ -33,21 +33,10 @@ struct Pending {
 }
 
 pub(super) struct MarkerSender {
-    rpc: RpcClient<u64>,
+    rpc: RpcClient<Vec<Pending>>,
     request_timeout: Duration,
     waiting: Vec<Pending>,
-    in_flight: BTreeMap<u64, Vec<Pending>>,
-    last_request: u64,
     retry_at: Option<Time>,
-}
-
-/// The broker that must write a partition's marker.
-enum Destination {
-    Leader(BrokerId),
-    /// The partition has no active leader.
-    Nowhere,
-    /// The partition does not exist any more.
-    Gone,
 }
 
 impl MarkerSender {
@@ -57,8 +46,6 @@ impl MarkerSender {
             rpc: RpcClient::new(config, world.rng("txn-markers")),
             request_timeout: options.config.transactions.request_timeout,
             waiting: Vec::new(),
-            in_flight: BTreeMap::new(),
-            last_request: 0,
             retry_at: None,
         }
     }
@@ -71,13 +58,9 @@ impl MarkerSender {
     pub fn add(&mut self, markers: Markers) {
         let Markers { coordinator, transactional_id, producer, is_commit, transaction_version, partitions } = markers;
         self.retry_at = None;
-        self.waiting.extend(partitions.into_iter().map(|partition| Pending {
-            coordinator,
-            transactional_id: transactional_id.clone(),
-            producer,
-            is_commit,
-            transaction_version,
-            partition,
+        self.waiting.extend(partitions.into_iter().map(|partition| {
+            let transactional_id = transactional_id.clone();
+            Pending { coordinator, transactional_id, producer, is_commit, transaction_version, partition }
         }));
     }
 }
@@ -98,21 +81,18 @@ impl Transactions {
                 // Another coordinator writes them.
                 continue;
             }
-            match destination(host, &pending.partition) {
-                Destination::Leader(leader) => by_leader.entry(leader).or_default().push(pending),
-                Destination::Nowhere => leaderless.push(pending),
-                Destination::Gone => gone.push(pending),
+            let (image, (topic, index)) = (&host.cx.env.image, &pending.partition);
+            match image.topic(topic).and_then(|topic| topic.partitions.get(index)).map(|state| state.leader) {
+                Some(leader) if image.is_active(leader) => by_leader.entry(leader).or_default().push(pending),
+                Some(_) => leaderless.push(pending),
+                None => gone.push(pending),
             }
         }
         self.retry_markers_later(host, leaderless);
         for (leader, markers) in by_leader {
-            let address = host.cx.env.image.brokers[&leader].endpoint.clone();
-            let sender = &mut self.markers;
-            sender.last_request += 1;
-            let (request, peer) = (request_of(&markers), sender.rpc.peer(&address));
-            sender.in_flight.insert(sender.last_request, markers);
-            let (timeout, tag) = (sender.request_timeout, sender.last_request);
-            sender.rpc.send(host.cx.now, peer, VERSION, &request, timeout, tag, host.net);
+            let MarkerSender { rpc, request_timeout, .. } = &mut self.markers;
+            let peer = rpc.peer(&host.cx.env.image.brokers[&leader].endpoint);
+            rpc.send(host.cx.now, peer, VERSION, &request_of(&markers), *request_timeout, markers, host.net);
         }
         self.on_marked(host, &gone);
     }
@@ -137,9 +117,8 @@ impl Transactions {
 
     /// Handles the leaders' responses (`TransactionMarkerRequestCompletionHandler`).
     pub fn poll_markers(&mut self, host: &mut Host<'_>, wakeup: &mut Wakeup<'_>) {
-        for reply in wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net) {
-            let Some(sent) = self.markers.in_flight.remove(&reply.tag) else { continue };
-            let Some(response) = reply.result.ok().and_then(|reply| reply.decode_markers().ok()) else {
+        for Completion { tag: sent, result, .. } in wakeup.poll(host.cx.now, &mut self.markers.rpc, host.net) {
+            let Some(response) = result.ok().and_then(|reply| reply.decode_markers().ok()) else {
                 self.retry_markers_later(host, sent);
                 continue;
             };
@@ -162,15 +141,6 @@ impl Transactions {
             self.retry_markers_later(host, again);
             self.on_marked(host, &marked);
         }
-    }
-}
-
-fn destination(host: &Host<'_>, (topic, index): &TopicAndPartition) -> Destination {
-    let state = host.cx.env.image.topic(topic.as_str()).and_then(|topic| topic.partitions.get(index));
-    match state {
-        None => Destination::Gone,
-        Some(state) if host.cx.env.image.is_active(state.leader) => Destination::Leader(state.leader),
-        Some(_) => Destination::Nowhere,
     }
 }
 

@@ -2,7 +2,6 @@
 //! The coordinator verifies that the partition is in the transaction, or adds it under `transaction.version` 2. So a
 //! delayed batch cannot open a transaction that nobody will end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_log::VerificationGuard;
@@ -68,12 +67,10 @@ struct Verifying {
 }
 
 pub(super) struct Verifications {
-    rpc: RpcClient<u64>,
+    rpc: RpcClient<Verifying>,
     request_timeout: Duration,
     retry_backoff: Duration,
     retry_backoff_max: Duration,
-    in_flight: BTreeMap<u64, Verifying>,
-    last_request: u64,
     /// The requests to retry, earliest first.
     retries: Vec<(Time, Verifying)>,
 }
@@ -87,8 +84,6 @@ impl Verifications {
             request_timeout: config.request_timeout,
             retry_backoff: config.add_partitions_retry_backoff,
             retry_backoff_max: config.add_partitions_retry_backoff_max,
-            in_flight: BTreeMap::new(),
-            last_request: 0,
             retries: Vec::new(),
         }
     }
@@ -191,11 +186,9 @@ impl Transactions {
             .with_verify_only(!verifying.adds)
             .with_topics(topics);
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-        let verifications = &mut self.verifications;
-        verifications.last_request += 1;
-        let (tag, peer) = (verifications.last_request, verifications.rpc.peer(&address));
-        verifications.in_flight.insert(tag, verifying);
-        verifications.rpc.send(host.cx.now, peer, VERSION, &request, verifications.request_timeout, tag, host.net);
+        let Verifications { rpc, request_timeout, .. } = &mut self.verifications;
+        let peer = rpc.peer(&address);
+        rpc.send(host.cx.now, peer, VERSION, &request, *request_timeout, verifying, host.net);
     }
 
     /// The address of the coordinator of a transactional id, according to the metadata.
@@ -208,9 +201,7 @@ impl Transactions {
 
     pub fn poll_verifications(&mut self, host: &mut Host<'_>, groups: &mut Groups, wakeup: &mut Wakeup<'_>) {
         for reply in wakeup.poll(host.cx.now, &mut self.verifications.rpc, host.net) {
-            let Some(mut verifying) = self.verifications.in_flight.remove(&reply.tag) else {
-                continue;
-            };
+            let mut verifying = reply.tag;
             note_verified(host, &mut verifying, reply.result.ok());
             let verifications = &mut self.verifications;
             // The producer's last transaction is still ending. The broker retries, which saves the producer a round
@@ -228,12 +219,10 @@ impl Transactions {
     }
 
     pub(super) fn retry_verifications(&mut self, host: &mut Host<'_>, groups: &mut Groups) {
-        if self.verifications.retries.first().is_some_and(|(at, _)| *at <= host.cx.now) {
-            let retries = &mut self.verifications.retries;
-            let due = retries.partition_point(|(at, _)| *at <= host.cx.now);
-            for (_, verifying) in retries.drain(..due).collect::<Vec<_>>() {
-                self.verify(host, groups, verifying);
-            }
+        let retries = &mut self.verifications.retries;
+        let due = retries.partition_point(|(at, _)| *at <= host.cx.now);
+        for (_, verifying) in retries.drain(..due).collect::<Vec<_>>() {
+            self.verify(host, groups, verifying);
         }
     }
 }
