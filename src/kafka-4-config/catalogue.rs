@@ -35,8 +35,8 @@ impl Scope {
         let is_known = match self {
             Scope::Broker => reference::find(Subject::Broker, key).is_some(),
             Scope::Topic => reference::find(Subject::Topic, key).is_some(),
-            Scope::Producer => known::PRODUCER.contains(&key),
-            Scope::Consumer => known::CONSUMER.contains(&key),
+            Scope::Producer => known::CLIENT.contains(&key) || known::PRODUCER.contains(&key),
+            Scope::Consumer => known::CLIENT.contains(&key) || known::CONSUMER.contains(&key),
         };
         is_known && modelled(self).iter().all(|modelled| modelled.name != key)
     }
@@ -134,11 +134,7 @@ impl Kind {
         let whole = |min: i64, max: i64| text.parse::<i64>().ok().filter(|n| (min..=max).contains(n));
         match self {
             Kind::Int { min, max } => whole(min, max).map(Setting::Int),
-            Kind::Bool => match text {
-                "true" => Some(Setting::Bool(true)),
-                "false" => Some(Setting::Bool(false)),
-                _ => None,
-            },
+            Kind::Bool => text.parse().ok().map(Setting::Bool),
             Kind::Millis { min } => whole(min, DURATION_MAX_MS).map(|n| Setting::Span(Duration::from_millis(n as u64))),
             Kind::Seconds { min } => {
                 whole(min, DURATION_MAX_MS / 1_000).map(|n| Setting::Span(Duration::from_secs(n as u64)))
@@ -337,7 +333,7 @@ pub(super) struct Key<C> {
 macro_rules! key {
     ($name:literal, $($rest:tt)*) => { key!(@ $name, None, $($rest)*) };
     ($name:literal or $alias:literal, $($rest:tt)*) => { key!(@ $name, Some($alias), $($rest)*) };
-    (@ $name:literal, $alias:expr, $default:literal, $kind:expr, $($field:ident).+) => {
+    (@ $name:literal, $alias:expr, $default:expr, $kind:expr, $($field:ident).+) => {
         Key {
             name: $name,
             alias: $alias,
@@ -608,12 +604,7 @@ const CONSUMER: &[Key<ConsumerConfig>] = &[
     key!("max.poll.interval.ms", "300000", millis(1), max_poll_interval),
     key!("enable.auto.commit", "true", Kind::Bool, enable_auto_commit),
     key!("auto.commit.interval.ms", "5000", millis(0), auto_commit_interval),
-    key!(
-        "partition.assignment.strategy",
-        "org.apache.kafka.clients.consumer.RangeAssignor,org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
-        ASSIGNMENT_STRATEGIES,
-        partition_assignment_strategy
-    ),
+    key!("partition.assignment.strategy", RANGE_COOPERATIVE, ASSIGNMENT_STRATEGIES, partition_assignment_strategy),
     key!("client.rack", "", Kind::Text, client_rack),
     key!("auto.offset.reset", "latest", OFFSET_RESETS, auto_offset_reset),
     key!("isolation.level", "read_uncommitted", ISOLATION_LEVELS, isolation_level),
@@ -719,10 +710,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         .into_iter()
         .map(|candidate| (strsim::jaro_winkler(&folded, candidate), candidate))
         .filter(|(similarity, _)| *similarity >= SIMILARITY_MIN)
-        .fold(None, |best: Option<(f64, &str)>, next| match best {
-            Some(best) if best.0 >= next.0 => Some(best),
-            Some(_) | None => Some(next),
-        })
+        .reduce(|best, next| if best.0 >= next.0 { best } else { next })
         .map(|(_, candidate)| candidate)
 }
 
@@ -851,7 +839,7 @@ mod tests {
     fn no_key_of_a_client_is_both_modelled_and_not() {
         for (scope, known) in [(Scope::Producer, known::PRODUCER), (Scope::Consumer, known::CONSUMER)] {
             for key in modelled(scope) {
-                assert!(!known.contains(&key.name), "{}", key.name);
+                assert!(!known::CLIENT.contains(&key.name) && !known.contains(&key.name), "{}", key.name);
             }
         }
     }
