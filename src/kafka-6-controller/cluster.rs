@@ -55,16 +55,17 @@ pub fn register_broker(
         replication::handle_broker_shutdown(state, broker, was_orderly, &mut records);
     }
     let has_directories = state.image.metadata_version() >= MetadataVersion::DIRECTORIES;
-    records.push(MetadataRecord::RegisterBroker {
-        broker,
+    let registration = BrokerRegistration {
+        id: broker,
         incarnation: request.incarnation_id,
-        broker_epoch,
+        epoch: broker_epoch,
         endpoint,
         rack: request.rack.as_ref().map(|rack| rack.to_string()),
         fenced,
         in_controlled_shutdown,
         log_dirs: if has_directories { request.log_dirs.clone() } else { Vec::new() },
-    });
+    };
+    records.push(MetadataRecord::RegisterBroker { registration });
     Ok(Decision { records, response: BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch.0) })
 }
 

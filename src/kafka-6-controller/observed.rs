@@ -2,7 +2,7 @@
 
 use faultline_protocol::observe::ControllerEvent;
 use faultline_protocol::{BrokerEpoch, TopicPartition};
-use faultline_server::metadata::{ImageChanges, MetadataImage, MetadataRecord, PartitionState};
+use faultline_server::metadata::{BrokerRegistration, ImageChanges, MetadataImage, MetadataRecord, PartitionState};
 
 /// The part of the metadata before a record that is needed to describe the record's change.
 pub struct Before {
@@ -28,8 +28,8 @@ impl Before {
             let topic = image.topics.get(topic_id);
             before.partition = topic.and_then(|t| t.partitions.get(partition)).cloned();
         }
-        if let MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::BrokerRegistrationChange { broker, .. } =
-            record
+        if let MetadataRecord::RegisterBroker { registration: BrokerRegistration { id: broker, .. } }
+        | MetadataRecord::BrokerRegistrationChange { broker, .. } = record
         {
             let known = image.brokers.get(broker);
             before.fenced = known.is_none_or(|b| b.fenced);
@@ -69,7 +69,8 @@ impl Before {
                     unclean: self.partition.as_ref().is_some_and(is_unclean),
                 });
             }
-            MetadataRecord::RegisterBroker { broker, .. } | MetadataRecord::BrokerRegistrationChange { broker, .. } => {
+            MetadataRecord::RegisterBroker { registration: BrokerRegistration { id: broker, .. } }
+            | MetadataRecord::BrokerRegistrationChange { broker, .. } => {
                 let after = &image.brokers[broker];
                 let is_replaced = self.broker_epoch.is_some_and(|epoch| epoch != after.epoch);
                 if self.fenced != after.fenced || is_replaced {

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use faultline_config::BrokerConfig;
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
-use faultline_server::metadata::{BROKER_RESOURCE, ImageChanges, MetadataRecord, PartitionState, TOPIC_RESOURCE};
+use faultline_server::metadata::{
+    BROKER_RESOURCE, BrokerRegistration, ImageChanges, MetadataRecord, PartitionState, TOPIC_RESOURCE,
+};
 use faultline_testkit::script::{self, Args};
 use faultline_world::Time;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -128,7 +130,9 @@ impl Bench {
 
     fn describe(&self, record: &MetadataRecord) -> String {
         match record {
-            MetadataRecord::RegisterBroker { broker, broker_epoch, fenced, in_controlled_shutdown, .. } => format!(
+            MetadataRecord::RegisterBroker {
+                registration: BrokerRegistration { id: broker, epoch: broker_epoch, fenced, in_controlled_shutdown, .. },
+            } => format!(
                 "RegisterBroker {broker} epoch {broker_epoch}{}{}",
                 if *fenced { " fenced" } else { "" },
                 if *in_controlled_shutdown { " in controlled shutdown" } else { "" }

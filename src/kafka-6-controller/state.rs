@@ -77,14 +77,14 @@ impl ControllerState {
     /// Applies one committed record.
     pub fn replay(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord, changes: &mut ImageChanges) {
         assert!(offset.0 >= self.image.next_offset, "records are replayed once, in order");
-        let epoch_of = |image: &MetadataImage, broker| image.brokers.get(broker).map(|b| b.epoch);
         match record {
-            MetadataRecord::RegisterBroker { broker, fenced, broker_epoch, .. } => {
-                self.registration_offsets.insert(*broker, offset);
-                if epoch_of(&self.image, broker) != Some(*broker_epoch) {
-                    self.heartbeats.remove(*broker);
+            MetadataRecord::RegisterBroker { registration } => {
+                let broker = registration.id;
+                self.registration_offsets.insert(broker, offset);
+                if self.image.brokers.get(&broker).is_none_or(|known| known.epoch != registration.epoch) {
+                    self.heartbeats.remove(broker);
                 }
-                self.heartbeats.register(*broker, *fenced);
+                self.heartbeats.register(broker, registration.fenced);
             }
             MetadataRecord::UnregisterBroker { broker, .. } => {
                 self.registration_offsets.remove(broker);

@@ -7,25 +7,11 @@ use faultline_config::features::{
     ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, TRANSACTION_VERSION,
 };
 use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, Voter, message};
-use faultline_world::HostPort;
 use uuid::Uuid;
 
 use super::control::ControlRecord;
-use super::records::{MetadataRecord, NullAsEmpty, PartitionChange};
+use super::records::{BrokerRegistration, MetadataRecord, NullAsEmpty, PartitionChange};
 use super::snapshot::Snapshot;
-
-/// `BrokerRegistration`
-#[derive(Clone, Debug, PartialEq)]
-pub struct BrokerRegistration {
-    pub id: BrokerId,
-    pub epoch: BrokerEpoch,
-    pub incarnation: Uuid,
-    pub endpoint: HostPort,
-    pub rack: Option<String>,
-    pub fenced: bool,
-    pub in_controlled_shutdown: bool,
-    pub log_dirs: Vec<Uuid>,
-}
 
 message! {
     /// The replicas and the leader of a partition (`PartitionRegistration`), as a PartitionRecord stores them.
@@ -82,42 +68,17 @@ impl PartitionState {
     /// The state after a [`MetadataRecord::PartitionChange`] (`PartitionRegistration.merge`): a leader in the record
     /// raises the leader epoch, even if it is the same leader; every change raises the partition epoch.
     pub fn merge(&mut self, change: &PartitionChange) {
-        let PartitionChange {
-            isr,
-            leader,
-            replicas,
-            adding,
-            removing,
-            leader_recovering,
-            directories,
-            elr,
-            last_known_elr,
-        } = change;
-        if let Some(adding) = adding {
-            self.adding.clone_from(adding);
-        }
-        if let Some(removing) = removing {
-            self.removing.clone_from(removing);
-        }
-        if let Some(replicas) = replicas {
-            self.replicas.clone_from(replicas);
-        }
-        if let Some(isr) = isr {
-            self.isr.clone_from(isr);
-        }
-        if let Some(leader) = *leader {
+        update(&mut self.replicas, &change.replicas);
+        update(&mut self.isr, &change.isr);
+        update(&mut self.removing, &change.removing);
+        update(&mut self.adding, &change.adding);
+        update(&mut self.leader_recovering, &change.leader_recovering);
+        update(&mut self.directories, &change.directories);
+        update(&mut self.elr, &change.elr);
+        update(&mut self.last_known_elr, &change.last_known_elr);
+        if let Some(leader) = change.leader {
             self.leader = leader;
             self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
-        }
-        self.leader_recovering = leader_recovering.unwrap_or(self.leader_recovering);
-        if let Some(directories) = directories {
-            self.directories.clone_from(directories);
-        }
-        if let Some(elr) = elr {
-            self.elr.clone_from(elr);
-        }
-        if let Some(last_known_elr) = last_known_elr {
-            self.last_known_elr.clone_from(last_known_elr);
         }
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
     }
@@ -140,6 +101,13 @@ impl PartitionState {
     /// Returns whether the first replica leads.
     pub fn has_preferred_leader(&self) -> bool {
         self.replicas.first() == Some(&self.leader)
+    }
+}
+
+/// Applies one field of a change record, in which `None` means unchanged.
+fn update<T: Clone>(field: &mut T, changed: &Option<T>) {
+    if let Some(changed) = changed {
+        field.clone_from(changed);
     }
 }
 
@@ -233,7 +201,10 @@ impl MetadataImage {
     /// or a gap in the records that the caller replays.
     pub fn apply(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord, changes: &mut ImageChanges) {
         match record {
-            MetadataRecord::RegisterBroker { .. } => self.register_broker(record, changes),
+            MetadataRecord::RegisterBroker { registration } => {
+                self.brokers.insert(registration.id, registration.clone());
+                changes.brokers.insert(registration.id);
+            }
             MetadataRecord::UnregisterBroker { broker, broker_epoch } => {
                 let removed = self.brokers.remove(broker).expect("only a registered broker is unregistered");
                 assert_eq!(removed.epoch, *broker_epoch, "epoch of the broker that is unregistered");
@@ -248,12 +219,9 @@ impl MetadataImage {
             } => {
                 let registration = self.brokers.get_mut(broker).expect("only a registered broker changes");
                 assert_eq!(registration.epoch, *broker_epoch, "epoch of the broker that changes");
-                registration.fenced = fenced.unwrap_or(registration.fenced);
-                registration.in_controlled_shutdown =
-                    in_controlled_shutdown.unwrap_or(registration.in_controlled_shutdown);
-                if let Some(log_dirs) = log_dirs {
-                    registration.log_dirs.clone_from(log_dirs);
-                }
+                update(&mut registration.fenced, fenced);
+                update(&mut registration.in_controlled_shutdown, in_controlled_shutdown);
+                update(&mut registration.log_dirs, log_dirs);
                 changes.brokers.insert(*broker);
             }
             MetadataRecord::Topic { name, id } => self.create_topic(name, *id),
@@ -307,16 +275,8 @@ impl MetadataImage {
         let (first, others): (Vec<_>, Vec<_>) = self.features.iter().partition(|(name, _)| *name == METADATA_VERSION);
         let mut records: Vec<MetadataRecord> =
             first.into_iter().chain(others).map(|(name, of)| level(name, *of)).collect();
-        records.extend(self.brokers.values().cloned().map(|broker| MetadataRecord::RegisterBroker {
-            broker: broker.id,
-            incarnation: broker.incarnation,
-            broker_epoch: broker.epoch,
-            endpoint: broker.endpoint,
-            rack: broker.rack,
-            fenced: broker.fenced,
-            in_controlled_shutdown: broker.in_controlled_shutdown,
-            log_dirs: broker.log_dirs,
-        }));
+        let registrations = self.brokers.values().cloned();
+        records.extend(registrations.map(|registration| MetadataRecord::RegisterBroker { registration }));
         for topic in self.topics.values() {
             records.push(MetadataRecord::Topic { name: topic.name.clone(), id: topic.id });
             let partitions = topic.partitions.iter().map(|(partition, state)| MetadataRecord::Partition {
@@ -351,36 +311,6 @@ impl MetadataImage {
             records.push(MetadataRecord::ProducerIds { broker, broker_epoch, next_producer_id });
         }
         records
-    }
-
-    fn register_broker(&mut self, record: &MetadataRecord, changes: &mut ImageChanges) {
-        let MetadataRecord::RegisterBroker {
-            broker,
-            incarnation,
-            broker_epoch,
-            endpoint,
-            rack,
-            fenced,
-            in_controlled_shutdown,
-            log_dirs,
-        } = record
-        else {
-            unreachable!("called for RegisterBroker")
-        };
-        self.brokers.insert(
-            *broker,
-            BrokerRegistration {
-                id: *broker,
-                epoch: *broker_epoch,
-                incarnation: *incarnation,
-                endpoint: endpoint.clone(),
-                rack: rack.clone(),
-                fenced: *fenced,
-                in_controlled_shutdown: *in_controlled_shutdown,
-                log_dirs: log_dirs.clone(),
-            },
-        );
-        changes.brokers.insert(*broker);
     }
 
     fn create_topic(&mut self, name: &str, id: Uuid) {
@@ -494,6 +424,8 @@ impl MetadataImage {
 
 #[cfg(test)]
 mod tests {
+    use faultline_world::HostPort;
+
     use super::*;
 
     const TOPIC: Uuid = Uuid::from_bytes([1; 16]);
@@ -576,14 +508,16 @@ mod tests {
     #[test]
     fn a_snapshot_makes_the_same_image() {
         let register = |id: i32| MetadataRecord::RegisterBroker {
-            broker: BrokerId(id),
-            incarnation: TOPIC,
-            broker_epoch: BrokerEpoch(7),
-            endpoint: HostPort::new("broker", 9092),
-            rack: Some("a".to_owned()),
-            fenced: id == 1,
-            in_controlled_shutdown: id == 2,
-            log_dirs: vec![TOPIC],
+            registration: BrokerRegistration {
+                id: BrokerId(id),
+                incarnation: TOPIC,
+                epoch: BrokerEpoch(7),
+                endpoint: HostPort::new("broker", 9092),
+                rack: Some("a".to_owned()),
+                fenced: id == 1,
+                in_controlled_shutdown: id == 2,
+                log_dirs: vec![TOPIC],
+            },
         };
         let level = |name: &str| MetadataRecord::FeatureLevel { name: name.to_owned(), level: 1 };
         let mut history = vec![level(ELR_VERSION), level(METADATA_VERSION), register(1), register(2)];
@@ -648,14 +582,16 @@ mod tests {
     #[test]
     fn a_registration_starts_fenced_and_changes_by_halves() {
         let register = MetadataRecord::RegisterBroker {
-            broker: BrokerId(1),
-            incarnation: TOPIC,
-            broker_epoch: BrokerEpoch(0),
-            endpoint: HostPort::new("broker-1", 9092),
-            rack: None,
-            fenced: true,
-            in_controlled_shutdown: false,
-            log_dirs: vec![],
+            registration: BrokerRegistration {
+                id: BrokerId(1),
+                incarnation: TOPIC,
+                epoch: BrokerEpoch(0),
+                endpoint: HostPort::new("broker-1", 9092),
+                rack: None,
+                fenced: true,
+                in_controlled_shutdown: false,
+                log_dirs: vec![],
+            },
         };
         let change = |fenced, in_controlled_shutdown| MetadataRecord::BrokerRegistrationChange {
             broker: BrokerId(1),

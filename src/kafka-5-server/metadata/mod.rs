@@ -8,10 +8,11 @@ mod snapshot;
 
 pub use control::ControlRecord;
 pub use image::{
-    BROKER_RESOURCE, BrokerRegistration, CLUSTER_ID, GROUP_RESOURCE, ImageChanges, MetadataImage, PartitionState,
-    QuotaEntity, TOPIC_RESOURCE, TopicImage, directory,
+    BROKER_RESOURCE, CLUSTER_ID, GROUP_RESOURCE, ImageChanges, MetadataImage, PartitionState, QuotaEntity,
+    TOPIC_RESOURCE, TopicImage, directory,
 };
 pub use records::{
-    ForeignRecord, MetadataRecord, PartitionChange, decode_foreign_records, decode_records, encode_records, split_batch,
+    BrokerRegistration, ForeignRecord, MetadataRecord, PartitionChange, decode_foreign_records, decode_records,
+    encode_records, split_batch,
 };
 pub use snapshot::Snapshot;

@@ -18,19 +18,7 @@ message! {
     /// In a change record, `None` leaves a field unchanged.
     #[derive(Clone, Debug, PartialEq)]
     pub enum MetadataRecord {
-        RegisterBroker = 0 {
-            broker: BrokerId,
-            _: NotMigrating [versions 2..] = NotMigrating,
-            incarnation: Uuid,
-            /// An offset of the metadata log, at most that of this record.
-            broker_epoch: BrokerEpoch,
-            endpoint: HostPort as Endpoint,
-            _: Vec<Feature> = Vec::new(),
-            rack: Option<String>,
-            fenced: bool,
-            in_controlled_shutdown: bool [versions 1..],
-            log_dirs: Vec<Uuid> [tag 0],
-        },
+        RegisterBroker = 0 { registration: BrokerRegistration [flatten], },
         UnregisterBroker = 1 { broker: BrokerId, broker_epoch: BrokerEpoch, },
         BrokerRegistrationChange = 17 {
             broker: BrokerId,
@@ -61,6 +49,22 @@ message! {
 }
 
 message! {
+    /// A broker's registration (`BrokerRegistration`), as a RegisterBrokerRecord stores it.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct BrokerRegistration {
+        id: BrokerId,
+        _: NotMigrating [versions 2..] = NotMigrating,
+        incarnation: Uuid,
+        /// An offset of the metadata log, at most that of the record.
+        epoch: BrokerEpoch,
+        endpoint: HostPort as Endpoint,
+        _: Vec<Feature> = Vec::new(),
+        rack: Option<String>,
+        fenced: bool,
+        in_controlled_shutdown: bool [versions 1..],
+        log_dirs: Vec<Uuid> [tag 0],
+    }
+
     /// A change to a partition. Every change increases the partition epoch (`PartitionRegistration.merge`).
     #[derive(Clone, Debug, Default, PartialEq)]
     pub struct PartitionChange {
@@ -376,24 +380,28 @@ mod tests {
             MetadataRecord::FeatureLevel { name: "metadata.version".to_owned(), level: 22 },
             MetadataRecord::ProducerIds { broker: BrokerId(2), broker_epoch: BrokerEpoch(7), next_producer_id: 3_000 },
             MetadataRecord::RegisterBroker {
-                broker: BrokerId(1),
-                incarnation: uuid(7),
-                broker_epoch: BrokerEpoch(5),
-                endpoint: HostPort::new("broker-1", 9092),
-                rack: Some("a".to_owned()),
-                fenced: true,
-                in_controlled_shutdown: false,
-                log_dirs: vec![uuid(3)],
+                registration: BrokerRegistration {
+                    id: BrokerId(1),
+                    incarnation: uuid(7),
+                    epoch: BrokerEpoch(5),
+                    endpoint: HostPort::new("broker-1", 9092),
+                    rack: Some("a".to_owned()),
+                    fenced: true,
+                    in_controlled_shutdown: false,
+                    log_dirs: vec![uuid(3)],
+                },
             },
             MetadataRecord::RegisterBroker {
-                broker: BrokerId(2),
-                incarnation: uuid(8),
-                broker_epoch: BrokerEpoch(6),
-                endpoint: HostPort::new("broker-2", 65535),
-                rack: None,
-                fenced: false,
-                in_controlled_shutdown: true,
-                log_dirs: vec![],
+                registration: BrokerRegistration {
+                    id: BrokerId(2),
+                    incarnation: uuid(8),
+                    epoch: BrokerEpoch(6),
+                    endpoint: HostPort::new("broker-2", 65535),
+                    rack: None,
+                    fenced: false,
+                    in_controlled_shutdown: true,
+                    log_dirs: vec![],
+                },
             },
             MetadataRecord::UnregisterBroker { broker: BrokerId(9), broker_epoch: BrokerEpoch(4) },
             MetadataRecord::BrokerRegistrationChange {
@@ -520,14 +528,16 @@ mod tests {
     #[test]
     fn register_broker_has_the_layout_of_its_schema() {
         let record = MetadataRecord::RegisterBroker {
-            broker: BrokerId(1),
-            incarnation: uuid(0xcd),
-            broker_epoch: BrokerEpoch(9),
-            endpoint: HostPort::new("b1", 9092),
-            rack: None,
-            fenced: true,
-            in_controlled_shutdown: false,
-            log_dirs: vec![uuid(0xef)],
+            registration: BrokerRegistration {
+                id: BrokerId(1),
+                incarnation: uuid(0xcd),
+                epoch: BrokerEpoch(9),
+                endpoint: HostPort::new("b1", 9092),
+                rack: None,
+                fenced: true,
+                in_controlled_shutdown: false,
+                log_dirs: vec![uuid(0xef)],
+            },
         };
         let mut expected = vec![1, 0, 3];
         expected.extend([0, 0, 0, 1]);
