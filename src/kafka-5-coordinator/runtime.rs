@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use faultline_log::batch::{BatchError, Header};
+use faultline_log::batch::Header;
 use faultline_log::{Appender, EndMarker, VerificationGuard};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
 use faultline_world::{IoWait, Time};
 
 use super::timers::Timers;
-use super::{CoordinatorLog, Ticket};
+use super::{CoordinatorLog, Stored, Ticket, decode_records, encode_records};
 
 /// The most records in one batch, for operations whose records need not stay together.
 const SPLIT_RECORDS: usize = 1_000;
@@ -49,10 +49,11 @@ pub(super) trait CoordinatorShard: Sized {
     /// An in-memory change that is applied with the append, but not stored in its records.
     type StateChange;
 
-    fn encode(records: &[Self::Record], producer: Option<Producer>, wall_ms: i64) -> Bytes;
+    /// Returns the key and the value of a record.
+    fn encode(record: &Self::Record) -> (Bytes, Option<Bytes>);
 
-    /// Replays the records of whole batches from offset `from` on.
-    fn load(&mut self, batches: &Bytes, from: Offset, wall_ms: i64) -> Result<(), BatchError>;
+    /// Replays one entry of the partition. A record that is unknown or malformed is skipped (`CoordinatorLoaderImpl`).
+    fn load(&mut self, stored: Stored, wall_ms: i64);
 
     /// Starts the timers once the partition is loaded.
     fn on_loaded(&mut self, moment: Self::Moment<'_>) -> Vec<Outcome<Self>>;
@@ -277,7 +278,7 @@ pub(super) struct Context<S: CoordinatorShard> {
     /// The log end after the coordinator's last append.
     last_written: Offset,
     /// The high watermark.
-    committed: Offset,
+    pub committed: Offset,
     /// The waiting actions, in the order of their offsets.
     deferred: VecDeque<Deferred<S>>,
 }
@@ -322,7 +323,10 @@ impl<S: CoordinatorShard> Context<S> {
                 }
                 return Err(ErrorCode::CorruptMessage);
             };
-            context.shard.load(&bytes, next, moment.wall_ms()).map_err(|_| ErrorCode::CorruptMessage)?;
+            let entries = decode_records(&bytes).map_err(|_| ErrorCode::CorruptMessage)?;
+            for stored in entries.into_iter().filter(|stored| stored.offset() >= next) {
+                context.shard.load(stored, moment.wall_ms());
+            }
             next = end;
         }
         context.loading = log.take_wait();
@@ -334,10 +338,6 @@ impl<S: CoordinatorShard> Context<S> {
         for outcome in self.shard.on_loaded(moment) {
             self.execute(moment, log, outcome);
         }
-    }
-
-    pub fn committed(&self) -> Offset {
-        self.committed
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -354,7 +354,7 @@ impl<S: CoordinatorShard> Context<S> {
                 let appender =
                     Appender { guard: producer.and_then(|producer| producer.guard), ..Appender::COORDINATOR };
                 for records in records.chunks(if producer.is_some() { usize::MAX } else { SPLIT_RECORDS }) {
-                    let batch = S::encode(records, producer, moment.wall_ms());
+                    let batch = encode_records(records.iter().map(S::encode), producer, moment.wall_ms());
                     let base = log.append(partition, &batch, appender)?;
                     assert!(base >= *last_written);
                     let mut offset = base;

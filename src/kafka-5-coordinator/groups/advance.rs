@@ -39,13 +39,6 @@ impl Found {
     }
 }
 
-/// The member after the request.
-pub(super) struct Update<'a> {
-    pub member: Member,
-    /// The partitions that the member reports as owned, if it reports any.
-    pub owned: Option<&'a Partitions>,
-}
-
 /// The records to write, and the member that results from them.
 pub(super) struct Advance {
     pub records: Vec<GroupRecord>,
@@ -62,6 +55,8 @@ pub(super) struct Advance {
     pub awaits_clock: bool,
 }
 
+/// `member` is the member as the request describes it, and `owned` has the partitions that it reports, if any.
+///
 /// Fails with the errors of [`reconcile`], with INVALID_REGULAR_EXPRESSION, or with UNKNOWN_SERVER_ERROR if the members
 /// have more partitions than we know of.
 pub(super) fn advance(
@@ -69,10 +64,10 @@ pub(super) fn advance(
     config: &GroupCoordinatorConfig,
     group: &ConsumerGroup,
     found: Found,
-    update: Update<'_>,
+    mut member: Member,
+    owned: Option<&Partitions>,
 ) -> Result<Advance, Refusal> {
     let Found { member: before, mut records } = found;
-    let Update { mut member, owned } = update;
     let mut has_changed = false;
     if member.metadata != before.metadata {
         records.push(group.member_record(&member));

@@ -12,8 +12,8 @@ use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, To
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::advance::{Advance, Found, Update, advance};
-use super::consumer::{ConsumerGroup, LEAVE_STATIC_EPOCH, Member};
+use super::advance::{Advance, Found, advance};
+use super::consumer::{ConsumerGroup, LEAVE_STATIC_EPOCH, Member, is_part_of};
 use super::record::{ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch};
 use super::request::Refusal;
 use super::shard::{Group, Moment, Outcome, Shard, Then};
@@ -58,11 +58,11 @@ impl Shard {
                     self.observations.push(GroupObservation::RefusedJoin(group_id.clone()));
                 }
             })?;
-        let update = Update { member: updated(&found.member, context, request), owned: owned.as_ref() };
+        let member = updated(&found.member, context, request);
         let before = found.member.current.assigned.clone();
         let config = moment.configs.get(group_id).unwrap_or(&self.config);
         let session_timeout = config.consumer_session_timeout;
-        let advance = advance(moment, config, group, found, update)?;
+        let advance = advance(moment, config, group, found, member, owned.as_ref())?;
         let member = &advance.member;
         let sends_assignment = is_full(request) || member.current.assigned != before;
         let response = ConsumerGroupHeartbeatResponse::default()
@@ -172,7 +172,7 @@ impl Shard {
         }
         let mut records = Vec::from(group.member_tombstones(member));
         records.extend(records_without(group, &[member], moment));
-        self.cancel_member_timers(group_id, &member.clone());
+        self.cancel_member_timers(group_id, member);
         Outcome { records, replay: true, ..Outcome::default() }
     }
 
@@ -188,27 +188,9 @@ impl Shard {
         }
     }
 
-    /// A member of a consumer group has been silent for too long, or has not released its revoked partitions in time.
-    pub(super) fn on_member_timer(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
-        match key {
-            TimerKey::Session { group, member }
-            | TimerKey::ClassicJoin { group, member }
-            | TimerKey::ClassicSync { group, member } => self.fence_member(moment, group, member),
-            TimerKey::Rebalance { group, member } => match self.groups.get(group) {
-                Some(Group::Consumer(of)) if of.members.get(member).is_some_and(must_revoke) => {
-                    self.fence_member(moment, group, member)
-                }
-                Some(Group::Consumer(_) | Group::Classic(_)) | None => Outcome::default(),
-            },
-            TimerKey::Heartbeat { .. }
-            | TimerKey::Join { .. }
-            | TimerKey::Sync { .. }
-            | TimerKey::TransactionEnded { .. }
-            | TimerKey::Regexes { .. }
-            | TimerKey::Expiration => {
-                unreachable!("no member's of a consumer group")
-            }
-        }
+    /// Returns whether a member of a consumer group has yet to release its revoked partitions.
+    pub(super) fn is_revoking(&self, group: &StrBytes, member: &StrBytes) -> bool {
+        matches!(self.groups.get(group), Some(Group::Consumer(of)) if of.members.get(member).is_some_and(must_revoke))
     }
 
     /// Matches the members' regular expressions against the topics.
@@ -241,8 +223,7 @@ fn must_revoke(member: &Member) -> bool {
 
 /// Returns the records of the subscribed topics without those of the leaving members, and of the next group epoch.
 pub(super) fn records_without(group: &ConsumerGroup, members: &[&StrBytes], moment: Moment<'_>) -> Vec<GroupRecord> {
-    let mut records = Vec::new();
-    records.extend(group.regex_tombstones_without(members));
+    let mut records = group.regex_tombstones_without(members);
     let topics = group.subscription_metadata(&group.members_with(None, members), moment);
     if topics != group.topics {
         records.push(group.record(ConsumerRecord::PartitionMetadata(Some(topics))));
@@ -381,7 +362,7 @@ pub(super) fn static_member<'a>(
 fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defects: Defects) -> Result<(), Refusal> {
     let current = &member.current;
     let may_have_missed =
-        || epoch == current.previous_member_epoch && owned.is_some_and(|owned| is_subset(owned, &current.assigned));
+        || epoch == current.previous_member_epoch && owned.is_some_and(|owned| is_part_of(owned, &current.assigned));
     let how = match epoch.cmp(&current.member_epoch) {
         std::cmp::Ordering::Equal => return Ok(()),
         std::cmp::Ordering::Less if may_have_missed() => return Ok(()),
@@ -397,31 +378,19 @@ fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defec
     Err(Refusal::new(ErrorCode::FencedMemberEpoch, &message))
 }
 
-fn is_subset(partitions: &Partitions, of: &Partitions) -> bool {
-    partitions.iter().all(|(topic, partitions)| of.get(topic).is_some_and(|of| partitions.is_subset(of)))
-}
-
 /// Returns the member as its heartbeat describes it. Fields that the request omits keep their values.
 fn updated(member: &Member, context: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> Member {
     let mut updated = member.clone();
     let metadata = &mut updated.metadata;
-    if request.instance_id.is_some() {
-        metadata.instance_id.clone_from(&request.instance_id);
-    }
-    if request.rack_id.is_some() {
-        metadata.rack_id.clone_from(&request.rack_id);
-    }
+    metadata.instance_id = request.instance_id.clone().or(metadata.instance_id.take());
+    metadata.rack_id = request.rack_id.clone().or(metadata.rack_id.take());
+    metadata.server_assignor = request.server_assignor.clone().or(metadata.server_assignor.take());
+    metadata.subscribed_regex = request.subscribed_topic_regex.clone().or(metadata.subscribed_regex.take());
     if request.rebalance_timeout_ms != -1 {
         metadata.rebalance_timeout_ms = request.rebalance_timeout_ms;
     }
-    if request.server_assignor.is_some() {
-        metadata.server_assignor.clone_from(&request.server_assignor);
-    }
     if let Some(names) = &request.subscribed_topic_names {
         metadata.subscribed_topics = names.iter().map(|name| name.0.clone()).collect();
-    }
-    if request.subscribed_topic_regex.is_some() {
-        metadata.subscribed_regex.clone_from(&request.subscribed_topic_regex);
     }
     metadata.client_id.clone_from(&context.client_id);
     metadata.client_host.clone_from(&context.client_host);

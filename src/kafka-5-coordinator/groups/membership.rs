@@ -13,7 +13,6 @@ use faultline_config::GroupCoordinatorConfig;
 use faultline_protocol::defect::Defect;
 use faultline_protocol::{ErrorCode, duration_of};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     SyncGroupRequest, SyncGroupResponse,
@@ -21,6 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::classic::{ClassicGroup, ClassicGroupState, InitialDelay, Member};
+use super::request::{join_error, leave_result, sync_error};
 use super::shard::{Assignments, Group, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupObservation, RequestContext, Response, Ticket};
@@ -58,8 +58,7 @@ impl Shard {
         }
         let is_new_group = !self.groups.contains_key(group_id);
         if is_new_group && !is_unknown {
-            self.responses.push((ticket, join_error(&request.member_id, ErrorCode::UnknownMemberId)));
-            return Outcome::default();
+            return self.respond_now(ticket, join_error(&request.member_id, ErrorCode::UnknownMemberId));
         }
         if is_new_group {
             let group = ClassicGroup::new(group_id.clone(), moment.wall_ms);
@@ -68,11 +67,9 @@ impl Shard {
         let mut step = self.step(moment, group_id).expect("made just now");
         let outcome = if !step.accepts(&request.member_id) {
             step.group.remove(&request.member_id);
-            step.respond(ticket, join_error(&StrBytes::default(), ErrorCode::GroupMaxSizeReached));
-            Outcome::default()
+            step.refuse_join(ticket, &StrBytes::default(), ErrorCode::GroupMaxSizeReached)
         } else if !step.group.supports_protocols(&request.protocol_type, &super::classic::protocols_of(request)) {
-            step.respond(ticket, join_error(&request.member_id, ErrorCode::InconsistentGroupProtocol));
-            Outcome::default()
+            step.refuse_join(ticket, &request.member_id, ErrorCode::InconsistentGroupProtocol)
         } else if is_unknown {
             let prefix = request.group_instance_id.as_ref().unwrap_or(&context.client_id);
             let member = new_member_id(prefix);
@@ -163,50 +160,13 @@ impl Shard {
             return Ok(self.leave_consumer_group_as_classic(moment, request, ticket));
         }
         let mut step = self.step(moment, &request.group_id.0).ok_or(ErrorCode::UnknownMemberId)?;
-        let mut has_left = false;
-        let mut members = Vec::with_capacity(request.members.len());
-        for member in &request.members {
-            let left = step.leave(member);
-            has_left |= left.is_ok();
-            members.push(
-                MemberResponse::default()
-                    .with_member_id(member.member_id.clone())
-                    .with_group_instance_id(member.group_instance_id.clone())
-                    .with_error_code(left.map_or_else(|error| error.code(), |()| 0)),
-            );
-        }
-        let outcome = match step.group.state {
-            ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance if has_left => {
-                step.maybe_prepare_rebalance_or_complete_join()
-            }
-            ClassicGroupState::PreparingRebalance if has_left => step.maybe_complete_join_phase(),
-            ClassicGroupState::Stable
-            | ClassicGroupState::CompletingRebalance
-            | ClassicGroupState::PreparingRebalance
-            | ClassicGroupState::Empty => Outcome::default(),
-        };
+        let members: Vec<_> =
+            request.members.iter().map(|member| leave_result(member, step.leave(member).err())).collect();
+        let has_left = members.iter().any(|member| member.error_code == 0);
+        let rebalances = has_left && step.group.state != ClassicGroupState::Empty;
+        let outcome = if rebalances { step.maybe_prepare_rebalance_or_complete_join() } else { Outcome::default() };
         let response = Response::Leave(LeaveGroupResponse::default().with_members(members));
         Ok(Outcome { then: Then::Response(ticket, response), ..outcome })
-    }
-
-    /// A deadline of a classic group has passed.
-    pub fn on_group_timer(&mut self, moment: Moment<'_>, key: &TimerKey) -> Outcome {
-        let (TimerKey::Heartbeat { group, .. } | TimerKey::Join { group } | TimerKey::Sync { group }) = key else {
-            return Outcome::default();
-        };
-        let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
-        match key {
-            TimerKey::Heartbeat { member, .. } => step.expire_heartbeat(member),
-            TimerKey::Join { .. } => step.on_join_timer(),
-            TimerKey::Sync { .. } => step.expire_pending_sync(),
-            TimerKey::Session { .. }
-            | TimerKey::Rebalance { .. }
-            | TimerKey::ClassicJoin { .. }
-            | TimerKey::ClassicSync { .. }
-            | TimerKey::TransactionEnded { .. }
-            | TimerKey::Regexes { .. }
-            | TimerKey::Expiration => unreachable!("no classic group's"),
-        }
     }
 
     /// The record that SyncGroup waited for is committed, or has failed.
@@ -255,59 +215,51 @@ impl Shard {
         if let Err(error) = result {
             step.group.replace_static_member(&instance, &member, &former.id);
             let id = former.id.clone();
-            let at = step.group.members.get_mut(&id).expect("put back just now");
-            *at = Member { awaiting_join: None, awaiting_sync: None, ..*former };
+            step.group.members[&id] = *former;
             step.reschedule_heartbeat(&id);
-            let response = join_response(step.group, StrBytes::default(), leader).with_error_code(error.code());
+            let response = step.group.join_response_with(StrBytes::default(), leader).with_error_code(error.code());
             return step.respond(ticket, Response::Join(response));
         }
         let response = if api_version >= JOIN_KNOWS_SKIP_ASSIGNMENT {
-            let is_leader = step.group.is_leader(&member);
-            let members = if is_leader { step.group.join_response_members() } else { Vec::new() };
-            join_response(step.group, member.clone(), step.group.leader.clone())
-                .with_members(members)
-                .with_skip_assignment(is_leader)
+            step.group.join_response(&member).with_skip_assignment(step.group.is_leader(&member))
         } else {
             // An old client would act as the leader and assign, so it receives the former leader's id.
-            join_response(step.group, member.clone(), leader)
+            step.group.join_response_with(member.clone(), leader)
         };
         step.complete_join(&member, response);
-    }
-
-    /// Starts the sessions of a loaded group's members (`GroupMetadataManager.onLoaded`).
-    pub fn on_group_loaded(&mut self, moment: Moment<'_>, group: &StrBytes) -> Outcome {
-        let max_size = self.config.max_size;
-        let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
-        let members: Vec<StrBytes> = step.group.members.keys().cloned().collect();
-        for member in &members {
-            step.reschedule_heartbeat(member);
-        }
-        if members.len() > max_size { step.prepare_rebalance() } else { Outcome::default() }
     }
 
     /// Rejects the waiting JoinGroup and SyncGroup requests, so that the members find the new coordinator
     /// (`onUnloaded`).
     pub fn refuse_waiting_members(&mut self) {
         let classic = self.groups.values_mut().filter_map(Group::classic_mut);
-        for group in classic {
-            for member in group.members.values_mut() {
-                if let Some(ticket) = member.awaiting_join.take() {
-                    self.responses.push((ticket, join_error(&member.id, ErrorCode::NotCoordinator)));
-                }
-                if let Some(ticket) = member.awaiting_sync.take() {
-                    self.responses.push((ticket, sync_error(ErrorCode::NotCoordinator)));
-                }
-            }
+        for member in classic.flat_map(|group| group.members.values_mut()) {
+            member.refuse_waiting(ErrorCode::NotCoordinator, &mut self.responses);
         }
     }
 
-    /// Starts the members' sessions after a downgrade to a classic group (`convertToClassicGroup`). The group
-    /// rebalances unless one member only replaced another.
-    pub fn on_downgraded(&mut self, moment: Moment<'_>, group: &StrBytes, rebalances: bool) -> Outcome {
+    /// Starts the sessions of a classic group's members, after loading or a downgrade (`onLoaded`,
+    /// `convertToClassicGroup`). `rebalances` gets the number of members, and says whether a rebalance begins.
+    pub fn start_sessions(
+        &mut self,
+        moment: Moment<'_>,
+        group: &StrBytes,
+        rebalances: impl Fn(usize) -> bool,
+    ) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         let members: Vec<StrBytes> = step.group.members.keys().cloned().collect();
         members.iter().for_each(|member| step.reschedule_heartbeat(member));
-        if rebalances { step.prepare_rebalance() } else { Outcome::default() }
+        if rebalances(members.len()) { step.prepare_rebalance() } else { Outcome::default() }
+    }
+
+    /// Runs one step of a classic group. Any other group is ignored.
+    pub fn update_classic(
+        &mut self,
+        moment: Moment<'_>,
+        group: &StrBytes,
+        update: impl FnOnce(&mut GroupUpdate<'_>) -> Outcome,
+    ) -> Outcome {
+        self.step(moment, group).map(|mut step| update(&mut step)).unwrap_or_default()
     }
 
     fn step<'a>(&'a mut self, moment: Moment<'a>, group: &StrBytes) -> Option<GroupUpdate<'a>> {
@@ -333,26 +285,8 @@ pub(super) struct StaticReplacement {
     leader: Option<StrBytes>,
 }
 
-fn join_error(member: &StrBytes, error: ErrorCode) -> Response {
-    Response::Join(JoinGroupResponse::default().with_member_id(member.clone()).with_error_code(error.code()))
-}
-
-fn sync_error(error: ErrorCode) -> Response {
-    Response::Sync(SyncGroupResponse::default().with_error_code(error.code()))
-}
-
-/// A JoinGroup response of the current generation.
-fn join_response(group: &ClassicGroup, member: StrBytes, leader: Option<StrBytes>) -> JoinGroupResponse {
-    JoinGroupResponse::default()
-        .with_member_id(member)
-        .with_generation_id(group.generation)
-        .with_protocol_name(group.protocol_name.clone())
-        .with_protocol_type(group.protocol_type.clone())
-        .with_leader(leader.unwrap_or_default())
-}
-
 /// One step of one group, with the parts of the shard that it may change.
-struct GroupUpdate<'a> {
+pub(super) struct GroupUpdate<'a> {
     moment: Moment<'a>,
     group: &'a mut ClassicGroup,
     timers: &'a mut Timers,
@@ -387,6 +321,11 @@ impl Drop for GroupUpdate<'_> {
 impl GroupUpdate<'_> {
     fn respond(&mut self, ticket: Ticket, response: Response) {
         self.responses.push((ticket, response));
+    }
+
+    fn refuse_join(&mut self, ticket: Ticket, member: &StrBytes, error: ErrorCode) -> Outcome {
+        self.respond(ticket, join_error(member, error));
+        Outcome::default()
     }
 
     /// Returns whether the group has room (`acceptJoiningMember`). While a rebalance is being prepared, only members
@@ -424,8 +363,7 @@ impl GroupUpdate<'_> {
         // KIP-394: a client that times out and tries again must not leave a member behind each time.
         self.group.pending_join.insert(id.clone());
         self.schedule_heartbeat(&id, duration_of(request.session_timeout_ms));
-        self.respond(ticket, join_error(&id, ErrorCode::MemberIdRequired));
-        Outcome::default()
+        self.refuse_join(ticket, &id, ErrorCode::MemberIdRequired)
     }
 
     fn join_existing_member(
@@ -438,14 +376,12 @@ impl GroupUpdate<'_> {
         if self.group.pending_join.contains(id) {
             if request.group_instance_id.is_some() {
                 // Kafka throws IllegalStateException: static members are never pending.
-                self.respond(ticket, join_error(id, ErrorCode::UnknownServerError));
-                return Outcome::default();
+                return self.refuse_join(ticket, id, ErrorCode::UnknownServerError);
             }
             return self.add_member(context, request, id.clone(), ticket);
         }
         if let Err(error) = self.group.validate_member(id, request.group_instance_id.as_ref()) {
-            self.respond(ticket, join_error(id, error));
-            return Outcome::default();
+            return self.refuse_join(ticket, id, error);
         }
         let is_unchanged = self.group.members[id].protocols == super::classic::protocols_of(request);
         let is_leader = self.group.is_leader(id);
@@ -455,19 +391,13 @@ impl GroupUpdate<'_> {
             ClassicGroupState::CompletingRebalance => is_unchanged,
             // The leader rejoins to have partitions assigned again.
             ClassicGroupState::Stable => is_unchanged && !is_leader,
-            ClassicGroupState::Empty => {
-                self.respond(ticket, join_error(id, ErrorCode::UnknownMemberId));
-                return Outcome::default();
-            }
+            ClassicGroupState::Empty => return self.refuse_join(ticket, id, ErrorCode::UnknownMemberId),
         };
         if !is_repetition {
             self.group.members.get_mut(id).expect("validated above").update(request, ticket);
             return self.maybe_prepare_rebalance_or_complete_join();
         }
-        let is_assigning = is_leader && self.group.state == ClassicGroupState::CompletingRebalance;
-        let members = if is_assigning { self.group.join_response_members() } else { Vec::new() };
-        let response = join_response(self.group, id.clone(), self.group.leader.clone()).with_members(members);
-        self.respond(ticket, Response::Join(response));
+        self.respond(ticket, Response::Join(self.group.join_response(id)));
         Outcome::default()
     }
 
@@ -504,14 +434,9 @@ impl GroupUpdate<'_> {
     ) -> Outcome {
         let instance = request.group_instance_id.as_ref().expect("the caller found it by its instance");
         let leader = self.group.leader.clone();
-        let former = self.group.replace_static_member(instance, old, new);
+        let mut former = self.group.replace_static_member(instance, old, new);
         // A request that waits under the old id is fenced.
-        if let Some(waiting) = former.awaiting_join {
-            self.respond(waiting, join_error(old, ErrorCode::FencedInstanceId));
-        }
-        if let Some(waiting) = former.awaiting_sync {
-            self.respond(waiting, sync_error(ErrorCode::FencedInstanceId));
-        }
+        former.refuse_waiting(ErrorCode::FencedInstanceId, self.responses);
         self.reschedule_heartbeat(new);
         self.group.members.get_mut(new).expect("replaced just now").update(request, ticket);
         match self.group.state {
@@ -535,9 +460,7 @@ impl GroupUpdate<'_> {
             ClassicGroupState::CompletingRebalance if self.config.defects.has(Defect::StaticRejoinNoRebalance) => {
                 self.group.pending_sync.remove(old);
                 self.group.pending_sync.insert(new.clone());
-                let members = if self.group.is_leader(new) { self.group.join_response_members() } else { Vec::new() };
-                let response = join_response(self.group, new.clone(), self.group.leader.clone()).with_members(members);
-                self.complete_join(new, response);
+                self.complete_join(new, self.group.join_response(new));
                 Outcome::default()
             }
             // The leader may still assign to the member's old id (KAFKA-9801).
@@ -559,7 +482,7 @@ impl GroupUpdate<'_> {
             member.member_id.clone()
         };
         self.cancel_heartbeat(&id);
-        self.fail_join(&id, ErrorCode::UnknownMemberId);
+        self.fail_join(&id);
         self.group.remove(&id);
         Ok(())
     }
@@ -572,11 +495,12 @@ impl GroupUpdate<'_> {
         if self.group.state == ClassicGroupState::CompletingRebalance {
             self.reset_and_propagate_assignment(ErrorCode::RebalanceInProgress);
         }
-        self.cancel_sync();
+        self.group.pending_sync.clear();
+        self.timers.cancel(&self.sync_key());
         let is_initial = self.group.state == ClassicGroupState::Empty;
         self.group.transition_to(ClassicGroupState::PreparingRebalance, self.moment.wall_ms);
         if !is_initial {
-            return self.maybe_complete_join_else_schedule();
+            return if self.group.has_all_members_joined() { self.complete_join_phase() } else { self.await_joins() };
         }
         let delay = self.config.initial_rebalance_delay;
         let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
@@ -587,7 +511,7 @@ impl GroupUpdate<'_> {
     }
 
     /// The initial rebalance is extended while members keep joining (`tryCompleteInitialRebalanceElseSchedule`).
-    fn on_join_timer(&mut self) -> Outcome {
+    pub fn on_join_timer(&mut self) -> Outcome {
         let Some(InitialDelay { delay_ms, remaining_ms }) = self.group.initial_delay.take() else {
             return self.complete_join_phase();
         };
@@ -603,10 +527,8 @@ impl GroupUpdate<'_> {
         Outcome::default()
     }
 
-    fn maybe_complete_join_else_schedule(&mut self) -> Outcome {
-        if self.group.has_all_members_joined() {
-            return self.complete_join_phase();
-        }
+    /// Gives the members the rebalance timeout to rejoin.
+    fn await_joins(&mut self) -> Outcome {
         let timeout = Duration::from_millis(self.group.rebalance_timeout_ms());
         self.timers.set(self.join_key(), self.moment.now + timeout);
         Outcome::default()
@@ -628,9 +550,7 @@ impl GroupUpdate<'_> {
         }
         if !self.group.maybe_elect_new_joined_leader() && !self.group.members.is_empty() {
             // Only static members are left, and none has rejoined. The group waits until their sessions end.
-            let timeout = Duration::from_millis(self.group.rebalance_timeout_ms());
-            self.timers.set(self.join_key(), self.moment.now + timeout);
-            return Outcome::default();
+            return self.await_joins();
         }
         self.group.init_next_generation(self.moment.wall_ms);
         if self.group.state == ClassicGroupState::Empty {
@@ -639,9 +559,7 @@ impl GroupUpdate<'_> {
         }
         let members: Vec<StrBytes> = self.group.members.keys().cloned().collect();
         for id in members {
-            let members = if self.group.is_leader(&id) { self.group.join_response_members() } else { Vec::new() };
-            let response = join_response(self.group, id.clone(), self.group.leader.clone()).with_members(members);
-            self.complete_join(&id, response);
+            self.complete_join(&id, self.group.join_response(&id));
             self.reschedule_heartbeat(&id);
             self.group.members.get_mut(&id).expect("nobody left meanwhile").is_new = false;
             self.group.pending_sync.insert(id);
@@ -726,11 +644,11 @@ impl GroupUpdate<'_> {
         }
     }
 
-    fn expire_heartbeat(&mut self, member: &StrBytes) -> Outcome {
+    pub fn expire_heartbeat(&mut self, member: &StrBytes) -> Outcome {
         if self.group.pending_join.contains(member) {
             self.group.remove(member);
         } else if self.group.members.get(member).is_some_and(|member| !member.has_satisfied_heartbeat()) {
-            self.fail_join(member, ErrorCode::UnknownMemberId);
+            self.fail_join(member);
             self.group.remove(member);
             if matches!(self.group.state, ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance) {
                 return self.maybe_prepare_rebalance_or_complete_join();
@@ -745,7 +663,7 @@ impl GroupUpdate<'_> {
     }
 
     /// Removes the members that joined but did not sync, because they block all others.
-    fn expire_pending_sync(&mut self) -> Outcome {
+    pub fn expire_pending_sync(&mut self) -> Outcome {
         let is_awaited = matches!(self.group.state, ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable);
         if !is_awaited || self.group.pending_sync.is_empty() {
             return Outcome::default();
@@ -764,11 +682,6 @@ impl GroupUpdate<'_> {
         }
     }
 
-    fn cancel_sync(&mut self) {
-        self.group.pending_sync.clear();
-        self.timers.cancel(&self.sync_key());
-    }
-
     fn complete_join(&mut self, member: &StrBytes, response: JoinGroupResponse) {
         let ticket = self.group.members.get_mut(member).and_then(|member| member.awaiting_join.take());
         if let Some(ticket) = ticket {
@@ -777,9 +690,8 @@ impl GroupUpdate<'_> {
     }
 
     /// Fails the waiting JoinGroup of a removed member, which may then retry as a new member.
-    fn fail_join(&mut self, member: &StrBytes, error: ErrorCode) {
-        let Response::Join(response) = join_error(&StrBytes::default(), error) else { unreachable!("made as such") };
-        self.complete_join(member, response);
+    fn fail_join(&mut self, member: &StrBytes) {
+        self.complete_join(member, JoinGroupResponse::default().with_error_code(ErrorCode::UnknownMemberId.code()));
     }
 
     fn reschedule_heartbeat(&mut self, member: &StrBytes) {

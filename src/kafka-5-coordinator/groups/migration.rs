@@ -9,21 +9,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_protocol::{ErrorCode, duration_of};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
-use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::advance::{Found, Update, advance};
+use super::advance::{Found, advance};
 use super::classic::{self, CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupState};
 use super::consumer::{ConsumerGroup, Member, each};
 use super::embedded::{decode_assignment, decode_subscription, encode_assignment, owned_partitions, version_of};
 use super::heartbeat::{not_a_consumer_group, records_without, refuse_if_full, static_member, unknown_member};
 use super::membership::JOIN_REQUIRES_MEMBER_ID;
 use super::record::{ClassicMemberMetadata, CurrentAssignment, GroupRecord, MemberState, Partitions};
-use super::request::Refusal;
+use super::request::{Refusal, join_error, leave_result};
 use super::shard::{Downgrade, Group, Moment, Outcome, Shard, Then};
 use super::timers::TimerKey;
 use super::{GroupObservation, RequestContext, Response, Ticket};
@@ -62,6 +61,14 @@ impl Shard {
             && group.members.len() <= self.config.consumer_max_size
     }
 
+    /// Returns whether the group can become a classic one of `size` members once `leaving` is gone. That must be its
+    /// only member of the new protocol (`allMembersUseClassicProtocolExcept`).
+    fn may_downgrade(&self, group: &ConsumerGroup, leaving: &StrBytes, size: usize) -> bool {
+        group.members.values().all(|member| member.uses_classic_protocol() != (member.id == *leaving))
+            && (1..=self.config.max_size).contains(&size)
+            && self.config.consumer_migration_policy.downgrades()
+    }
+
     /// Prepares a classic group for its upgrade: each waiting member must rejoin. The upgrade ignores withdrawn
     /// assignments, although a member may consume them until it rejoins. It also ignores the partitions that members
     /// reported as owned in JoinGroup (`ConsumerGroup.fromClassicGroup`).
@@ -70,14 +77,7 @@ impl Shard {
         let mut sessions = Vec::new();
         let protocol = group.protocol_name.clone();
         for member in group.members.values_mut() {
-            if let Some(ticket) = member.awaiting_join.take() {
-                let refused = join_refused(&member.id, ErrorCode::RebalanceInProgress);
-                self.responses.push((ticket, refused));
-            }
-            if let Some(ticket) = member.awaiting_sync.take() {
-                let response = SyncGroupResponse::default().with_error_code(ErrorCode::RebalanceInProgress.code());
-                self.responses.push((ticket, Response::Sync(response)));
-            }
+            member.refuse_waiting(ErrorCode::RebalanceInProgress, &mut self.responses);
             sessions.push((member.id.clone(), duration_of(member.session_timeout_ms)));
             for (topic, partition) in held_unassigned(member, protocol.as_ref(), moment) {
                 self.observations.push(GroupObservation::Unclaimed { group: id.clone(), topic, partition });
@@ -96,12 +96,7 @@ impl Shard {
         group: &ConsumerGroup,
         member: &StrBytes,
     ) -> Option<Outcome> {
-        let stay = group.members.len() - 1;
-        if !is_last_of_new_protocol(group, member)
-            || stay == 0
-            || stay > self.config.max_size
-            || !self.config.consumer_migration_policy.downgrades()
-        {
+        if !self.may_downgrade(group, member, group.members.len() - 1) {
             return None;
         }
         let members = group.members.values().filter(|other| other.id != *member);
@@ -121,15 +116,10 @@ impl Shard {
         new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
         ticket: Ticket,
     ) -> Outcome {
-        let is_unknown = request.member_id.is_empty();
-        let id = if is_unknown { new_member_id(&StrBytes::default()) } else { request.member_id.clone() };
-        match self.try_join_consumer_group(moment, context, request, id, is_unknown, ticket) {
-            Ok(outcome) => outcome,
-            Err(refusal) => {
-                self.responses.push((ticket, join_refused(&request.member_id, refusal.error)));
-                Outcome::default()
-            }
-        }
+        let id =
+            if request.member_id.is_empty() { new_member_id(&StrBytes::default()) } else { request.member_id.clone() };
+        self.try_join_consumer_group(moment, context, request, id, ticket)
+            .unwrap_or_else(|refusal| self.respond_now(ticket, join_error(&request.member_id, refusal.error)))
     }
 
     fn try_join_consumer_group(
@@ -138,7 +128,6 @@ impl Shard {
         context: &RequestContext,
         request: &JoinGroupRequest,
         id: StrBytes,
-        is_unknown: bool,
         ticket: Ticket,
     ) -> Result<Outcome, Refusal> {
         let group_id = &request.group_id.0;
@@ -148,18 +137,14 @@ impl Shard {
         if !supports_protocols(group, &request.protocol_type, &protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol.into());
         }
-        let instance = request.group_instance_id.as_ref();
+        let (instance, is_unknown) = (request.group_instance_id.as_ref(), request.member_id.is_empty());
         if instance.is_none() && is_unknown && context.api_version >= JOIN_REQUIRES_MEMBER_ID {
-            self.responses.push((ticket, join_refused(&id, ErrorCode::MemberIdRequired)));
-            return Ok(Outcome::default());
+            return Ok(self.respond_now(ticket, join_error(&id, ErrorCode::MemberIdRequired)));
         }
-        let found = match instance.map(|instance| (instance, group.static_member(instance))) {
-            None | Some((_, None)) if instance.is_none() || is_unknown => {
-                Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id)))
-            }
-            Some((_, Some(former))) if is_unknown => Found::replacing(group, former, id),
-            Some((instance, _)) => Found::existing(static_member(group, instance, &id)?.clone()),
-            None => unreachable!("without an instance id the first arm holds"),
+        let found = match instance {
+            Some(instance) if !is_unknown => Found::existing(static_member(group, instance, &id)?.clone()),
+            Some(instance) if let Some(former) = group.static_member(instance) => Found::replacing(group, former, id),
+            Some(_) | None => Found::existing(group.members.get(&id).cloned().unwrap_or_else(|| Member::new(id))),
         };
         let (name, metadata) = protocols.first().expect("supported ones are at least one").clone();
         let subscription = decode_subscription(metadata).ok_or(ErrorCode::InconsistentGroupProtocol)?;
@@ -177,13 +162,8 @@ impl Shard {
         member.metadata.classic = Some(ClassicMemberMetadata { session_timeout_ms, protocols });
 
         let is_new = !group.members.contains_key(&found.member.id);
-        let mut advance = advance(
-            moment,
-            moment.configs.get(&group.id).unwrap_or(&self.config),
-            group,
-            found,
-            Update { member, owned: Some(&owned) },
-        )?;
+        let config = moment.configs.get(&group.id).unwrap_or(&self.config);
+        let mut advance = advance(moment, config, group, found, member, Some(&owned))?;
         let member = advance.member.clone();
         // A removed member rejoins under its id as a new one, without knowing it. So it has not released its partitions
         // (`getOrMaybeSubscribeDynamicConsumerGroupMember`).
@@ -218,10 +198,7 @@ impl Shard {
         records: &[GroupRecord],
     ) -> Option<Outcome> {
         let leaving = group.static_members.get(joining.metadata.instance_id.as_ref()?)?;
-        if !is_last_of_new_protocol(group, leaving)
-            || group.members.len() > self.config.max_size
-            || !self.config.consumer_migration_policy.downgrades()
-        {
+        if !self.may_downgrade(group, leaving, group.members.len()) {
             return None;
         }
         let others = group.members.values().filter(|member| member.id != *leaving).map(|member| (member, &member.id));
@@ -312,20 +289,13 @@ impl Shard {
         let mut left = Vec::new();
         let mut members = Vec::with_capacity(request.members.len());
         for identity in &request.members {
-            let leaving = self.leaving_member(group_id, identity);
-            let (id, error_code) = match leaving {
-                Ok(id) => (id, 0),
-                Err(error) => (identity.member_id.clone(), error.code()),
-            };
-            if error_code == 0 {
-                left.push(id.clone());
-            }
-            members.push(
-                MemberResponse::default()
-                    .with_member_id(id)
-                    .with_group_instance_id(identity.group_instance_id.clone())
-                    .with_error_code(error_code),
-            );
+            members.push(match self.leaving_member(group_id, identity) {
+                Ok(id) => {
+                    left.push(id.clone());
+                    leave_result(identity, None).with_member_id(id)
+                }
+                Err(error) => leave_result(identity, Some(error)),
+            });
         }
         let mut records = Vec::new();
         if let Some(Group::Consumer(group)) = self.groups.get(group_id).filter(|_| !left.is_empty()) {
@@ -391,15 +361,6 @@ fn claimed_without(group: &ConsumerGroup, owned: &Partitions, member: &Member) -
     claimed
 }
 
-fn join_refused(member: &StrBytes, error: ErrorCode) -> Response {
-    Response::Join(JoinGroupResponse::default().with_member_id(member.clone()).with_error_code(error.code()))
-}
-
-/// `allMembersUseClassicProtocolExcept`
-fn is_last_of_new_protocol(group: &ConsumerGroup, member: &StrBytes) -> bool {
-    group.members.values().all(|other| other.uses_classic_protocol() != (other.id == *member))
-}
-
 /// Returns whether all classic members support one of the protocols (`ConsumerGroup.supportsClassicProtocols`).
 fn supports_protocols(group: &ConsumerGroup, kind: &StrBytes, protocols: &classic::Protocols) -> bool {
     let classic = || group.members.values().filter_map(|member| member.metadata.classic.as_ref());
@@ -411,9 +372,7 @@ fn supports_protocols(group: &ConsumerGroup, kind: &StrBytes, protocols: &classi
 fn waits_for_others(group: &ConsumerGroup, member: &Member) -> bool {
     let Some(target) = group.target.get(&member.id) else { return false };
     let owned = group.owned_partitions();
-    target.iter().any(|(topic, of_topic)| {
-        of_topic.iter().any(|index| !member.current.is_assigned(topic, *index) && owned.contains(&(*topic, *index)))
-    })
+    each(target).any(|(topic, index)| !member.current.is_assigned(&topic, index) && owned.contains(&(topic, index)))
 }
 
 /// `ConsumerGroup.fromClassicGroup`; `None` if the embedded protocol is malformed.

@@ -151,7 +151,10 @@ impl GroupCoordinator {
         let rng = &mut self.rng;
         let member_id = |prefix: &StrBytes| new_member_id(prefix, rng);
         match validate(&self.config, request).and_then(|()| self.runtime.active(partition)) {
-            Ok(partition) => runtime::handle(partition, moment, log, context, request, member_id, ticket),
+            Ok(active) => match active.shard.decide(moment, active.committed, context, request, member_id, ticket) {
+                Ok(outcome) => active.execute(moment, log, outcome),
+                Err(error) => active.shard.responses.push((ticket, request.failed(error))),
+            },
             Err(error) => self.runtime.respond(ticket, request.failed(error)),
         }
     }
@@ -175,7 +178,7 @@ impl GroupCoordinator {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
         let all = self.runtime.all();
-        Ok(all.flat_map(|(_, context)| context.shard.list_groups(states, types, context.committed())).collect())
+        Ok(all.flat_map(|(_, context)| context.shard.list_groups(states, types, context.committed)).collect())
     }
 
     /// The high watermark of a partition has advanced.

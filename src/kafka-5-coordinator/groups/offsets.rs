@@ -10,24 +10,20 @@ use faultline_log::VerificationGuard;
 use faultline_log::batch::NO_PRODUCER_ID;
 use faultline_protocol::defect::Defect;
 use faultline_protocol::{ErrorCode, Offset, duration_of};
-use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
-use kafka_protocol::messages::txn_offset_commit_response::{
-    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
-};
 use kafka_protocol::messages::{
-    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse, TopicName,
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteResponse, TopicName, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::classic::ClassicGroupState;
 use super::record::{GroupRecord, OffsetAndMetadata};
+use super::request::{commit_response, transactional_commit_response};
 use super::shard::{Group, Moment, Outcome, Shard, offset_tombstone};
 use super::timers::TimerKey;
 use super::{Response, Ticket};
@@ -216,26 +212,17 @@ impl Shard {
         self.validate_offset_commit(moment, api_version, &request.group_id.0, member, topics, false)?;
         self.refresh_session(moment, &request.group_id.0, &request.member_id);
         let expire_timestamp_ms = (request.retention_time_ms >= 0).then(|| moment.wall_ms + request.retention_time_ms);
-        let mut response = OffsetCommitResponse::default();
         let mut records = Vec::new();
-        for topic in &request.topics {
-            let mut responses = Vec::with_capacity(topic.partitions.len());
-            for partition in &topic.partitions {
-                let value = OffsetAndMetadata {
-                    offset: partition.committed_offset,
-                    leader_epoch: partition.committed_leader_epoch,
-                    metadata: partition.committed_metadata.clone().unwrap_or_default(),
-                    commit_timestamp_ms: moment.wall_ms,
-                    expire_timestamp_ms,
-                };
-                let place = (&request.group_id.0, &topic.name.0, partition.partition_index);
-                let error_code = self.record_commit(place, value, &mut records);
-                let result = OffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
-                responses.push(result.with_error_code(error_code));
-            }
-            let topic = OffsetCommitResponseTopic::default().with_name(topic.name.clone());
-            response.topics.push(topic.with_partitions(responses));
-        }
+        let response = commit_response(request, |topic, partition| {
+            let value = OffsetAndMetadata {
+                offset: partition.committed_offset,
+                leader_epoch: partition.committed_leader_epoch,
+                metadata: partition.committed_metadata.clone().unwrap_or_default(),
+                commit_timestamp_ms: moment.wall_ms,
+                expire_timestamp_ms,
+            };
+            self.record_commit((&request.group_id.0, topic, partition.partition_index), value, &mut records)
+        });
         Ok(Outcome::write(records, ticket, Response::Commit(response)))
     }
 
@@ -261,27 +248,17 @@ impl Shard {
             }
             error => error,
         })?;
-        let mut response = TxnOffsetCommitResponse::default();
         let mut records = Vec::new();
-        for topic in &request.topics {
-            let mut responses = Vec::with_capacity(topic.partitions.len());
-            for partition in &topic.partitions {
-                let value = OffsetAndMetadata {
-                    offset: partition.committed_offset,
-                    leader_epoch: partition.committed_leader_epoch,
-                    metadata: partition.committed_metadata.clone().unwrap_or_default(),
-                    commit_timestamp_ms: moment.wall_ms,
-                    expire_timestamp_ms: None,
-                };
-                let place = (&request.group_id.0, &topic.name.0, partition.partition_index);
-                let error_code = self.record_commit(place, value, &mut records);
-                let result =
-                    TxnOffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
-                responses.push(result.with_error_code(error_code));
-            }
-            let topic = TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone());
-            response.topics.push(topic.with_partitions(responses));
-        }
+        let response = transactional_commit_response(request, |topic, partition| {
+            let value = OffsetAndMetadata {
+                offset: partition.committed_offset,
+                leader_epoch: partition.committed_leader_epoch,
+                metadata: partition.committed_metadata.clone().unwrap_or_default(),
+                commit_timestamp_ms: moment.wall_ms,
+                expire_timestamp_ms: None,
+            };
+            self.record_commit((&request.group_id.0, topic, partition.partition_index), value, &mut records)
+        });
         let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch, guard };
         let outcome = Outcome::write(records, ticket, Response::TransactionalCommit(response));
         Ok(Outcome { producer: Some(producer), ..outcome })

@@ -6,9 +6,13 @@ use faultline_protocol::wire::error_message;
 use kafka_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
+use kafka_protocol::messages::leave_group_response::MemberResponse;
+use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
 use kafka_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
 use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
@@ -126,11 +130,8 @@ impl GroupRequest {
         let error = response_error(error);
         let code = error.code();
         match self {
-            GroupRequest::Join(request) => {
-                let member_id = request.member_id.clone();
-                Response::Join(JoinGroupResponse::default().with_member_id(member_id).with_error_code(code))
-            }
-            GroupRequest::Sync(_) => Response::Sync(SyncGroupResponse::default().with_error_code(code)),
+            GroupRequest::Join(request) => join_error(&request.member_id, error),
+            GroupRequest::Sync(_) => sync_error(error),
             GroupRequest::Heartbeat(_) => {
                 // While the group is being loaded, its members are treated as alive.
                 let code = if error == ErrorCode::CoordinatorLoadInProgress { 0 } else { code };
@@ -138,7 +139,7 @@ impl GroupRequest {
             }
             GroupRequest::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
             GroupRequest::Leave(request) => Response::Leave(leave_failed(request, error)),
-            GroupRequest::Commit(request) => Response::Commit(commit_failed(request, code)),
+            GroupRequest::Commit(request) => Response::Commit(commit_response(request, |_, _| code)),
             GroupRequest::TransactionalCommit(request, _) => {
                 Response::TransactionalCommit(transactional_commit_failed(request, error))
             }
@@ -164,43 +165,64 @@ impl GroupRequest {
     }
 }
 
+pub(super) fn join_error(member: &StrBytes, error: ErrorCode) -> Response {
+    Response::Join(JoinGroupResponse::default().with_member_id(member.clone()).with_error_code(error.code()))
+}
+
+pub(super) fn sync_error(error: ErrorCode) -> Response {
+    Response::Sync(SyncGroupResponse::default().with_error_code(error.code()))
+}
+
+/// The result for one member of a LeaveGroup request.
+pub(super) fn leave_result(member: &MemberIdentity, error: Option<ErrorCode>) -> MemberResponse {
+    MemberResponse::default()
+        .with_member_id(member.member_id.clone())
+        .with_group_instance_id(member.group_instance_id.clone())
+        .with_error_code(error.map_or(0, |error| error.code()))
+}
+
 fn leave_failed(request: &LeaveGroupRequest, error: ErrorCode) -> LeaveGroupResponse {
-    use kafka_protocol::messages::leave_group_response::MemberResponse;
     if error != ErrorCode::UnknownMemberId {
         return LeaveGroupResponse::default().with_error_code(error.code());
     }
     // The group does not exist, so none of its members does.
-    let members = request.members.iter().map(|member| {
-        MemberResponse::default()
-            .with_member_id(member.member_id.clone())
-            .with_group_instance_id(member.group_instance_id.clone())
-            .with_error_code(error.code())
-    });
+    let members = request.members.iter().map(|member| leave_result(member, Some(error)));
     LeaveGroupResponse::default().with_members(members.collect())
 }
 
-fn commit_failed(request: &OffsetCommitRequest, code: i16) -> OffsetCommitResponse {
+/// Builds the response to an OffsetCommit, with the error code that `code_of` gives each partition.
+pub(super) fn commit_response(
+    request: &OffsetCommitRequest,
+    mut code_of: impl FnMut(&StrBytes, &OffsetCommitRequestPartition) -> i16,
+) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
-        let failed = topic.partitions.iter().map(|partition| {
+        let results = topic.partitions.iter().map(|partition| {
             let response = OffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
-            response.with_error_code(code)
+            response.with_error_code(code_of(&topic.name.0, partition))
         });
-        OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(failed.collect())
+        OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(results.collect())
     });
     OffsetCommitResponse::default().with_topics(topics.collect())
 }
 
-/// `TxnOffsetCommitRequest.getErrorResponse`
-pub fn transactional_commit_failed(request: &TxnOffsetCommitRequest, error: ErrorCode) -> TxnOffsetCommitResponse {
-    let error = response_error(error);
+/// Does the same for a TxnOffsetCommit.
+pub(super) fn transactional_commit_response(
+    request: &TxnOffsetCommitRequest,
+    mut code_of: impl FnMut(&StrBytes, &TxnOffsetCommitRequestPartition) -> i16,
+) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
-        let failed = topic.partitions.iter().map(|partition| {
+        let results = topic.partitions.iter().map(|partition| {
             let response = TxnOffsetCommitResponsePartition::default().with_partition_index(partition.partition_index);
-            response.with_error_code(error.code())
+            response.with_error_code(code_of(&topic.name.0, partition))
         });
-        TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(failed.collect())
+        TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(results.collect())
     });
     TxnOffsetCommitResponse::default().with_topics(topics.collect())
+}
+
+/// `TxnOffsetCommitRequest.getErrorResponse`
+pub fn transactional_commit_failed(request: &TxnOffsetCommitRequest, error: ErrorCode) -> TxnOffsetCommitResponse {
+    transactional_commit_response(request, |_, _| response_error(error).code())
 }
 
 /// Consumers before 3.9 do not retry after COORDINATOR_NOT_AVAILABLE (`handleOffsetFetchException`).
@@ -216,7 +238,7 @@ impl Response {
         let code = error.code();
         match self {
             Response::Join(response) => Response::Join(response.with_error_code(code)),
-            Response::Sync(_) => Response::Sync(SyncGroupResponse::default().with_error_code(code)),
+            Response::Sync(_) => sync_error(error),
             Response::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse::default().with_error_code(code)),
             Response::ConsumerHeartbeat(_) => Refusal::from(error).into_response(),
             Response::Leave(_) => Response::Leave(LeaveGroupResponse::default().with_error_code(code)),

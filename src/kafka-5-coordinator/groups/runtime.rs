@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use faultline_log::batch::{BatchError, NO_PRODUCER_ID};
+use faultline_log::batch::NO_PRODUCER_ID;
 use faultline_protocol::defect::Defect;
 use faultline_protocol::{ErrorCode, Offset};
 use faultline_world::Time;
-use kafka_protocol::messages::JoinGroupResponse;
 use kafka_protocol::protocol::StrBytes;
 
-use super::record::{self, ConsumerRecord, GroupRecord};
+use super::record::{ConsumerRecord, GroupRecord};
+use super::request::join_error;
 use super::shard::{Downgrade, Moment, Outcome, Shard, Then};
 use super::timers::{TimerKey, Timers};
 use super::{GroupObservation, GroupRequest, RequestContext, Response, Ticket};
-use crate::runtime::{Context, CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
-use crate::{CoordinatorLog, Stored, decode_records, encode_records, response_error};
+use crate::runtime::{CoordinatorShard, PendingWrite, Producer, TIMER_RETRY_BACKOFF};
+use crate::{Stored, response_error};
 
 /// The time that a transaction's end waits in Kafka's scheduler under [`Defect::MarkersAckBeforeApply`].
 const BUSY_SCHEDULER: Duration = Duration::from_millis(500);
@@ -38,24 +38,21 @@ impl CoordinatorShard for Shard {
     type Then = Then;
     type StateChange = Downgrade;
 
-    fn encode(records: &[GroupRecord], producer: Option<Producer>, wall_ms: i64) -> Bytes {
-        encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
+    fn encode(record: &GroupRecord) -> (Bytes, Option<Bytes>) {
+        (record.key(), record.value())
     }
 
-    fn load(&mut self, batches: &Bytes, from: Offset, wall_ms: i64) -> Result<(), BatchError> {
-        for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
-            match stored {
-                Stored::Record { offset, producer_id, key, value } => {
-                    if let Some(record) = record::decode_or_skip(offset, key, value) {
-                        self.replay(offset, producer_id, record, wall_ms);
-                    }
-                }
-                Stored::End { offset, producer_id, is_commit } => {
-                    self.offsets.end_transaction(offset, producer_id, is_commit);
-                }
+    fn load(&mut self, stored: Stored, wall_ms: i64) {
+        match stored {
+            Stored::Record { offset, producer_id, key, value } => match GroupRecord::decode(key, value) {
+                Ok(Some(record)) => self.replay(offset, producer_id, record, wall_ms),
+                Ok(None) => {}
+                Err(error) => tracing::warn!(%error, %offset, "a record of __consumer_offsets is not understood"),
+            },
+            Stored::End { offset, producer_id, is_commit } => {
+                self.offsets.end_transaction(offset, producer_id, is_commit)
             }
         }
-        Ok(())
     }
 
     fn on_loaded(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
@@ -152,8 +149,7 @@ impl CoordinatorShard for Shard {
             }
             Then::GroupCreated { ticket, member, .. } => {
                 if let Err(error) = result {
-                    let response = JoinGroupResponse::default().with_member_id(member).with_error_code(error.code());
-                    self.responses.push((ticket, Response::Join(response)));
+                    self.responses.push((ticket, join_error(&member, error)));
                 }
             }
         }
@@ -162,13 +158,9 @@ impl CoordinatorShard for Shard {
 
     fn abandon(&mut self, moment: Moment<'_>, then: Then) {
         match then {
-            Then::Nothing => {}
-            Then::Response(ticket, response) => {
-                self.responses.push((ticket, response.failed(ErrorCode::NotCoordinator)))
-            }
             // The members that wait get their responses when the shard is unloaded.
-            Then::AssignmentStored { .. } | Then::Expired(_) => {}
-            Then::StaticMemberStored(_) | Then::GroupCreated { .. } => {
+            Then::Nothing | Then::AssignmentStored { .. } | Then::Expired(_) => {}
+            Then::Response(..) | Then::StaticMemberStored(_) | Then::GroupCreated { .. } => {
                 let _ = self.complete(moment, then, Err(ErrorCode::NotCoordinator));
             }
         }
@@ -206,8 +198,8 @@ impl Shard {
         removed.filter_map(|id| Some((id.clone(), self.groups.get(id)?.generation()))).collect()
     }
 
-    /// Decides a request. Returns `None` if the request already has its response.
-    fn decide(
+    /// Decides a request. The caller executes the outcome, or responds with the error.
+    pub(super) fn decide(
         &mut self,
         moment: Moment<'_>,
         committed: Offset,
@@ -215,81 +207,53 @@ impl Shard {
         request: &GroupRequest,
         new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
         ticket: Ticket,
-    ) -> Option<Result<Outcome, ErrorCode>> {
-        let response = match request {
+    ) -> Result<Outcome, ErrorCode> {
+        match request {
             GroupRequest::Join(request) => {
                 // The member may ask for a shorter session.
                 self.forget_heartbeats(&request.group_id.0, &request.member_id);
-                return Some(Ok(self.join_group(moment, context, request, new_member_id, ticket)));
+                Ok(self.join_group(moment, context, request, new_member_id, ticket))
             }
-            GroupRequest::Sync(request) => return Some(self.sync_group(moment, request, ticket)),
+            GroupRequest::Sync(request) => self.sync_group(moment, request, ticket),
             GroupRequest::Heartbeat(request) => {
                 let accepted = self.heartbeat(moment, request, ticket);
-                return Some(
-                    accepted.inspect(|_| self.note_heartbeat(moment, &request.group_id.0, &request.member_id)),
-                );
+                accepted.inspect(|_| self.note_heartbeat(moment, &request.group_id.0, &request.member_id))
             }
             GroupRequest::ConsumerHeartbeat(request) => {
                 let new_member_id = || new_member_id(&Default::default());
-                match self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket) {
-                    Ok(outcome) => {
-                        if request.member_epoch > 0 {
-                            self.note_heartbeat(moment, &request.group_id.0, &request.member_id);
-                        } else {
-                            self.forget_heartbeats(&request.group_id.0, &request.member_id);
-                        }
-                        return Some(Ok(outcome));
-                    }
-                    Err(refusal) => refusal.into_response(),
+                let accepted = self.consumer_group_heartbeat(moment, context, request, new_member_id, ticket);
+                if accepted.is_ok() && request.member_epoch > 0 {
+                    self.note_heartbeat(moment, &request.group_id.0, &request.member_id);
+                } else if accepted.is_ok() {
+                    self.forget_heartbeats(&request.group_id.0, &request.member_id);
                 }
+                Ok(accepted.unwrap_or_else(|refusal| self.respond_now(ticket, refusal.into_response())))
             }
-            GroupRequest::Leave(request) => return Some(self.leave_group(moment, request, ticket)),
-            GroupRequest::Commit(request) => {
-                return Some(self.commit_offsets(moment, context.api_version, request, ticket));
-            }
+            GroupRequest::Leave(request) => self.leave_group(moment, request, ticket),
+            GroupRequest::Commit(request) => self.commit_offsets(moment, context.api_version, request, ticket),
             GroupRequest::TransactionalCommit(request, guard) => {
-                return Some(self.commit_transactional_offsets(moment, context.api_version, request, *guard, ticket));
+                self.commit_transactional_offsets(moment, context.api_version, request, *guard, ticket)
             }
-            GroupRequest::OffsetDelete(request) => return Some(self.delete_offsets(request, ticket)),
-            GroupRequest::Delete(groups) => {
-                let ids: Vec<_> = groups.iter().map(|group| group.0.clone()).collect();
-                return Some(Ok(self.delete_groups(&ids, ticket)));
-            }
+            GroupRequest::OffsetDelete(request) => self.delete_offsets(request, ticket),
+            GroupRequest::Delete(groups) => Ok(self.delete_groups(groups, ticket)),
             GroupRequest::ConsumerDescribe(groups) => {
                 let described = groups.iter().map(|id| self.describe_consumer_group(moment, &id.0, committed));
-                Response::ConsumerDescribe(described.collect())
+                Ok(self.respond_now(ticket, Response::ConsumerDescribe(described.collect())))
             }
             // A request for stable offsets reads everything written, and gets its response once that is committed.
-            GroupRequest::Fetch { group, require_stable } => match self.validate_offset_fetch(group) {
-                Err(error) => return Some(Err(error)),
-                Ok(()) if *require_stable => {
-                    return Some(Ok(Outcome::respond(ticket, Response::Fetch(self.fetch_offsets(group, None)))));
-                }
-                Ok(()) => Response::Fetch(self.fetch_offsets(group, Some(committed))),
-            },
-            GroupRequest::Describe(groups) => {
-                Response::Describe(groups.iter().map(|id| self.describe_group(&id.0, committed)).collect())
+            GroupRequest::Fetch { group, require_stable } => {
+                self.validate_offset_fetch(group)?;
+                let response = Response::Fetch(self.fetch_offsets(group, (!require_stable).then_some(committed)));
+                Ok(if *require_stable {
+                    Outcome::respond(ticket, response)
+                } else {
+                    self.respond_now(ticket, response)
+                })
             }
-        };
-        self.responses.push((ticket, response));
-        None
-    }
-}
-
-/// Decides a request and executes the outcome.
-pub(super) fn handle(
-    partition: &mut Context<Shard>,
-    moment: Moment<'_>,
-    log: &mut dyn CoordinatorLog,
-    context: &RequestContext,
-    request: &GroupRequest,
-    new_member_id: impl FnOnce(&StrBytes) -> StrBytes,
-    ticket: Ticket,
-) {
-    let committed = partition.committed();
-    match partition.shard.decide(moment, committed, context, request, new_member_id, ticket) {
-        None => {}
-        Some(Ok(outcome)) => partition.execute(moment, log, outcome),
-        Some(Err(error)) => partition.shard.responses.push((ticket, request.failed(error))),
+            GroupRequest::Describe(groups) => {
+                let described = groups.iter().map(|id| self.describe_group(&id.0, committed));
+                Ok(self.respond_now(ticket, Response::Describe(described.collect())))
+            }
+        }
     }
 }

@@ -81,13 +81,8 @@ impl Group {
     /// Returns whether members are joining, or wait for their assignments. A consumer group (KIP-848) always knows its
     /// members' subscriptions.
     fn is_rebalancing(&self) -> bool {
-        match self {
-            Group::Classic(group) => match group.state {
-                ClassicGroupState::PreparingRebalance | ClassicGroupState::CompletingRebalance => true,
-                ClassicGroupState::Empty | ClassicGroupState::Stable => false,
-            },
-            Group::Consumer(_) => false,
-        }
+        use ClassicGroupState::{CompletingRebalance, PreparingRebalance};
+        matches!(self, Group::Classic(ClassicGroup { state: PreparingRebalance | CompletingRebalance, .. }))
     }
 
     fn visible_from(&self) -> Offset {
@@ -195,6 +190,12 @@ impl Shard {
         }
     }
 
+    /// Responds without waiting for any record to be committed.
+    pub fn respond_now(&mut self, ticket: Ticket, response: Response) -> Outcome {
+        self.responses.push((ticket, response));
+        Outcome::default()
+    }
+
     /// Applies the record at `offset`. `producer_id` identifies its transaction, and is -1 if it has none.
     pub fn replay(&mut self, offset: Offset, producer_id: i64, record: GroupRecord, wall_clock_ms: i64) {
         match record {
@@ -247,7 +248,7 @@ impl Shard {
         group.visible_from = end;
         let id = group.id.clone();
         self.groups.insert(id.clone(), Group::Classic(*group));
-        let follows = self.on_downgraded(moment, &id, rebalances);
+        let follows = self.start_sessions(moment, &id, |_| rebalances);
         assert!(follows.is_empty(), "nobody has rejoined yet");
     }
 
@@ -284,7 +285,8 @@ impl Shard {
         self.schedule_expiration(moment);
         let groups: Vec<StrBytes> = self.groups.keys().cloned().collect();
         groups.iter().for_each(|group| self.on_consumer_group_loaded(moment, group));
-        groups.iter().map(|group| self.on_group_loaded(moment, group)).collect()
+        let max_size = self.config.max_size;
+        groups.iter().map(|group| self.start_sessions(moment, group, |members| members > max_size)).collect()
     }
 
     fn schedule_expiration(&mut self, moment: Moment<'_>) {
@@ -332,20 +334,25 @@ impl Shard {
                 self.observe_expired(&records);
                 Outcome { records, replay: true, ..Outcome::default() }
             }
-            TimerKey::Session { .. }
-            | TimerKey::Rebalance { .. }
-            | TimerKey::ClassicJoin { .. }
-            | TimerKey::ClassicSync { .. } => {
-                Outcome { then: Then::Expired(key.clone()), ..self.on_member_timer(moment, key) }
+            TimerKey::Rebalance { group, member } if !self.is_revoking(group, member) => {
+                Outcome { then: Then::Expired(key.clone()), ..Outcome::default() }
+            }
+            TimerKey::Session { group, member }
+            | TimerKey::Rebalance { group, member }
+            | TimerKey::ClassicJoin { group, member }
+            | TimerKey::ClassicSync { group, member } => {
+                Outcome { then: Then::Expired(key.clone()), ..self.fence_member(moment, group, member) }
             }
             TimerKey::TransactionEnded { offset, producer_id, is_commit } => {
                 self.offsets.end_transaction(*offset, *producer_id, *is_commit);
                 Outcome::default()
             }
             TimerKey::Regexes { group } => self.resolve_regexes(moment, group),
-            TimerKey::Heartbeat { .. } | TimerKey::Join { .. } | TimerKey::Sync { .. } => {
-                self.on_group_timer(moment, key)
+            TimerKey::Heartbeat { group, member } => {
+                self.update_classic(moment, group, |step| step.expire_heartbeat(member))
             }
+            TimerKey::Join { group } => self.update_classic(moment, group, |step| step.on_join_timer()),
+            TimerKey::Sync { group } => self.update_classic(moment, group, |step| step.expire_pending_sync()),
         }
     }
 
@@ -496,10 +503,10 @@ impl Shard {
     }
 
     /// Deletes those of the groups that have no members (`deleteGroups`).
-    pub fn delete_groups(&mut self, ids: &[StrBytes], ticket: Ticket) -> Outcome {
+    pub fn delete_groups(&mut self, ids: &[GroupId], ticket: Ticket) -> Outcome {
         let mut records = Vec::new();
         let mut results = Vec::new();
-        for id in ids {
+        for GroupId(id) in ids {
             let error_code = match self.groups.get(id) {
                 None => ErrorCode::GroupIdNotFound.code(),
                 Some(group) if !group.is_empty() => ErrorCode::NonEmptyGroup.code(),

@@ -159,7 +159,7 @@ impl TransactionCoordinator {
 
     /// Whether markers of this coordinator are still wanted.
     pub fn is_current(&self, (partition, epoch): (i32, LeaderEpoch)) -> bool {
-        self.runtime.all().any(|(at, context)| at == partition && context.shard.coordinator_epoch() == epoch)
+        self.runtime.all().any(|(at, context)| at == partition && context.leader_epoch == epoch)
     }
 
     pub fn loading(&self) -> impl Iterator<Item = IoWait> {
@@ -236,7 +236,7 @@ impl TransactionCoordinator {
         log: &mut dyn CoordinatorLog,
     ) {
         let Ok(context) = self.runtime.active(markers.0) else { return };
-        if context.shard.coordinator_epoch() == markers.1 {
+        if context.leader_epoch == markers.1 {
             let outcome = context.shard.on_marked(moment, transactional_id, marked);
             context.execute(moment, log, outcome);
         }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_config::TransactionCoordinatorConfig;
-use faultline_log::batch::{BatchError, NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
+use faultline_log::batch::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID};
 use faultline_protocol::coordinators::BUMPS_EPOCH;
-use faultline_protocol::{ErrorCode, LeaderEpoch, Offset};
+use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, duration_of};
 use faultline_world::Time;
 use kafka_protocol::protocol::StrBytes;
 
@@ -17,7 +17,7 @@ use super::state::{TopicAndPartition, Transaction, TxnLogState, is_exhausted};
 use super::{EndedBy, Markers, TransactionObservation, TransactionRequest, TransactionResponse, TransactionStep};
 use crate::runtime::{self, CoordinatorShard};
 use crate::timers::Timers;
-use crate::{Stored, Ticket, decode_records, encode_records, response_error};
+use crate::{Stored, Ticket, response_error};
 
 /// The delay before the end of a transaction is written again, if it could not be stored.
 const COMPLETION_RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -82,32 +82,23 @@ impl Ending {
     }
 }
 
-/// The action to take once the record of a transition is committed.
+/// The reason for a transition, with the request that waits for it.
+pub(super) enum Cause {
+    /// A producer gets its id and epoch.
+    Begin(Ticket),
+    Add(Ticket),
+    /// The outcome is decided, and markers are written next.
+    Prepare(Ending),
+    Complete,
+}
+
+/// The action to take once records are committed.
 #[derive(Default)]
 pub(super) enum Then {
     #[default]
     Nothing,
-    /// A producer has its id and epoch.
-    Begun {
-        id: StrBytes,
-        next: Box<Transaction>,
-        ticket: Ticket,
-    },
-    Added {
-        id: StrBytes,
-        next: Box<Transaction>,
-        ticket: Ticket,
-    },
-    /// The outcome is decided: markers are written.
-    Prepared {
-        id: StrBytes,
-        next: Box<Transaction>,
-        ending: Ending,
-    },
-    Completed {
-        id: StrBytes,
-        next: Box<Transaction>,
-    },
+    /// The transactional id gets its next state.
+    Transition(StrBytes, Box<Transaction>, Cause),
     Expired(Vec<StrBytes>),
 }
 
@@ -147,10 +138,6 @@ impl Shard {
         }
     }
 
-    pub fn coordinator_epoch(&self) -> LeaderEpoch {
-        self.coordinator_epoch
-    }
-
     pub fn transactions(&self) -> impl Iterator<Item = (&StrBytes, &Transaction)> {
         self.entries.iter().map(|(id, entry)| (id, &entry.transaction))
     }
@@ -162,8 +149,7 @@ impl Shard {
     /// Returns a transaction and the partitions that still need its marker. Before it ends, all of them do.
     pub fn get_with_unmarked(&self, id: &StrBytes) -> Option<(&Transaction, &BTreeSet<TopicAndPartition>)> {
         let Entry { transaction, unmarked, .. } = self.entries.get(id)?;
-        let is_ending = matches!(transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
-        Some((transaction, if is_ending { unmarked } else { &transaction.partitions }))
+        Some((transaction, if transaction.state.is_ending() { unmarked } else { &transaction.partitions }))
     }
 
     fn observe(&mut self, id: &StrBytes, step: TransactionStep) {
@@ -175,12 +161,12 @@ impl Shard {
     }
 
     /// The id is busy until `next` is committed.
-    fn transition(&mut self, id: &StrBytes, next: Transaction, then: impl FnOnce(Box<Transaction>) -> Then) -> Outcome {
+    fn transition(&mut self, id: &StrBytes, next: Transaction, cause: Cause) -> Outcome {
         let entry = self.entries.get_mut(id).expect("a transition is of an id that is known");
         assert!(!entry.is_busy, "one transition at a time");
         entry.is_busy = true;
         let records = vec![self.record(id, Some(next.clone()))];
-        Outcome { records, then: then(Box::new(next)), ..Outcome::default() }
+        Outcome { records, then: Then::Transition(id.clone(), Box::new(next), cause), ..Outcome::default() }
     }
 
     pub fn handle(
@@ -205,8 +191,7 @@ impl Shard {
                     return Ok(Outcome::default());
                 }
                 let next = transaction.add(partitions, *client_version, moment.wall_ms);
-                let id = transactional_id.clone();
-                Ok(self.transition(transactional_id, next, |next| Then::Added { id, next, ticket }))
+                Ok(self.transition(transactional_id, next, Cause::Add(ticket)))
             }
             TransactionRequest::End { transactional_id, producer, is_commit, client_version } => {
                 let ending = Ending::Client(ticket);
@@ -244,10 +229,7 @@ impl Shard {
         }
         match transaction.state {
             TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
-            TxnLogState::Ongoing => {
-                let ending = Ending::Successor(ticket);
-                self.fence(moment, id, ending)
-            }
+            TxnLogState::Ongoing => self.fence(moment, id, Ending::Successor(ticket)),
             TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => {
                 let is_current = expected.is_none_or(|(_, epoch)| epoch == transaction.epoch);
                 let next = if is_exhausted(transaction.epoch) && is_current {
@@ -257,8 +239,7 @@ impl Shard {
                     let expected = expected.map(|(_, epoch)| epoch);
                     transaction.increment_epoch(timeout_ms, expected, moment.wall_ms)?
                 };
-                let of = id.clone();
-                Ok(self.transition(id, next, |next| Then::Begun { id: of, next, ticket }))
+                Ok(self.transition(id, next, Cause::Begin(ticket)))
             }
         }
     }
@@ -335,8 +316,7 @@ impl Shard {
             false => None,
         };
         let next = transaction.prepare_end(is_commit, client_version, next_producer_id, moment.wall_ms);
-        let of = id.clone();
-        Ok(self.transition(id, next, |next| Then::Prepared { id: of, next, ending }))
+        Ok(self.transition(id, next, Cause::Prepare(ending)))
     }
 
     fn respond(&mut self, ending: Ending, response: TransactionResponse) {
@@ -383,8 +363,7 @@ impl Shard {
 
     fn complete_transaction(&mut self, moment: Moment<'_>, id: &StrBytes) -> Outcome {
         let next = self.entries[id].transaction.complete(moment.wall_ms);
-        let of = id.clone();
-        self.transition(id, next, |next| Then::Completed { id: of, next })
+        self.transition(id, next, Cause::Complete)
     }
 
     /// Aborts the transactions that are open for longer than their timeout (`abortTimedOutTransactions`).
@@ -433,60 +412,56 @@ impl Shard {
         Outcome { records, then: Then::Expired(expired), ..Outcome::default() }
     }
 
-    fn change(&mut self, id: &StrBytes, next: Transaction) {
-        let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
-        assert!(entry.is_busy, "its record was on its way");
-        entry.is_busy = false;
-        entry.transaction = next;
-    }
-
     fn release(&mut self, id: &StrBytes) -> &mut Entry {
         let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
         entry.is_busy = false;
         entry
     }
 
-    fn on_committed_record(&mut self, moment: Moment<'_>, then: Then) -> Outcome {
-        match then {
-            Then::Nothing => {}
-            Then::Begun { id, next, ticket } => {
-                let producer = (next.producer_id, next.epoch);
+    /// Applies a transition whose record is committed.
+    fn apply(&mut self, moment: Moment<'_>, id: &StrBytes, next: Transaction, cause: Cause) -> Outcome {
+        let entry = self.entries.get_mut(id).expect("a busy id is not forgotten");
+        assert!(entry.is_busy, "its record was on its way");
+        entry.is_busy = false;
+        let before = std::mem::replace(&mut entry.transaction, next);
+        let next = &entry.transaction;
+        let producer = (next.producer_id, next.epoch);
+        match cause {
+            Cause::Begin(ticket) => {
                 self.responses.push((ticket, Ok(producer)));
-                self.observe(&id, TransactionStep::Initialized { producer });
-                self.change(&id, *next);
+                self.observe(id, TransactionStep::Initialized { producer });
             }
-            Then::Added { id, next, ticket } => {
+            Cause::Add(ticket) => {
                 self.timers.set_if_absent(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
-                let producer = (next.producer_id, next.epoch);
                 self.responses.push((ticket, Ok(producer)));
-                let before = &self.entries[&id].transaction;
                 let partitions = next.partitions.difference(&before.partitions).cloned().collect();
-                let begins = before.state.is_idle();
-                self.observe(&id, TransactionStep::Added { producer, partitions, begins });
-                self.change(&id, *next);
+                self.observe(id, TransactionStep::Added { producer, partitions, begins: before.state.is_idle() });
             }
-            Then::Prepared { id, next, ending } => {
-                self.change(&id, *next);
-                self.entries.get_mut(&id).expect("it has just changed").has_failed_fence = false;
-                let transaction = &self.entries[&id].transaction;
-                let response = if transaction.client_version >= BUMPS_EPOCH {
-                    let completed = transaction.complete(moment.wall_ms);
-                    (completed.producer_id, completed.epoch)
-                } else {
-                    NO_PRODUCER
-                };
-                self.respond(ending, Ok(response));
-                let is_commit = self.entries[&id].transaction.state == TxnLogState::PrepareCommit;
-                self.observe(&id, TransactionStep::Decided { is_commit, by: ending.by() });
-                return self.write_markers(moment, &id);
+            Cause::Prepare(ending) => {
+                entry.has_failed_fence = false;
+                let is_commit = next.state == TxnLogState::PrepareCommit;
+                let completed = (next.client_version >= BUMPS_EPOCH).then(|| next.complete(moment.wall_ms));
+                self.respond(ending, Ok(completed.map_or(NO_PRODUCER, |next| (next.producer_id, next.epoch))));
+                self.observe(id, TransactionStep::Decided { is_commit, by: ending.by() });
+                return self.write_markers(moment, id);
             }
-            Then::Completed { id, next } => {
-                self.observe(&id, TransactionStep::Completed);
-                self.change(&id, *next);
-            }
-            Then::Expired(ids) => ids.iter().for_each(|id| drop(self.entries.remove(id))),
+            Cause::Complete => self.observe(id, TransactionStep::Completed),
         }
         Outcome::default()
+    }
+
+    /// Gives up a transition whose record could not be stored.
+    fn fail(&mut self, moment: Moment<'_>, id: StrBytes, cause: Cause, error: ErrorCode) {
+        let entry = self.release(&id);
+        match cause {
+            Cause::Begin(ticket) | Cause::Add(ticket) => self.responses.push((ticket, Err(error))),
+            Cause::Prepare(ending) => {
+                entry.has_failed_fence |= !matches!(ending, Ending::Client(_));
+                self.respond(ending, Err(error));
+            }
+            Cause::Complete if error == ErrorCode::NotCoordinator => {}
+            Cause::Complete => self.timers.set(TimerKey::Completion(id), moment.now + COMPLETION_RETRY_BACKOFF),
+        }
     }
 }
 
@@ -505,10 +480,7 @@ fn check_epoch(transaction: &Transaction, (producer_id, epoch): (i64, i16)) -> R
 /// Whether this producer may write in the transaction.
 pub(super) fn check_producer(transaction: &Transaction, producer: (i64, i16)) -> Result<(), ErrorCode> {
     check_epoch(transaction, producer)?;
-    match transaction.state {
-        TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
-        TxnLogState::Empty | TxnLogState::Ongoing | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => Ok(()),
-    }
+    if transaction.state.is_ending() { Err(ErrorCode::ConcurrentTransactions) } else { Ok(()) }
 }
 
 impl CoordinatorShard for Shard {
@@ -519,27 +491,20 @@ impl CoordinatorShard for Shard {
     type Then = Then;
     type StateChange = ();
 
-    fn encode(records: &[TransactionRecord], producer: Option<runtime::Producer>, wall_ms: i64) -> Bytes {
-        encode_records(records.iter().map(|record| (record.key(), record.value())), producer, wall_ms)
+    fn encode(record: &TransactionRecord) -> (Bytes, Option<Bytes>) {
+        (record.key(), record.value())
     }
 
-    fn load(&mut self, batches: &Bytes, from: Offset, _wall_ms: i64) -> Result<(), BatchError> {
-        for stored in decode_records(batches)?.into_iter().filter(|stored| stored.offset() >= from) {
-            let Stored::Record { offset, key, value, .. } = stored else { continue };
-            match TransactionRecord::decode(key, value) {
-                Ok(Some(TransactionRecord { transactional_id, value: Some(transaction), .. })) => {
-                    self.entries.insert(transactional_id, Entry::new(transaction));
-                }
-                Ok(Some(TransactionRecord { transactional_id, value: None, .. })) => {
-                    drop(self.entries.remove(&transactional_id))
-                }
-                Ok(None) => {}
-                Err(error) => {
-                    tracing::warn!(%error, %offset, "a record of __transaction_state is not understood");
-                }
-            }
+    fn load(&mut self, stored: Stored, _wall_ms: i64) {
+        let Stored::Record { offset, key, value, .. } = stored else { return };
+        match TransactionRecord::decode(key, value) {
+            Ok(Some(TransactionRecord { transactional_id, value, .. })) => match value {
+                Some(transaction) => drop(self.entries.insert(transactional_id, Entry::new(transaction))),
+                None => drop(self.entries.remove(&transactional_id)),
+            },
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, %offset, "a record of __transaction_state is not understood"),
         }
-        Ok(())
     }
 
     /// Writes the markers of decided transactions again, because the last coordinator may not have finished.
@@ -548,9 +513,8 @@ impl CoordinatorShard for Shard {
             self.timers.set(TimerKey::Expiration, moment.now + self.config.expiration_interval);
             self.timers.set(TimerKey::Timeouts, moment.now + self.config.timeout_interval);
         }
-        let is_decided =
-            |entry: &Entry| matches!(entry.transaction.state, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort);
-        let decided: Vec<_> = self.entries.iter().filter(|(_, e)| is_decided(e)).map(|(id, _)| id.clone()).collect();
+        let decided = self.transactions().filter(|(_, transaction)| transaction.state.is_ending());
+        let decided: Vec<_> = decided.map(|(id, _)| id.clone()).collect();
         decided.iter().map(|id| self.write_markers(moment, id)).collect()
     }
 
@@ -565,29 +529,12 @@ impl CoordinatorShard for Shard {
     fn on_committed(&mut self, _: Offset) {}
 
     fn complete(&mut self, moment: Moment<'_>, then: Then, result: Result<(), ErrorCode>) -> Outcome {
-        let Err(error) = result.map_err(response_error) else { return self.on_committed_record(moment, then) };
-        match then {
-            Then::Nothing => {}
-            Then::Begun { id, ticket, .. } | Then::Added { id, ticket, .. } => {
-                self.release(&id);
-                self.responses.push((ticket, Err(error)));
-            }
-            Then::Prepared { id, ending, .. } => {
-                let is_fence = !matches!(ending, Ending::Client(_));
-                self.release(&id).has_failed_fence |= is_fence;
-                self.respond(ending, Err(error));
-            }
-            Then::Completed { id, .. } => {
-                self.release(&id);
-                if error != ErrorCode::NotCoordinator {
-                    self.timers.set(TimerKey::Completion(id), moment.now + COMPLETION_RETRY_BACKOFF);
-                }
-            }
-            Then::Expired(ids) => {
-                for id in &ids {
-                    self.release(id);
-                }
-            }
+        match (then, result.map_err(response_error)) {
+            (Then::Nothing, _) => {}
+            (Then::Transition(id, next, cause), Ok(())) => return self.apply(moment, &id, *next, cause),
+            (Then::Transition(id, _, cause), Err(error)) => self.fail(moment, id, cause, error),
+            (Then::Expired(ids), Ok(())) => ids.iter().for_each(|id| drop(self.entries.remove(id))),
+            (Then::Expired(ids), Err(_)) => ids.iter().for_each(|id| _ = self.release(id)),
         }
         Outcome::default()
     }
@@ -600,10 +547,7 @@ impl CoordinatorShard for Shard {
     fn commit_timeout(&self, then: &Then) -> Option<Duration> {
         match then {
             Then::Nothing => None,
-            Then::Begun { next, .. }
-            | Then::Added { next, .. }
-            | Then::Prepared { next, .. }
-            | Then::Completed { next, .. } => Some(Duration::from_millis(u64::try_from(next.timeout_ms).unwrap_or(0))),
+            Then::Transition(_, next, _) => Some(duration_of(next.timeout_ms)),
             Then::Expired(_) => Some(self.config.request_timeout),
         }
     }

@@ -49,10 +49,12 @@ impl TxnLogState {
 
     /// No transaction is open or about to end.
     pub fn is_idle(self) -> bool {
-        match self {
-            TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => true,
-            TxnLogState::Ongoing | TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => false,
-        }
+        matches!(self, TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort)
+    }
+
+    /// The outcome is decided, and markers are being written.
+    pub fn is_ending(self) -> bool {
+        matches!(self, TxnLogState::PrepareCommit | TxnLogState::PrepareAbort)
     }
 }
 

@@ -1,12 +1,14 @@
 //! A member of a classic group (`ClassicGroupMember`).
 
 use bytes::Bytes;
+use faultline_protocol::ErrorCode;
 use kafka_protocol::messages::JoinGroupRequest;
 use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::groups::record::MemberMetadata;
-use crate::{RequestContext, Ticket};
+use crate::groups::request::{join_error, sync_error};
+use crate::{RequestContext, Response, Ticket};
 
 /// The protocols (assignors) that a member supports, the preferred one first, each with its subscription.
 pub(crate) type Protocols = Vec<(StrBytes, Bytes)>;
@@ -81,6 +83,12 @@ impl Member {
         self.rebalance_timeout_ms = request.rebalance_timeout_ms;
         self.session_timeout_ms = request.session_timeout_ms;
         self.awaiting_join = Some(ticket);
+    }
+
+    /// Rejects the member's waiting JoinGroup and SyncGroup.
+    pub fn refuse_waiting(&mut self, error: ErrorCode, responses: &mut Vec<(Ticket, Response)>) {
+        responses.extend(self.awaiting_join.take().map(|ticket| (ticket, join_error(&self.id, error))));
+        responses.extend(self.awaiting_sync.take().map(|ticket| (ticket, sync_error(error))));
     }
 
     pub fn supports(&self, protocol: &StrBytes) -> bool {

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Buf;
 use faultline_protocol::{ErrorCode, Offset};
 use indexmap::IndexMap;
-use kafka_protocol::messages::ConsumerProtocolSubscription;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
+use kafka_protocol::messages::{ConsumerProtocolSubscription, JoinGroupResponse};
 use kafka_protocol::protocol::{Decodable, StrBytes};
 use rustc_hash::FxBuildHasher;
 
@@ -142,33 +142,21 @@ impl ClassicGroup {
             subscription: member.metadata_of(self.protocol_name.as_ref()),
             assignment: assignments(member),
         };
-        self.record_of(self.members.values().map(member).collect())
-    }
-
-    /// The record of a group that has just been made: without the members that are about to join
-    /// (`newEmptyGroupMetadataRecord`).
-    pub fn empty_record(&self) -> GroupRecord {
-        let value = GroupMetadataValue {
-            protocol_type: StrBytes::default(),
-            generation: 0,
-            protocol: None,
-            leader: None,
-            state_timestamp_ms: self.state_timestamp_ms.unwrap_or(-1),
-            members: Vec::new(),
-        };
-        GroupRecord::GroupMetadata { group: self.id.clone(), value: Some(value) }
-    }
-
-    fn record_of(&self, members: Vec<MemberMetadata>) -> GroupRecord {
         let value = GroupMetadataValue {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation: self.generation,
             protocol: self.protocol_name.clone(),
             leader: self.leader.clone(),
             state_timestamp_ms: self.state_timestamp_ms.unwrap_or(-1),
-            members,
+            members: self.members.values().map(member).collect(),
         };
         GroupRecord::GroupMetadata { group: self.id.clone(), value: Some(value) }
+    }
+
+    /// The record of a group that has just been made: without the members that are about to join
+    /// (`newEmptyGroupMetadataRecord`).
+    pub fn empty_record(&self) -> GroupRecord {
+        ClassicGroup::new(self.id.clone(), self.state_timestamp_ms.unwrap_or(-1)).record(|_| bytes::Bytes::new())
     }
 
     pub fn transition_to(&mut self, state: ClassicGroupState, wall_clock_ms: i64) {
@@ -186,10 +174,7 @@ impl ClassicGroup {
     }
 
     pub fn can_rebalance(&self) -> bool {
-        match self.state {
-            ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance | ClassicGroupState::Empty => true,
-            ClassicGroupState::PreparingRebalance => false,
-        }
+        self.state != ClassicGroupState::PreparingRebalance
     }
 
     pub fn is_leader(&self, member: &StrBytes) -> bool {
@@ -235,13 +220,9 @@ impl ClassicGroup {
         if self.members.get(leader).is_some_and(|leader| leader.awaiting_join.is_some()) {
             return true;
         }
-        match self.members.values().find(|member| member.awaiting_join.is_some()) {
-            Some(member) => {
-                self.leader = Some(member.id.clone());
-                true
-            }
-            None => false,
-        }
+        let Some(member) = self.members.values().find(|member| member.awaiting_join.is_some()) else { return false };
+        self.leader = Some(member.id.clone());
+        true
     }
 
     /// A static member comes back under a new id (KIP-345). A member that waits under the old one is returned.
@@ -329,15 +310,26 @@ impl ClassicGroup {
         self.pending_sync.clear();
     }
 
-    /// Lists the members for the leader, which computes the assignment.
-    pub fn join_response_members(&self) -> Vec<JoinGroupResponseMember> {
+    /// A JoinGroup response of the current generation that names `leader`.
+    pub fn join_response_with(&self, member: StrBytes, leader: Option<StrBytes>) -> JoinGroupResponse {
+        JoinGroupResponse::default()
+            .with_member_id(member)
+            .with_generation_id(self.generation)
+            .with_protocol_name(self.protocol_name.clone())
+            .with_protocol_type(self.protocol_type.clone())
+            .with_leader(leader.unwrap_or_default())
+    }
+
+    /// The response to a member's JoinGroup. That of the leader lists the members, because it computes the assignment.
+    pub fn join_response(&self, id: &StrBytes) -> JoinGroupResponse {
         let member = |member: &Member| {
             JoinGroupResponseMember::default()
                 .with_member_id(member.id.clone())
                 .with_group_instance_id(member.instance_id.clone())
                 .with_metadata(member.metadata_of(self.protocol_name.as_ref()))
         };
-        self.members.values().map(member).collect()
+        let members = if self.is_leader(id) { self.members.values().map(member).collect() } else { Vec::new() };
+        self.join_response_with(id.clone(), self.leader.clone()).with_members(members)
     }
 
     pub fn is_subscribed_to(&self, topic: &StrBytes) -> bool {

@@ -9,6 +9,7 @@ use faultline_config::ServerAssignor;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+use super::each;
 use crate::groups::record::Partitions;
 
 /// A member as an assignor sees it.
@@ -76,7 +77,7 @@ fn range(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Assign
 /// most one partition, and each member keeps its partitions up to its share.
 fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Result<Assignment, LeftUnassigned> {
     let Some(first) = subscribers.first() else { return Ok(Assignment::new()) };
-    let taken: BTreeSet<(Uuid, i32)> = subscribers.iter().flat_map(|member| flat(member.assigned)).collect();
+    let taken: BTreeSet<(Uuid, i32)> = subscribers.iter().flat_map(|member| each(member.assigned)).collect();
     let all = first.topics.iter().flat_map(|topic| (0..count_of(counts, topic)).map(move |index| (*topic, index)));
     let all: Vec<(Uuid, i32)> = all.collect();
     let mut unassigned: Vec<(Uuid, i32)> = all.iter().filter(|partition| !taken.contains(partition)).copied().collect();
@@ -87,7 +88,7 @@ fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Resu
         let mut room = quota + usize::from(extra > 0);
         extra = extra.saturating_sub(1);
         let mut kept = Partitions::new();
-        for (topic, partition) in flat(member.assigned).filter(|(topic, _)| first.topics.contains(topic)) {
+        for (topic, partition) in each(member.assigned).filter(|(topic, _)| first.topics.contains(topic)) {
             if room > 0 {
                 room -= 1;
                 kept.entry(topic).or_default().insert(partition);
@@ -108,10 +109,6 @@ fn uniform(subscribers: &[Subscriber<'_>], counts: &BTreeMap<Uuid, i32>) -> Resu
         }
     }
     if unassigned.next().is_none() { Ok(assignment) } else { Err(LeftUnassigned) }
-}
-
-fn flat(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> + '_ {
-    partitions.iter().flat_map(|(topic, of)| of.iter().map(move |index| (*topic, *index)))
 }
 
 /// Assigns to members with different subscriptions (`UniformHeterogeneousAssignmentBuilder`). Each member keeps the
@@ -138,7 +135,7 @@ impl<'a> Mixed<'a> {
             for topic in &member.topics {
                 takers.entry(*topic).or_default().push(at);
             }
-            for partition in flat(member.assigned).filter(|(topic, _)| member.topics.contains(topic)) {
+            for partition in each(member.assigned).filter(|(topic, _)| member.topics.contains(topic)) {
                 owner.insert(partition, at);
                 load[at] += 1;
             }
@@ -278,7 +275,7 @@ mod tests {
     fn moved(before: &Assignment, after: &Assignment) -> usize {
         let all = |assignment: &Assignment| -> BTreeSet<(StrBytes, Uuid, i32)> {
             let of = |(id, partitions): (&StrBytes, &Partitions)| {
-                flat(partitions).map(|(topic, index)| (id.clone(), topic, index)).collect::<Vec<_>>()
+                each(partitions).map(|(topic, index)| (id.clone(), topic, index)).collect::<Vec<_>>()
             };
             assignment.iter().flat_map(of).collect()
         };

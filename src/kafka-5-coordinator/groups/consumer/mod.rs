@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 pub(super) use self::assignor::{Assignment, LeftUnassigned, Subscriber, assign};
-pub(super) use self::reconcile::{Target, each, reconcile};
+pub(super) use self::reconcile::{Target, each, is_part_of, reconcile};
 use self::regexes::Regexes;
 use super::record::{
     ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, GroupRecord, MemberState, Partitions, TargetEpoch,
@@ -183,12 +183,7 @@ impl ConsumerGroup {
                 let TargetEpoch { epoch, timestamp_ms } = target.unwrap_or(TargetEpoch { epoch: -1, timestamp_ms: 0 });
                 (self.assignment_epoch, self.assignment_timestamp_ms) = (epoch, timestamp_ms);
             }
-            ConsumerRecord::TargetAssignment { member, value: Some(value) } => {
-                self.target.insert(member, value);
-            }
-            ConsumerRecord::TargetAssignment { member, value: None } => {
-                self.target.remove(&member);
-            }
+            ConsumerRecord::TargetAssignment { member, value } => put(&mut self.target, member, value),
             ConsumerRecord::CurrentAssignment { member, value: Some(value) } => {
                 self.member_entry(member).current = value;
             }
@@ -199,12 +194,7 @@ impl ConsumerGroup {
                         CurrentAssignment { member_epoch: LEAVE_EPOCH, previous_member_epoch: LEAVE_EPOCH, ..gone };
                 }
             }
-            ConsumerRecord::RegularExpression { regex, value: Some(value) } => {
-                self.regexes.insert(regex, value);
-            }
-            ConsumerRecord::RegularExpression { regex, value: None } => {
-                self.regexes.remove(&regex);
-            }
+            ConsumerRecord::RegularExpression { regex, value } => put(&mut self.regexes, regex, value),
         }
     }
 
@@ -225,14 +215,8 @@ impl ConsumerGroup {
 
     /// Returns the partitions that some member is assigned or has yet to release (`currentPartitionEpoch`).
     pub fn owned_partitions(&self) -> BTreeSet<(Uuid, i32)> {
-        let of = |partitions: &Partitions| -> Vec<(Uuid, i32)> {
-            partitions.iter().flat_map(|(topic, of)| of.iter().map(move |index| (*topic, *index))).collect()
-        };
-        let members = self.members.values();
-        members
-            .flat_map(|member| [of(&member.current.assigned), of(&member.current.pending_revocation)])
-            .flatten()
-            .collect()
+        let assignments = self.members.values().map(|member| &member.current);
+        assignments.flat_map(|current| each(&current.assigned).chain(each(&current.pending_revocation))).collect()
     }
 
     /// Returns the members with `updated` in place of the one it replaces, and without those in `without`.
@@ -368,6 +352,14 @@ impl ConsumerGroup {
         records.extend(self.members.values().map(|member| self.current_record(member)));
         records
     }
+}
+
+/// Stores the value of a record, or removes it for a tombstone.
+fn put<T>(map: &mut BTreeMap<StrBytes, T>, key: StrBytes, value: Option<T>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    };
 }
 
 fn validate_member_epoch(member: &Member, epoch: i32) -> Result<(), ErrorCode> {

@@ -104,7 +104,7 @@ pub(crate) fn each(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)>
     partitions.iter().flat_map(|(topic, of_topic)| of_topic.iter().map(move |partition| (*topic, *partition)))
 }
 
-fn is_part_of(partitions: &Partitions, of: &Partitions) -> bool {
+pub(crate) fn is_part_of(partitions: &Partitions, of: &Partitions) -> bool {
     partitions.iter().all(|(topic, of_topic)| of.get(topic).is_some_and(|whole| of_topic.is_subset(whole)))
 }
 

@@ -9,7 +9,7 @@ mod consumer;
 
 use bytes::Bytes;
 use faultline_protocol::codec::{DecodeError, Field, Reader, Writer};
-use faultline_protocol::{Offset, message};
+use faultline_protocol::message;
 use kafka_protocol::protocol::StrBytes;
 
 pub use self::consumer::{
@@ -144,15 +144,6 @@ impl GroupRecord {
     }
 }
 
-/// Decodes a loaded record. Returns `None` if it is unknown or malformed (`CoordinatorLoaderImpl`).
-pub(super) fn decode_or_skip(offset: Offset, key: Bytes, value: Option<Bytes>) -> Option<GroupRecord> {
-    let record = GroupRecord::decode(key, value);
-    if let Err(error) = &record {
-        tracing::warn!(%error, %offset, "a record of __consumer_offsets is not understood");
-    }
-    record.ok().flatten()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,7 +195,7 @@ mod tests {
         let mut records = vec![offset_commit(None), offset_commit(Some(5)), group()];
         records.extend(tombstones);
         let decoded: Vec<GroupRecord> =
-            records.iter().filter_map(|record| decode_or_skip(Offset::ZERO, record.key(), record.value())).collect();
+            records.iter().filter_map(|record| GroupRecord::decode(record.key(), record.value()).unwrap()).collect();
         assert_eq!(decoded, records);
     }
 
