@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_config::reference::{self, Subject};
-use faultline_config::{ConfigError, Scope};
+use faultline_config::{ConfigError, Scope, THROTTLED_REPLICAS};
 use faultline_protocol::wire::error_message;
 use faultline_protocol::{BrokerId, ErrorCode};
 use faultline_server::metadata::{BROKER_RESOURCE, GROUP_RESOURCE, MetadataRecord, TOPIC_RESOURCE};
@@ -108,7 +108,7 @@ pub fn alter_configs(state: &ControllerState, request: &AlterConfigsRequest) -> 
     Decision { records, response: AlterConfigsResponse::default().with_responses(responses.collect()) }
 }
 
-fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
+pub(super) fn code_and_message(outcome: Result<(), ApiError>) -> (i16, Option<StrBytes>) {
     match outcome {
         Ok(()) => (0, None),
         Err((code, message)) => (code.code(), Some(error_message(message))),
@@ -264,13 +264,7 @@ fn new_value(
 
 /// Returns whether a topic key or a dynamic broker key holds a list.
 fn is_list(key: &str) -> bool {
-    matches!(
-        key,
-        "cleanup.policy"
-            | "log.cleanup.policy"
-            | "leader.replication.throttled.replicas"
-            | "follower.replication.throttled.replicas"
-    )
+    matches!(key, "cleanup.policy" | "log.cleanup.policy") || THROTTLED_REPLICAS.contains(&key)
 }
 
 /// `ControllerConfigurationValidator.validate`, `DynamicBrokerConfig.validateConfigs`.

@@ -45,26 +45,23 @@ use faultline_config::BrokerConfig;
 use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
 use faultline_log::batch::crc32c;
 use faultline_protocol::observe::{BrokerEvent, Observation, Observer, QuorumEvent};
+use faultline_protocol::rpc::RpcClient;
 use faultline_protocol::wire::{RequestFrame, WireError, encode_response};
-use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ReplicaKey, Voter};
+use faultline_protocol::{BrokerId, ErrorCode, Offset, ReplicaKey, Voter};
 use faultline_server::metadata::{CLUSTER_ID, ImageChanges, MetadataImage, MetadataRecord, Snapshot};
-use faultline_server::{Connections, ReplyTo};
+use faultline_server::{Connections, Rejectable, ReplyTo};
 use faultline_world::name::Name;
 use faultline_world::{BytesList, ConnId, Disk, Endpoint, Event, HostPort, IoWait, Process, Rng, Time, World};
 use heartbeats::BrokerControlState;
 use kafka_protocol::messages::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
-    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest, ElectLeadersResponse, EnvelopeRequest,
-    EnvelopeResponse, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest, UnregisterBrokerRequest,
+    ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest, DescribeQuorumRequest,
+    EnvelopeRequest, EnvelopeResponse,
 };
 use kafka_protocol::protocol::Request;
 pub use metadata_log::inspect;
 use metadata_log::{LoggedRecord, MetadataLog};
 pub use observed::Before;
-use raft::{MetadataFetch, Peers};
+use raft::{Call, MetadataFetch};
 use rand::RngExt;
 use state::{ControllerState, Decision};
 use uuid::Uuid;
@@ -192,8 +189,6 @@ struct Deferred {
 struct ParkedFetch {
     conn: ConnId,
     wanted: MetadataFetch,
-    api_version: i16,
-    correlation_id: i32,
     deadline: Time,
 }
 
@@ -235,11 +230,12 @@ pub struct Controller {
     observer: Observer,
     log: MetadataLog,
     quorum: Quorum,
-    peers: Peers,
+    /// The connections to the other controllers.
+    peers: RpcClient<Call>,
     /// The voters, unless the log names others.
     initial_voters: Vec<Voter>,
     /// The request that waits for a change of the voters.
-    voter_change: Option<voters::VoterChangeRequest>,
+    voter_change: Option<ReplyTo>,
     state: ControllerState,
     /// This controller has begun an epoch of the quorum, and still leads it.
     is_elected: bool,
@@ -305,7 +301,7 @@ impl Controller {
             is_active: false,
             // With several controllers, any of them may be the first to see a change. A sole one has reported them all.
             observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
-            peers: Peers::new(&world, &config),
+            peers: raft::peers(&world, &config),
             initial_voters,
             voter_change: None,
             world,
@@ -395,7 +391,7 @@ impl Controller {
     /// Writes a snapshot. The image must contain all committed records.
     fn write_snapshot(&mut self, now: Time) -> io::Result<()> {
         let image = &self.state.image;
-        let end = LogEnd { epoch: LeaderEpoch(image.last_epoch), offset: Offset(image.next_offset) };
+        let end = LogEnd::new(image.last_epoch, image.next_offset);
         let wall_clock_ms = self.world.wall_clock_ms();
         let voters = image.voters.clone();
         let snapshot = Snapshot { last_timestamp_ms: wall_clock_ms, voters, records: image.records() };
@@ -481,10 +477,7 @@ impl Controller {
         self.fetches = parked;
         for fetch in due {
             match self.read(self.world.now(), &fetch.wanted) {
-                Ok(read) => {
-                    let response = self.fetch_response(&fetch.wanted, read, fetch.api_version, fetch.correlation_id);
-                    self.respond(fetch.conn, response, net);
-                }
+                Ok(read) => self.respond(fetch.conn, self.fetch_response(&fetch.wanted, read), net),
                 Err(e) => return self.halt(&e),
             }
         }
@@ -579,7 +572,8 @@ impl Controller {
         let request = RequestFrame::decode(frame)?;
         let unserved = || WireError { what: "request", reason: format!("API key {}", request.api_key) };
         let key = faultline_server::api_of(&SERVED, &request).ok_or_else(unserved)?;
-        let to = ReplyTo { conn, api_version: request.api_version, correlation_id: request.correlation_id };
+        let version = request.api_version;
+        let to = ReplyTo { conn, api_version: version, correlation_id: request.correlation_id };
         let is_in_envelope = self.active.contains_key(&conn);
         self.active.entry(conn).or_insert_with(|| ActiveRequest { key, to, request: request.clone() });
         match key {
@@ -598,55 +592,67 @@ impl Controller {
             ApiKey::EndQuorumEpoch => self.end_quorum_epoch(now, &request),
             ApiKey::UpdateRaftVoter => self.update_voter(now, &request),
             _ if !self.is_active => Ok(Served::NotController),
-            ApiKey::AddRaftVoter => self.add_voter(now, conn, &request),
-            ApiKey::RemoveRaftVoter => self.remove_voter(now, conn, &request),
+            ApiKey::AddRaftVoter => self.add_voter(now, to, &request),
+            ApiKey::RemoveRaftVoter => self.remove_voter(now, to, &request),
             _ if !self.can_decide() => Ok(Served::Waits),
             ApiKey::BrokerRegistration => self.broker_registration(now, conn, &request),
             ApiKey::BrokerHeartbeat => self.broker_heartbeat(now, conn, &request),
-            ApiKey::AlterPartition => self.alter_partition(conn, &request),
-            ApiKey::AssignReplicasToDirs => self.assign_replicas_to_dirs(conn, &request),
-            ApiKey::AllocateProducerIds => self.allocate_producer_ids(conn, &request),
-            ApiKey::ElectLeaders => self.elect_leaders(conn, &request),
-            ApiKey::CreateTopics => self.create_topics(conn, &request),
+            ApiKey::AlterPartition => {
+                self.try_decide(conn, &request, |state, body| replication::alter_partition(state, body, version))
+            }
+            ApiKey::AssignReplicasToDirs => self.try_decide(conn, &request, replication::assign_replicas_to_dirs),
+            ApiKey::AllocateProducerIds => self.try_decide(conn, &request, producer_ids::allocate_producer_ids),
+            ApiKey::ElectLeaders => self.try_decide(conn, &request, replication::elect_leaders),
+            ApiKey::CreateTopics => {
+                let decision =
+                    topics::create_topics(&self.state, &request.body()?, || random_uuid(&mut self.topic_ids));
+                self.submit::<CreateTopicsRequest>(conn, &request, decision)
+            }
             ApiKey::DeleteTopics => {
-                let decision = topics::delete_topics(&self.state, &request.body()?, request.api_version);
-                self.submit::<DeleteTopicsRequest>(conn, &request, decision)
+                self.decide(conn, &request, |state, body| topics::delete_topics(state, body, version))
             }
-            ApiKey::CreatePartitions => {
-                let decision = partitions::create_partitions(&self.state, &request.body()?);
-                self.submit::<CreatePartitionsRequest>(conn, &request, decision)
-            }
-            ApiKey::IncrementalAlterConfigs => {
-                let decision = configs::incremental_alter_configs(&self.state, &request.body()?);
-                self.submit::<IncrementalAlterConfigsRequest>(conn, &request, decision)
-            }
-            ApiKey::AlterConfigs => {
-                let decision = configs::alter_configs(&self.state, &request.body()?);
-                self.submit::<AlterConfigsRequest>(conn, &request, decision)
-            }
+            ApiKey::CreatePartitions => self.decide(conn, &request, partitions::create_partitions),
+            ApiKey::IncrementalAlterConfigs => self.decide(conn, &request, configs::incremental_alter_configs),
+            ApiKey::AlterConfigs => self.decide(conn, &request, configs::alter_configs),
             ApiKey::AlterPartitionReassignments => {
-                let decision = reassignments::alter_partition_reassignments(&self.state, &request.body()?);
-                self.submit::<AlterPartitionReassignmentsRequest>(conn, &request, decision)
+                self.decide(conn, &request, reassignments::alter_partition_reassignments)
             }
             ApiKey::ListPartitionReassignments => {
-                let decision = reassignments::list_partition_reassignments(&self.state, &request.body()?);
-                self.submit::<ListPartitionReassignmentsRequest>(conn, &request, decision)
+                self.decide(conn, &request, reassignments::list_partition_reassignments)
             }
             ApiKey::DescribeQuorum => {
-                let response = self.describe_quorum(now, &request.body()?, request.api_version);
+                let response = self.describe_quorum(now, &request.body()?, version);
                 self.submit::<DescribeQuorumRequest>(conn, &request, Decision::read_only(response))
             }
             ApiKey::UpdateFeatures => self.update_features(now, conn, &request),
-            ApiKey::UnregisterBroker => {
-                let decision = cluster::unregister_broker(&self.state, &request.body()?);
-                self.submit::<UnregisterBrokerRequest>(conn, &request, decision)
-            }
-            ApiKey::AlterClientQuotas => {
-                let decision = quotas::alter_client_quotas(&self.state, &request.body()?);
-                self.submit::<AlterClientQuotasRequest>(conn, &request, decision)
-            }
+            ApiKey::UnregisterBroker => self.decide(conn, &request, cluster::unregister_broker),
+            ApiKey::AlterClientQuotas => self.decide(conn, &request, quotas::alter_client_quotas),
             _ => Err(ServeError::Wire(unserved())),
         }
+    }
+
+    /// Decodes a request, decides on it and submits the decision.
+    fn decide<R: Request>(
+        &mut self,
+        conn: ConnId,
+        frame: &RequestFrame,
+        decide: impl FnOnce(&ControllerState, &R) -> Decision<R::Response>,
+    ) -> Result<Served, ServeError> {
+        let decision = decide(&self.state, &frame.body()?);
+        self.submit::<R>(conn, frame, decision)
+    }
+
+    /// Does the same for a request that can fail as a whole.
+    fn try_decide<R: Rejectable>(
+        &mut self,
+        conn: ConnId,
+        frame: &RequestFrame,
+        decide: impl FnOnce(&ControllerState, &R) -> Result<Decision<R::Response>, ErrorCode>,
+    ) -> Result<Served, ServeError> {
+        self.decide(conn, frame, |state, request: &R| {
+            decide(state, request)
+                .unwrap_or_else(|error| Decision::read_only(request.rejected(error, frame.api_version)))
+        })
     }
 
     /// Appends a decision's records and defers its response until they are committed. A response without records waits
@@ -670,8 +676,7 @@ impl Controller {
     fn broker_registration(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: BrokerRegistrationRequest = frame.body()?;
         let decision = cluster::register_broker(&mut self.state, now, self.log.end_offset(), &request);
-        let decision = decision
-            .unwrap_or_else(|e| Decision::read_only(BrokerRegistrationResponse::default().with_error_code(e.code())));
+        let decision = decision.unwrap_or_else(|e| Decision::read_only(request.rejected(e, frame.api_version)));
         self.submit::<BrokerRegistrationRequest>(conn, frame, decision)
     }
 
@@ -689,44 +694,10 @@ impl Controller {
                 Ok(served)
             }
             Err(e) => {
-                let response = BrokerHeartbeatResponse::default().with_error_code(e.code());
+                let response = request.rejected(e, frame.api_version);
                 self.submit::<BrokerHeartbeatRequest>(conn, frame, Decision::read_only(response))
             }
         }
-    }
-
-    fn alter_partition(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = replication::alter_partition(&self.state, &frame.body()?, frame.api_version);
-        let decision = decision
-            .unwrap_or_else(|e| Decision::read_only(AlterPartitionResponse::default().with_error_code(e.code())));
-        self.submit::<AlterPartitionRequest>(conn, frame, decision)
-    }
-
-    fn assign_replicas_to_dirs(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = replication::assign_replicas_to_dirs(&self.state, &frame.body()?);
-        let decision = decision
-            .unwrap_or_else(|e| Decision::read_only(AssignReplicasToDirsResponse::default().with_error_code(e.code())));
-        self.submit::<AssignReplicasToDirsRequest>(conn, frame, decision)
-    }
-
-    fn allocate_producer_ids(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = producer_ids::allocate_producer_ids(&self.state, &frame.body()?);
-        let decision = decision
-            .unwrap_or_else(|e| Decision::read_only(AllocateProducerIdsResponse::default().with_error_code(e.code())));
-        self.submit::<AllocateProducerIdsRequest>(conn, frame, decision)
-    }
-
-    fn elect_leaders(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let decision = replication::elect_leaders(&self.state, &frame.body()?);
-        let decision =
-            decision.unwrap_or_else(|e| Decision::read_only(ElectLeadersResponse::default().with_error_code(e.code())));
-        self.submit::<ElectLeadersRequest>(conn, frame, decision)
-    }
-
-    fn create_topics(&mut self, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let topic_ids = &mut self.topic_ids;
-        let decision = topics::create_topics(&self.state, &frame.body()?, || random_uuid(topic_ids));
-        self.submit::<CreateTopicsRequest>(conn, frame, decision)
     }
 
     /// Schedules leader balancing and unclean elections if they have work, as `QuorumController` does after each write.

@@ -28,7 +28,6 @@ pub struct MetadataLog {
     /// Path of the log's directory.
     dir: String,
     config: MetadataLogConfig,
-    quorum_state: QuorumStateFile,
     election: Option<ElectionState>,
     pub directory_id: Uuid,
     log: Log,
@@ -93,14 +92,12 @@ impl MetadataLog {
         };
         let (log, directory_id) = open_metadata_log(disk, path, super::METADATA_TOPIC_ID, log_config, new_id)?;
         let dir = format!("{path}/{METADATA_LOG}");
-        let quorum_state = QuorumStateFile { disk: disk.clone(), dir: dir.clone() };
-        let election = quorum_state.read()?.map(|state| state.election());
+        let election = QuorumState::read(disk, &dir)?.map(|state| state.election());
         let snapshots = recover_snapshots(disk, &dir, log.log_start())?;
         let mut log = MetadataLog {
             disk: disk.clone(),
             dir,
             config: config.clone(),
-            quorum_state,
             election,
             directory_id,
             log,
@@ -128,7 +125,7 @@ impl MetadataLog {
     /// Stores the quorum's state durably, if it has changed.
     pub fn store_election(&mut self, election: ElectionState, voters: &VoterSet) -> io::Result<()> {
         if self.election != Some(election) {
-            self.quorum_state.write(&QuorumState::new(election, voters))?;
+            QuorumState::new(election, voters).write(&self.disk, &self.dir)?;
             self.election = Some(election);
         }
         Ok(())
@@ -254,9 +251,8 @@ impl MetadataLog {
     }
 
     pub fn load_snapshot(&self, snapshot: LogEnd) -> io::Result<Snapshot> {
-        let file = self.disk.open(&self.snapshot_path(snapshot))?;
-        let content = file.read_at(0, file.len() as usize)?;
-        Snapshot::decode(&content).map_err(|reason| invalid_data(format!("{}: {reason}", self.snapshot_path(snapshot))))
+        let path = self.snapshot_path(snapshot);
+        Snapshot::decode(&read_file(&self.disk, &path)?).map_err(|reason| invalid_data(format!("{path}: {reason}")))
     }
 
     /// Returns whether enough bytes or time have accumulated for a snapshot (`SnapshotGenerator.publishLogDelta`).
@@ -398,6 +394,7 @@ impl MetadataLog {
     }
 }
 
+const QUORUM_STATE: &str = "quorum-state";
 /// `Snapshots.SUFFIX`
 const SNAPSHOT_SUFFIX: &str = ".checkpoint";
 /// This follows [`SNAPSHOT_SUFFIX`] while a snapshot is written or fetched.
@@ -440,13 +437,13 @@ fn recover_snapshots(disk: &Disk, dir: &str, log_start: Offset) -> io::Result<BT
 
 fn snapshot_end(file: &str) -> Option<LogEnd> {
     let (offset, epoch) = file.strip_suffix(SNAPSHOT_SUFFIX)?.split_once('-')?;
-    Some(LogEnd { epoch: LeaderEpoch(epoch.parse().ok()?), offset: Offset(offset.parse().ok()?) })
+    Some(LogEnd::new(epoch.parse().ok()?, offset.parse().ok()?))
 }
 
 /// Returns the image of the log in `path`, committed or not, and the voters' ids if known. It changes no file.
 pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<BrokerId>)> {
     let dir = format!("{path}/{METADATA_LOG}");
-    let read = |name: &str| disk.open(&format!("{dir}/{name}")).and_then(|file| file.read_at(0, file.len() as usize));
+    let read = |name: &str| read_file(disk, &format!("{dir}/{name}"));
     let mut names = disk.read_dir(&dir)?;
     names.sort();
     let mut image = MetadataImage::default();
@@ -467,7 +464,7 @@ pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<Broker
             }
         }
     }
-    let configured = QuorumStateFile { disk: disk.clone(), dir }.read()?.and_then(|state| state.current_voters);
+    let configured = QuorumState::read(disk, &dir)?.and_then(|state| state.current_voters);
     let voters = match &image.voters {
         Some(voters) => voters.iter().map(|voter| voter.id).collect(),
         None => configured.iter().flatten().map(|voter| BrokerId(voter.voter_id)).collect(),
@@ -475,14 +472,14 @@ pub fn inspect(disk: &Disk, path: &str) -> io::Result<(MetadataImage, Vec<Broker
     Ok((image, voters))
 }
 
+fn read_file(disk: &Disk, path: &str) -> io::Result<Bytes> {
+    disk.open(path).and_then(|file| file.read_at(0, file.len() as usize))
+}
+
 fn append_error(error: AppendError) -> io::Error {
     match error {
         AppendError::Io(e) => e,
-        AppendError::Batch(_)
-        | AppendError::Producer(_)
-        | AppendError::TooLarge { .. }
-        | AppendError::BeyondSegment { .. }
-        | AppendError::OutOfOrder { .. } => invalid_data(error),
+        error => invalid_data(error),
     }
 }
 
@@ -550,35 +547,21 @@ impl QuorumState {
             voted: voter(self.voted_id).map(|id| ReplicaKey { id, directory }),
         }
     }
-}
 
-/// `quorum-state` in the log's directory (`FileQuorumStateStore`).
-struct QuorumStateFile {
-    disk: Disk,
-    dir: String,
-}
-
-impl QuorumStateFile {
-    fn path(&self) -> String {
-        format!("{}/quorum-state", self.dir)
-    }
-
-    fn read(&self) -> io::Result<Option<QuorumState>> {
-        if !self.disk.exists(&self.path()) {
-            return Ok(None);
-        }
-        let file = self.disk.open(&self.path())?;
-        let content = file.read_at(0, file.len() as usize)?;
-        serde_json::from_slice(&content).map(Some).map_err(invalid_data)
+    /// Reads `quorum-state` in the log's directory, if it exists (`FileQuorumStateStore`).
+    fn read(disk: &Disk, dir: &str) -> io::Result<Option<QuorumState>> {
+        let path = format!("{dir}/{QUORUM_STATE}");
+        disk.exists(&path).then(|| serde_json::from_slice(&read_file(disk, &path)?).map_err(invalid_data)).transpose()
     }
 
     /// Replaces the file atomically and durably, because a leader epoch must never be used twice.
-    fn write(&self, state: &QuorumState) -> io::Result<()> {
-        let temporary = format!("{}.tmp", self.path());
-        let mut file = self.disk.create(&temporary)?;
-        file.append(&serde_json::to_vec(state).map_err(invalid_data)?)?;
+    fn write(&self, disk: &Disk, dir: &str) -> io::Result<()> {
+        let path = format!("{dir}/{QUORUM_STATE}");
+        let temporary = format!("{path}.tmp");
+        let mut file = disk.create(&temporary)?;
+        file.append(&serde_json::to_vec(self).map_err(invalid_data)?)?;
         file.sync()?;
-        self.disk.rename(&temporary, &self.path())?;
-        self.disk.sync_dir(&self.dir)
+        disk.rename(&temporary, &path)?;
+        disk.sync_dir(dir)
     }
 }

@@ -57,8 +57,7 @@ fn grow(
     records_max: usize,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let name = topic.name.as_str();
-    let known = state.image.topic_ids.get(name).and_then(|id| Some((*id, state.image.topics.get(id)?)));
-    let Some((topic_id, existing)) = known else {
+    let Some(existing) = state.image.topic(name) else {
         return error(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.");
     };
     let count = existing.partitions.len() as i32;
@@ -93,6 +92,6 @@ fn grow(
         None => place_replicas(state, count as usize, topic.count - count, replication_factor as i16)?,
     };
     assert!(assignments.len() == additional);
-    let new = |(partition, replicas): (i32, &Vec<BrokerId>)| new_partition(state, topic_id, partition, replicas);
+    let new = |(partition, replicas): (i32, &Vec<BrokerId>)| new_partition(state, existing.id, partition, replicas);
     (count..).zip(&assignments).map(new).collect()
 }

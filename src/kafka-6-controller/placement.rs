@@ -60,8 +60,9 @@ impl Rack {
 pub struct Placer {
     /// The racks, sorted by name.
     racks: Vec<Rack>,
-    brokers: usize,
-    unfenced: usize,
+    /// The number of usable brokers, and of those that are not fenced.
+    pub brokers: usize,
+    pub unfenced: usize,
     partitions: usize,
 }
 
@@ -81,16 +82,6 @@ impl Placer {
             rack.fenced.brokers.sort_unstable();
         }
         Placer { racks: racks.into_values().collect(), brokers, unfenced, partitions: 0 }
-    }
-
-    /// Returns the number of usable brokers.
-    pub fn brokers(&self) -> usize {
-        self.brokers
-    }
-
-    /// Returns the number of usable brokers that are not fenced.
-    pub fn unfenced(&self) -> usize {
-        self.unfenced
     }
 
     /// Returns the next partition's replicas, leader first. It needs enough brokers, of which one is unfenced.

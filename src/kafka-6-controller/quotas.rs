@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use faultline_protocol::ErrorCode;
-use faultline_protocol::wire::error_message;
 use faultline_server::metadata::{MetadataRecord, QuotaEntity};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response};
 
+use super::configs::code_and_message;
 use super::state::{ControllerState, Decision};
 use super::topics::{ApiError, error, repeated};
 
@@ -34,13 +34,7 @@ pub fn alter_client_quotas(
         } else {
             alter_entity(state, entry, entity)
         };
-        let (code, message) = match altered {
-            Ok(new) => {
-                records.extend(new);
-                (0, None)
-            }
-            Err((code, message)) => (code.code(), Some(error_message(message))),
-        };
+        let (code, message) = code_and_message(altered.map(|new| records.extend(new)));
         let entity = entry.entity.iter().map(|part| {
             alter_client_quotas_response::EntityData::default()
                 .with_entity_type(part.entity_type.clone())

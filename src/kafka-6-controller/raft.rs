@@ -10,7 +10,7 @@ use faultline_protocol::observe::{Observation, QuorumEvent};
 use faultline_protocol::rpc::{Completion, Reply, RpcClient, RpcConfig};
 use faultline_protocol::wire::{RequestFrame, encode_response};
 use faultline_protocol::{BrokerId, ErrorCode, Few, LeaderEpoch, Offset, ReplicaKey, Voter};
-use faultline_world::{BytesList, Endpoint, Event, Time, World};
+use faultline_world::{BytesList, ConnId, Endpoint, Event, Time, World};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, SnapshotId};
 use kafka_protocol::messages::{
@@ -40,38 +40,32 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 const UNKNOWN: Offset = Offset(-1);
 const INVALID: i16 = ErrorCode::InvalidRequest.code();
 
-/// The connections to the other controllers.
-pub(super) struct Peers {
-    rpc: RpcClient<Call>,
+pub(super) fn metadata_topic() -> TopicName {
+    TopicName(StrBytes::from_static_str(METADATA_TOPIC))
 }
 
 /// A request in flight.
-struct Call {
+pub(super) struct Call {
     to: BrokerId,
     id: u64,
     api: ApiKey,
 }
 
-impl Peers {
-    pub fn new(world: &World, config: &ControllerConfig) -> Peers {
-        let rpc_config = RpcConfig {
-            client_id: StrBytes::from_string(format!("raft-client-{}", config.node_id)),
-            reconnect_backoff: RECONNECT_BACKOFF,
-            reconnect_backoff_max: RECONNECT_BACKOFF,
-            connection_setup_timeout: config.broker.socket_connection_setup_timeout,
-            connection_setup_timeout_max: config.broker.socket_connection_setup_timeout_max,
-            discover_versions: false,
-        };
-        let mut rpc = RpcClient::new(rpc_config, world.rng("raft-client"));
-        for (_, address) in config.controllers.iter().filter(|(id, _)| *id != config.node_id) {
-            rpc.peer(address);
-        }
-        Peers { rpc }
+/// Prepares the connections to the other controllers.
+pub(super) fn peers(world: &World, config: &ControllerConfig) -> RpcClient<Call> {
+    let rpc_config = RpcConfig {
+        client_id: StrBytes::from_string(format!("raft-client-{}", config.node_id)),
+        reconnect_backoff: RECONNECT_BACKOFF,
+        reconnect_backoff_max: RECONNECT_BACKOFF,
+        connection_setup_timeout: config.broker.socket_connection_setup_timeout,
+        connection_setup_timeout_max: config.broker.socket_connection_setup_timeout_max,
+        discover_versions: false,
+    };
+    let mut rpc = RpcClient::new(rpc_config, world.rng("raft-client"));
+    for (_, address) in config.controllers.iter().filter(|(id, _)| *id != config.node_id) {
+        rpc.peer(address);
     }
-
-    pub fn deadline(&self) -> Option<Time> {
-        self.rpc.deadline()
-    }
+    rpc
 }
 
 impl Controller {
@@ -80,10 +74,9 @@ impl Controller {
         let ReplicaKey { id: from, directory } = from;
         // Without an address, the request times out.
         let Some(address) = self.address_of(to).cloned() else { return };
-        let (now, peer) = (self.world.now(), self.peers.rpc.peer(&address));
-        let (rpc, timeout) = (&mut self.peers.rpc, self.config.broker.quorum.request_timeout);
+        let (now, peer) = (self.world.now(), self.peers.peer(&address));
+        let (rpc, timeout) = (&mut self.peers, self.config.broker.quorum.request_timeout);
         let call = |api| Call { to, id, api };
-        let topic = || TopicName(StrBytes::from_static_str(METADATA_TOPIC));
         match body {
             RequestBody::ApiVersions => {
                 rpc.send(now, peer, 2, &ApiVersionsRequest::default(), timeout, call(ApiKey::ApiVersions), net)
@@ -114,8 +107,9 @@ impl Controller {
                     .with_last_offset_epoch(log.epoch.0)
                     .with_last_offset(log.offset.0)
                     .with_pre_vote(is_pre_vote);
-                let topic =
-                    vote_request::TopicData::default().with_topic_name(topic()).with_partitions(vec![partition]);
+                let topic = vote_request::TopicData::default()
+                    .with_topic_name(metadata_topic())
+                    .with_partitions(vec![partition]);
                 let body = VoteRequest::default().with_voter_id(to.0.into()).with_topics(vec![topic]);
                 rpc.send(now, peer, 2, &body, timeout, call(ApiKey::Vote), net);
             }
@@ -125,7 +119,7 @@ impl Controller {
                     .with_leader_id(from.0.into())
                     .with_leader_epoch(epoch.0);
                 let topic = begin_quorum_epoch_request::TopicData::default()
-                    .with_topic_name(topic())
+                    .with_topic_name(metadata_topic())
                     .with_partitions(vec![partition]);
                 let body = BeginQuorumEpochRequest::default().with_voter_id(to.0.into()).with_topics(vec![topic]);
                 rpc.send(now, peer, 1, &body, timeout, call(ApiKey::BeginQuorumEpoch), net);
@@ -138,7 +132,7 @@ impl Controller {
                     .with_leader_epoch(epoch.0)
                     .with_preferred_candidates(successors.into_iter().map(candidate).collect());
                 let topic = end_quorum_epoch_request::TopicData::default()
-                    .with_topic_name(topic())
+                    .with_topic_name(metadata_topic())
                     .with_partitions(vec![partition]);
                 let body = EndQuorumEpochRequest::default().with_topics(vec![topic]);
                 rpc.send(now, peer, 1, &body, timeout, call(ApiKey::EndQuorumEpoch), net);
@@ -168,7 +162,7 @@ impl Controller {
                     .with_snapshot_id(id)
                     .with_position(i64::try_from(position).unwrap_or(i64::MAX));
                 let topic = fetch_snapshot_request::TopicSnapshot::default()
-                    .with_name(topic())
+                    .with_name(metadata_topic())
                     .with_partitions(vec![partition]);
                 let body = FetchSnapshotRequest::default()
                     .with_replica_id(from.0.into())
@@ -183,6 +177,9 @@ impl Controller {
 /// The parameters of a Fetch of the metadata log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MetadataFetch {
+    /// The version in which the response is encoded.
+    version: i16,
+    correlation_id: i32,
     topic_id: Uuid,
     replica: ReplicaKey,
     offset: Offset,
@@ -196,7 +193,8 @@ pub(super) struct MetadataFetch {
 
 impl MetadataFetch {
     /// Returns `None` unless the request is for the metadata partition alone (`RaftUtil.hasValidTopicPartition`).
-    fn read(request: &LibraryFetchRequest, api_version: i16) -> Option<MetadataFetch> {
+    fn read(request: &LibraryFetchRequest, frame: &RequestFrame) -> Option<MetadataFetch> {
+        let api_version = frame.api_version;
         let [topic] = request.topics.as_slice() else { return None };
         let [partition] = topic.partitions.as_slice() else { return None };
         let is_metadata = if api_version >= 13 {
@@ -207,6 +205,8 @@ impl MetadataFetch {
         let replica = if api_version >= 15 { request.replica_state.replica_id } else { request.replica_id };
         let replica = ReplicaKey { id: BrokerId(replica.0), directory: partition.replica_directory_id };
         (is_metadata && partition.partition == 0).then_some(MetadataFetch {
+            version: api_version.min(FETCH_RESPONSE_VERSION),
+            correlation_id: frame.correlation_id,
             topic_id: topic.topic_id,
             replica,
             offset: Offset(partition.fetch_offset),
@@ -275,10 +275,8 @@ impl Controller {
             // This is a new cluster (`ActivationRecordsGenerator`).
             let formatted =
                 self.log.bootstrap()?.map(|snapshot| snapshot.records).filter(|records| !records.is_empty());
-            features::with_elr_safety(
-                &self.state,
-                formatted.unwrap_or_else(|| features::initial_levels(&self.config.broker)),
-            )
+            let levels = formatted.unwrap_or_else(|| features::initial_levels(&self.config.broker));
+            features::with_elr_safety(&self.state, levels)
         } else {
             vec![MetadataRecord::NoOp]
         };
@@ -307,11 +305,11 @@ impl Controller {
         let Some(asked) = request.topics.first().and_then(|topic| topic.partitions.first()) else {
             return Served::with::<VoteRequest>(frame, &VoteResponse::default().with_error_code(INVALID));
         };
-        let log = LogEnd { epoch: LeaderEpoch(asked.last_offset_epoch), offset: Offset(asked.last_offset) };
+        let log = LogEnd::new(asked.last_offset_epoch, asked.last_offset);
         let from = ReplicaKey { id: BrokerId(asked.replica_id.0), directory: asked.replica_directory_id };
         let body = RequestBody::Vote { log, is_pre_vote: asked.pre_vote };
-        let response =
-            self.receive_from(now, from, asked.voter_directory_id, LeaderEpoch(asked.replica_epoch), body)?;
+        let (to_directory, epoch) = (asked.voter_directory_id, LeaderEpoch(asked.replica_epoch));
+        let response = self.receive_from(now, Request { from, to_directory, epoch, body })?;
         let partition = vote_response::PartitionData::default()
             .with_error_code(response.error_code())
             .with_leader_id(response.leader_id().into())
@@ -329,8 +327,9 @@ impl Controller {
             return Served::with::<BeginQuorumEpochRequest>(frame, &empty.with_error_code(INVALID));
         };
         let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
-        let epoch = LeaderEpoch(asked.leader_epoch);
-        let response = self.receive_from(now, from, asked.voter_directory_id, epoch, RequestBody::BeginQuorumEpoch)?;
+        let (to_directory, epoch) = (asked.voter_directory_id, LeaderEpoch(asked.leader_epoch));
+        let response =
+            self.receive_from(now, Request { from, to_directory, epoch, body: RequestBody::BeginQuorumEpoch })?;
         let partition = begin_quorum_epoch_response::PartitionData::default()
             .with_error_code(response.error_code())
             .with_leader_id(response.leader_id().into())
@@ -350,7 +349,8 @@ impl Controller {
         let successors = asked.preferred_successors.iter().copied().map(BrokerId);
         let body = RequestBody::EndQuorumEpoch { successors: successors.chain(candidates).collect() };
         let from = ReplicaKey { id: BrokerId(asked.leader_id.0), directory: Uuid::nil() };
-        let response = self.receive_from(now, from, Uuid::nil(), LeaderEpoch(asked.leader_epoch), body)?;
+        let epoch = LeaderEpoch(asked.leader_epoch);
+        let response = self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?;
         let partition = end_quorum_epoch_response::PartitionData::default()
             .with_error_code(response.error_code())
             .with_leader_id(response.leader_id().into())
@@ -362,41 +362,27 @@ impl Controller {
     }
 
     /// Hands a request to the quorum, and persists the election state before the response is sent.
-    pub(super) fn receive_from(
-        &mut self,
-        now: Time,
-        from: ReplicaKey,
-        to_directory: Uuid,
-        epoch: LeaderEpoch,
-        body: RequestBody,
-    ) -> io::Result<Response> {
-        let response = self.quorum.receive(now, &Request { from, to_directory, epoch, body }, self.log.end());
+    pub(super) fn receive_from(&mut self, now: Time, request: Request) -> io::Result<Response> {
+        let response = self.quorum.receive(now, &request, self.log.end());
         self.store_election()?;
         Ok(response)
     }
 
     /// Serves a Fetch of the metadata log (`KafkaRaftClient.handleFetchRequest`). Without an error, a divergence or new
     /// data, the response waits for data for at most `max_wait_ms`.
-    pub(super) fn fetch(
-        &mut self,
-        now: Time,
-        conn: faultline_world::ConnId,
-        frame: &RequestFrame,
-    ) -> Result<Served, ServeError> {
-        let request: LibraryFetchRequest = frame.body()?;
-        let (api_version, correlation_id) = (frame.api_version, frame.correlation_id);
-        let Some(wanted) = MetadataFetch::read(&request, api_version) else {
+    pub(super) fn fetch(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+        let Some(wanted) = MetadataFetch::read(&frame.body()?, frame) else {
             let response = FetchResponse { error: Some(ErrorCode::InvalidRequest), ..FetchResponse::default() };
-            let version = api_version.min(FETCH_RESPONSE_VERSION);
-            return Ok(Served::Response(response.encode(version, correlation_id)));
+            let version = frame.api_version.min(FETCH_RESPONSE_VERSION);
+            return Ok(Served::Response(response.encode(version, frame.correlation_id)));
         };
         let read = self.read(now, &wanted)?;
         let is_empty = matches!(&read, Ok(Fetched::Records(bytes)) if bytes.is_empty());
         if wanted.max_wait_ms == 0 || !is_empty || wanted.has_data(self.log.end_offset(), self.high_watermark()) {
-            return Ok(Served::Response(self.fetch_response(&wanted, read, api_version, correlation_id)));
+            return Ok(Served::Response(self.fetch_response(&wanted, read)));
         }
         let deadline = now + Duration::from_millis(wanted.max_wait_ms as u64);
-        self.fetches.push(ParkedFetch { conn, api_version, correlation_id, wanted, deadline });
+        self.fetches.push(ParkedFetch { conn, wanted, deadline });
         Ok(Served::Later)
     }
 
@@ -422,14 +408,7 @@ impl Controller {
         Ok(Ok(read))
     }
 
-    pub(super) fn fetch_response(
-        &self,
-        wanted: &MetadataFetch,
-        read: Result<Fetched, ErrorCode>,
-        api_version: i16,
-        correlation_id: i32,
-    ) -> BytesList {
-        let version = api_version.min(FETCH_RESPONSE_VERSION);
+    pub(super) fn fetch_response(&self, wanted: &MetadataFetch, read: Result<Fetched, ErrorCode>) -> BytesList {
         let mut partition = PartitionResponse {
             index: 0,
             error: read.as_ref().err().copied(),
@@ -445,26 +424,17 @@ impl Controller {
         match read {
             Ok(Fetched::Records(records)) => partition.records = records,
             Ok(Fetched::Diverging { epoch, end_offset }) => partition.diverging_epoch = Some((epoch, end_offset)),
-            Ok(Fetched::Snapshot(snapshot)) => {
-                return self.snapshot_response(wanted, snapshot, version, correlation_id);
-            }
+            Ok(Fetched::Snapshot(snapshot)) => return self.snapshot_response(wanted, snapshot),
             Err(_) => {}
         }
-        let name = TopicName(StrBytes::from_static_str(METADATA_TOPIC));
-        let topic = FetchedTopic { name, id: wanted.topic_id, partitions: 1 };
+        let topic = FetchedTopic { name: metadata_topic(), id: wanted.topic_id, partitions: 1 };
         let response =
             FetchResponse { topics: Few::from_buf([topic]), partitions: vec![partition], ..FetchResponse::default() };
-        response.encode(version, correlation_id)
+        response.encode(wanted.version, wanted.correlation_id)
     }
 
     /// Encodes a response that names a snapshot. The brokers' faster encoder lacks that field.
-    fn snapshot_response(
-        &self,
-        wanted: &MetadataFetch,
-        snapshot: LogEnd,
-        version: i16,
-        correlation_id: i32,
-    ) -> BytesList {
+    fn snapshot_response(&self, wanted: &MetadataFetch, snapshot: LogEnd) -> BytesList {
         let id = SnapshotId::default().with_end_offset(snapshot.offset.0).with_epoch(snapshot.epoch.0);
         let leader = LeaderIdAndEpoch::default()
             .with_leader_id(self.quorum.leader().unwrap_or(BrokerId::NONE).0.into())
@@ -476,11 +446,11 @@ impl Controller {
             .with_snapshot_id(id)
             .with_records(Some(Bytes::new()));
         let topic = FetchableTopicResponse::default()
-            .with_topic(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
+            .with_topic(metadata_topic())
             .with_topic_id(wanted.topic_id)
             .with_partitions(vec![partition]);
         let response = LibraryFetchResponse::default().with_responses(vec![topic]);
-        encode_response::<LibraryFetchRequest>(&response, version, correlation_id)
+        encode_response::<LibraryFetchRequest>(&response, wanted.version, wanted.correlation_id)
             .expect("these fields are in every version that is served")
             .into()
     }
@@ -488,11 +458,12 @@ impl Controller {
     /// Serves a piece of a snapshot (`KafkaRaftClient.handleFetchSnapshotRequest`).
     pub(super) fn fetch_snapshot(&mut self, now: Time, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: FetchSnapshotRequest = frame.body()?;
-        let [topic] = request.topics.as_slice() else { return self.reject_snapshot(frame) };
-        let [asked] = topic.partitions.as_slice() else { return self.reject_snapshot(frame) };
+        let reject =
+            || Served::with::<FetchSnapshotRequest>(frame, &FetchSnapshotResponse::default().with_error_code(INVALID));
+        let [topic] = request.topics.as_slice() else { return reject() };
+        let [asked] = topic.partitions.as_slice() else { return reject() };
         let is_metadata = topic.name.as_str() == METADATA_TOPIC && asked.partition == 0;
-        let snapshot =
-            LogEnd { epoch: LeaderEpoch(asked.snapshot_id.epoch), offset: Offset(asked.snapshot_id.end_offset) };
+        let snapshot = LogEnd::new(asked.snapshot_id.epoch, asked.snapshot_id.end_offset);
         let piece = match self.quorum.check_fetch(LeaderEpoch(asked.current_leader_epoch)) {
             _ if !is_metadata => Err(ErrorCode::UnknownTopicOrPartition),
             Err(error) => Err(error),
@@ -510,10 +481,8 @@ impl Controller {
         match piece {
             Err(error) => partition.error_code = error.code(),
             Ok(SnapshotPiece { file_bytes, content }) => {
-                self.quorum.snapshot_fetched_by(
-                    now,
-                    ReplicaKey { id: BrokerId(request.replica_id.0), directory: asked.replica_directory_id },
-                );
+                let replica = ReplicaKey { id: BrokerId(request.replica_id.0), directory: asked.replica_directory_id };
+                self.quorum.snapshot_fetched_by(now, replica);
                 partition.snapshot_id = fetch_snapshot_response::SnapshotId::default()
                     .with_end_offset(snapshot.offset.0)
                     .with_epoch(snapshot.epoch.0);
@@ -529,22 +498,17 @@ impl Controller {
         Served::with::<FetchSnapshotRequest>(frame, &response)
     }
 
-    fn reject_snapshot(&self, frame: &RequestFrame) -> Result<Served, ServeError> {
-        let response = FetchSnapshotResponse::default().with_error_code(INVALID);
-        Served::with::<FetchSnapshotRequest>(frame, &response)
-    }
-
     /// Handles an event if it belongs to a connection to another controller.
     pub(super) fn on_voter_event(&mut self, now: Time, event: &mut Event, net: &mut Endpoint) -> bool {
         let mut replies = Vec::new();
-        let is_ours = self.peers.rpc.on_event(now, event, net, &mut replies);
+        let is_ours = self.peers.on_event(now, event, net, &mut replies);
         self.on_voter_replies(now, replies);
         is_ours
     }
 
     pub(super) fn on_voters_timer(&mut self, now: Time, net: &mut Endpoint) {
         let mut replies = Vec::new();
-        self.peers.rpc.on_timer(now, net, &mut replies);
+        self.peers.on_timer(now, net, &mut replies);
         self.on_voter_replies(now, replies);
     }
 
@@ -563,20 +527,20 @@ impl Controller {
         if !self.quorum.complete(now, to, id, response, self.log.end()) {
             return Ok(());
         }
-        let (diverging_epoch, records, high_watermark) = match fetched {
-            Some(Content::Log(PartitionData { snapshot_id: SnapshotId { end_offset, epoch, .. }, .. }))
-                if end_offset >= 0 && epoch >= 0 =>
-            {
-                let snapshot = LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(end_offset) };
-                self.quorum.fetch_snapshot(now, snapshot, 0);
-                return Ok(());
-            }
-            Some(Content::Log(PartitionData { diverging_epoch, records, high_watermark, .. })) => {
-                (diverging_epoch, records, high_watermark)
-            }
-            Some(Content::Snapshot(piece)) => return self.store_piece(now, piece),
-            Some(Content::Nothing) | None => return Ok(()),
-        };
+        match fetched {
+            Some(Content::Log(partition)) => self.store_fetched(now, partition),
+            Some(Content::Snapshot(piece)) => self.store_piece(now, piece),
+            Some(Content::Nothing) | None => Ok(()),
+        }
+    }
+
+    /// Acts on the leader's response to a Fetch: it names a snapshot or a divergence, or has records.
+    fn store_fetched(&mut self, now: Time, partition: PartitionData) -> io::Result<()> {
+        let PartitionData { snapshot_id, diverging_epoch, records, high_watermark, .. } = partition;
+        if snapshot_id.end_offset >= 0 && snapshot_id.epoch >= 0 {
+            self.quorum.fetch_snapshot(now, LogEnd::new(snapshot_id.epoch, snapshot_id.end_offset), 0);
+            return Ok(());
+        }
         let mut high_watermark = Offset(high_watermark);
         if diverging_epoch.epoch >= 0 {
             // The remaining log may still diverge, so the leader's high watermark does not apply to it yet.
@@ -604,8 +568,7 @@ impl Controller {
 
     /// Stores a piece of a snapshot. A complete snapshot replaces the state, and its end is committed.
     fn store_piece(&mut self, now: Time, piece: fetch_snapshot_response::PartitionSnapshot) -> io::Result<()> {
-        let snapshot =
-            LogEnd { epoch: LeaderEpoch(piece.snapshot_id.epoch), offset: Offset(piece.snapshot_id.end_offset) };
+        let snapshot = LogEnd::new(piece.snapshot_id.epoch, piece.snapshot_id.end_offset);
         let position = u64::try_from(piece.position).unwrap_or(0);
         let stored =
             SnapshotPiece { file_bytes: u64::try_from(piece.size).unwrap_or(0), content: piece.unaligned_records };

@@ -12,7 +12,7 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{
     AlterPartitionRequest, AlterPartitionResponse, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerId as WireBrokerId, ElectLeadersRequest,
-    ElectLeadersResponse, TopicName, assign_replicas_to_dirs_request, assign_replicas_to_dirs_response,
+    ElectLeadersResponse, TopicName, assign_replicas_to_dirs_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
@@ -111,12 +111,10 @@ pub fn assign_replicas_to_dirs(
         let is_online = directory::is_online(dir.id, &registration.log_dirs);
         let mut topics = Vec::with_capacity(dir.topics.len());
         for topic in &dir.topics {
-            let assign = |partition: &assign_replicas_to_dirs_request::PartitionData| {
-                assign_to_dir(state, broker, dir.id, is_online, topic.topic_id, partition.partition_index)
-            };
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for partition in &topic.partitions {
-                let assigned = assign(partition);
+                let assigned =
+                    assign_to_dir(state, broker, dir.id, is_online, topic.topic_id, partition.partition_index);
                 partitions.push(
                     assign_replicas_to_dirs_response::PartitionData::default()
                         .with_partition_index(partition.partition_index)
@@ -162,17 +160,11 @@ fn assign_to_dir(
 
 /// Fences the broker whose session ended first, if any did.
 pub fn maybe_fence_one_stale_broker(state: &mut ControllerState, now: Time) -> Vec<MetadataRecord> {
-    match state.heartbeats.find_one_stale_broker(now) {
-        Some(broker) => fence(state, broker),
-        None => Vec::new(),
-    }
-}
-
-/// Fences a broker, and ends its session.
-pub fn fence(state: &mut ControllerState, broker: BrokerId) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
-    handle_broker_fenced(state, broker, &mut records);
-    state.heartbeats.fence(broker);
+    if let Some(broker) = state.heartbeats.find_one_stale_broker(now) {
+        handle_broker_fenced(state, broker, &mut records);
+        state.heartbeats.fence(broker);
+    }
     records
 }
 
@@ -411,32 +403,21 @@ fn rejected(partition_index: i32, error: ErrorCode) -> PartitionData {
     PartitionData::default().with_partition_index(partition_index).with_error_code(error.code())
 }
 
-/// `ElectionType`
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ElectionType {
-    Preferred,
-    Unclean,
-}
-
 /// Runs an operator's elections (`electLeaders`). Without a list it tries all partitions, and omits those that needed
 /// no election from the response.
 pub fn elect_leaders(
     state: &ControllerState,
     request: &ElectLeadersRequest,
 ) -> Result<Decision<ElectLeadersResponse>, ErrorCode> {
-    let election_type = match request.election_type {
-        0 => ElectionType::Preferred,
-        1 => ElectionType::Unclean,
+    let election = match request.election_type {
+        0 => Election::Preferred,
+        1 => Election::Unclean,
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let mut records = Vec::new();
     let mut results = Vec::new();
-    let mut elect = |topic: &str, partition| match elect_leader(state, topic, partition, election_type) {
-        Ok(record) => {
-            records.push(record);
-            None
-        }
-        Err(error) => Some(error),
+    let mut elect = |topic: &str, partition| {
+        elect_leader(state, topic, partition, election).map(|record| records.push(record)).err()
     };
     match &request.topic_partitions {
         Some(topics) => {
@@ -475,15 +456,13 @@ fn elect_leader(
     state: &ControllerState,
     topic: &str,
     index: i32,
-    election_type: ElectionType,
+    election: Election,
 ) -> Result<MetadataRecord, ErrorCode> {
     let topic = state.image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let partition = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let (needed, election, unavailable) = match election_type {
-        ElectionType::Preferred => {
-            (!partition.has_preferred_leader(), Election::Preferred, ErrorCode::PreferredLeaderNotAvailable)
-        }
-        ElectionType::Unclean => (!partition.has_leader(), Election::Unclean, ErrorCode::EligibleLeadersNotAvailable),
+    let (needed, unavailable) = match election {
+        Election::Preferred => (!partition.has_preferred_leader(), ErrorCode::PreferredLeaderNotAvailable),
+        Election::Online | Election::Unclean => (!partition.has_leader(), ErrorCode::EligibleLeadersNotAvailable),
     };
     if !needed {
         return Err(ErrorCode::ElectionNotNeeded);
@@ -495,11 +474,8 @@ fn elect_leader(
 /// Moves leaderships to preferred replicas (`maybeBalancePartitionLeaders`).
 pub fn maybe_balance_partition_leaders(state: &ControllerState) -> Vec<MetadataRecord> {
     let imbalanced = state.partitions().filter(|(_, _, p)| !p.has_preferred_leader());
-    let changes = imbalanced.filter_map(|(topic, index, partition)| {
-        PartitionChangeBuilder::new(state, topic, partition, |b| state.may_lead(partition, b))
-            .election(Election::Preferred)
-            .build(topic.id, index)
-    });
+    let changes =
+        imbalanced.filter_map(|(topic, index, _)| elect_leader(state, &topic.name, index, Election::Preferred).ok());
     changes.take(MAX_ELECTIONS_PER_CHECK).collect()
 }
 
@@ -508,7 +484,7 @@ pub fn maybe_elect_unclean_leaders(state: &ControllerState) -> Vec<MetadataRecor
     let leaderless = state.partitions().filter(|(_, _, p)| !p.has_leader());
     let allowed = leaderless.filter(|(topic, _, _)| state.unclean_leader_election_enabled(topic));
     let changes =
-        allowed.filter_map(|(topic, index, _)| elect_leader(state, &topic.name, index, ElectionType::Unclean).ok());
+        allowed.filter_map(|(topic, index, _)| elect_leader(state, &topic.name, index, Election::Unclean).ok());
     changes.take(MAX_ELECTIONS_PER_CHECK).collect()
 }
 

@@ -285,10 +285,10 @@ pub(super) fn place_replicas(
         let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
         error(ErrorCode::InvalidReplicationFactor, message)
     };
-    if placer.unfenced() == 0 {
+    if placer.unfenced == 0 {
         return unable("All brokers are currently fenced.".to_owned());
     }
-    let total = placer.brokers();
+    let total = placer.brokers;
     if replication_factor as usize > total {
         return unable(format!(
             "The target replication factor of {replication_factor} cannot be reached because only {total} broker(s) are \

@@ -10,30 +10,26 @@ use faultline_config::features::KRAFT_VERSION;
 use faultline_protocol::observe::QuorumEvent;
 use faultline_protocol::wire::{RequestFrame, encode_response, message_of};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, ReplicaKey, Voter};
+use faultline_server::ReplyTo;
 use faultline_server::metadata::{ControlRecord, MetadataImage, MetadataRecord};
 use faultline_world::{ConnId, Endpoint, HostPort, Time};
 use kafka_protocol::messages::update_raft_voter_response::CurrentLeader;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest,
-    TopicName, UpdateFeaturesRequest, UpdateRaftVoterRequest, UpdateRaftVoterResponse, describe_quorum_request,
+    UpdateFeaturesRequest, UpdateRaftVoterRequest, UpdateRaftVoterResponse, describe_quorum_request,
     describe_quorum_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::metadata_log::LoggedRecord;
+use super::raft::metadata_topic;
 use super::state::Decision;
 use super::{Controller, ControllerConfig, METADATA_TOPIC, ServeError, Served, features};
-use crate::quorum::{Progress, Rejection, RequestBody, VoterChange, VoterSet};
+use crate::quorum::{Progress, Rejection, Request, RequestBody, VoterChange, VoterSet};
 
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`
 const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// An AddRaftVoter or RemoveRaftVoter request without a response yet.
-pub(super) struct VoterChangeRequest {
-    conn: ConnId,
-    correlation_id: i32,
-}
 
 /// Returns the voters for a controller whose disk names none. With `kraft.version` 1 it learns them from the leader.
 pub(super) fn configured(config: &ControllerConfig) -> Vec<Voter> {
@@ -94,39 +90,33 @@ impl Controller {
     /// Appends the voters that the quorum has decided on, and responds when a change has ended.
     pub(super) fn follow_change(&mut self, now: Time, net: &mut Endpoint) -> io::Result<()> {
         if let Some(result) = self.quorum.take_change_result()
-            && let Some(VoterChangeRequest { conn, correlation_id }) = self.voter_change.take()
+            && let Some(ReplyTo { conn, correlation_id, .. }) = self.voter_change.take()
         {
             self.respond(conn, change_response(result, correlation_id), net);
         }
         self.quorum.take_new_voters().map_or(Ok(()), |voters| self.append_voters(now, voters))
     }
 
-    pub(super) fn add_voter(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn add_voter(&mut self, now: Time, to: ReplyTo, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: AddRaftVoterRequest = frame.body()?;
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
         let voter = key.and_then(|ReplicaKey { id, directory }| Ok(Voter { id, directory, endpoint: endpoint? }));
-        Ok(self.change_voters(now, conn, frame.correlation_id, voter.map(VoterChange::Add)))
+        Ok(self.change_voters(now, to, voter.map(VoterChange::Add)))
     }
 
-    pub(super) fn remove_voter(&mut self, now: Time, conn: ConnId, frame: &RequestFrame) -> Result<Served, ServeError> {
+    pub(super) fn remove_voter(&mut self, now: Time, to: ReplyTo, frame: &RequestFrame) -> Result<Served, ServeError> {
         let request: RemoveRaftVoterRequest = frame.body()?;
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
-        Ok(self.change_voters(now, conn, frame.correlation_id, key.map(VoterChange::Remove)))
+        Ok(self.change_voters(now, to, key.map(VoterChange::Remove)))
     }
 
-    fn change_voters(
-        &mut self,
-        now: Time,
-        conn: ConnId,
-        correlation_id: i32,
-        change: Result<VoterChange, Rejection>,
-    ) -> Served {
+    fn change_voters(&mut self, now: Time, to: ReplyTo, change: Result<VoterChange, Rejection>) -> Served {
         let begun = change.and_then(|change| self.quorum.change_voters(now, change));
         if begun.is_err() {
-            return Served::Response(change_response(begun, correlation_id).into());
+            return Served::Response(change_response(begun, to.correlation_id).into());
         }
-        self.voter_change = Some(VoterChangeRequest { conn, correlation_id });
+        self.voter_change = Some(to);
         Served::Later
     }
 
@@ -135,9 +125,9 @@ impl Controller {
         let key = self.check_voter(request.cluster_id, request.voter_id, request.voter_directory_id);
         let endpoint = endpoint_of(request.listeners.iter().map(|l| (&l.name, &l.host, l.port)));
         let error = match key.and_then(|key| Ok((key, endpoint?))) {
-            Ok((key, endpoint)) => {
-                let epoch = LeaderEpoch(request.current_leader_epoch);
-                self.receive_from(now, key, Uuid::nil(), epoch, RequestBody::UpdateVoter { endpoint })?.error_code()
+            Ok((from, endpoint)) => {
+                let (epoch, body) = (LeaderEpoch(request.current_leader_epoch), RequestBody::UpdateVoter { endpoint });
+                self.receive_from(now, Request { from, to_directory: Uuid::nil(), epoch, body })?.error_code()
             }
             Err((error, _)) => error.code(),
         };
@@ -240,7 +230,7 @@ impl Controller {
             .with_current_voters(voters.voters.iter().map(voter).collect())
             .with_observers(observers.map(|(key, fetcher)| state(key, Some(fetcher))).collect());
         let topic = describe_quorum_response::TopicData::default()
-            .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
+            .with_topic_name(metadata_topic())
             .with_partitions(vec![partition]);
         let node = |Voter { id, endpoint, .. }: &Voter| {
             let address =

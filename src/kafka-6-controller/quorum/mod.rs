@@ -47,6 +47,12 @@ pub struct LogEnd {
     pub offset: Offset,
 }
 
+impl LogEnd {
+    pub(crate) fn new(epoch: i32, offset: i64) -> LogEnd {
+        LogEnd { epoch: LeaderEpoch(epoch), offset: Offset(offset) }
+    }
+}
+
 /// The state that a voter must persist (`ElectionState`, in the file `quorum-state`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct ElectionState {
@@ -519,16 +525,10 @@ impl Quorum {
 
     /// Combines `EpochState.canGrantVote` of all states.
     fn can_grant_vote(&self, candidate: ReplicaKey, is_log_up_to_date: bool, is_pre_vote: bool) -> bool {
-        let grants_pre_vote = match &self.state {
-            State::Leader(_) => false,
-            // The leader is alive, so the sender has merely lost its own connection to it.
-            State::Follower { has_fetched, .. } => !has_fetched,
-            State::Unattached { .. } | State::Prospective { .. } | State::Candidate { .. } | State::Resigned { .. } => {
-                true
-            }
-        };
         if is_pre_vote {
-            return grants_pre_vote && is_log_up_to_date;
+            // If the leader is alive, the sender has merely lost its own connection to it.
+            let has_leader = matches!(self.state, State::Leader(_) | State::Follower { has_fetched: true, .. });
+            return !has_leader && is_log_up_to_date;
         }
         match &self.state {
             State::Unattached { .. } | State::Prospective { .. } => match self.election.voted {
@@ -571,10 +571,8 @@ impl Quorum {
 
     /// `maybeTransition`. A contradicting leader is ignored here, whereas Kafka's process would stop.
     fn learn_of_leader(&mut self, now: Time, epoch: LeaderEpoch, leader: Option<BrokerId>) {
-        if leader == Some(self.id) {
-            return;
-        }
         match leader {
+            Some(leader) if leader == self.id => {}
             Some(leader) if epoch > self.epoch() || epoch == self.epoch() && self.leader().is_none() => {
                 self.become_follower(now, epoch, leader);
             }
@@ -622,13 +620,14 @@ impl Quorum {
 
     fn commit(&mut self) -> bool {
         let State::Leader(leader) = &self.state else { return false };
-        match leader.committed() {
-            Some(committed) if self.high_watermark.is_none_or(|known| known < committed) => {
-                self.high_watermark = Some(committed);
-                true
-            }
-            Some(_) | None => false,
-        }
+        leader.committed().is_some_and(|committed| self.raise_high_watermark(committed))
+    }
+
+    /// Returns whether the high watermark advanced.
+    fn raise_high_watermark(&mut self, committed: Offset) -> bool {
+        let is_higher = self.high_watermark < Some(committed);
+        self.high_watermark = self.high_watermark.max(Some(committed));
+        is_higher
     }
 
     /// Handles the response to request `id`, or its failure (`None`). Returns true if the caller must store the fetched
@@ -695,11 +694,7 @@ impl Quorum {
         let State::Follower { fetch_by, has_fetched, snapshot } = &mut self.state else { return false };
         (*fetch_by, *has_fetched, *snapshot) = (now + timeout, true, None);
         let committed = high_watermark.min(log.offset);
-        if committed < Offset::ZERO || self.high_watermark.is_some_and(|known| known >= committed) {
-            return false;
-        }
-        self.high_watermark = Some(committed);
-        true
+        committed >= Offset::ZERO && self.raise_high_watermark(committed)
     }
 
     /// Begins an orderly shutdown. A leader resigns, and stays until it knows its successor.

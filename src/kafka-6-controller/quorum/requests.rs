@@ -74,13 +74,10 @@ impl RequestManager {
 
     /// Returns the request that a response belongs to, unless that is obsolete.
     pub fn complete(&mut self, from: BrokerId, id: u64) -> Option<RequestBody> {
-        match self.busy.get(&from) {
-            Some((Busy::AwaitingResponse { id: awaited, .. }, _)) if *awaited == id => match self.busy.remove(&from) {
-                Some((Busy::AwaitingResponse { request, .. }, _)) => Some(request),
-                _ => None,
-            },
-            _ => None,
-        }
+        let (Busy::AwaitingResponse { id: awaited, request }, _) = self.busy.get(&from)? else { return None };
+        let request = (*awaited == id).then(|| request.clone())?;
+        self.busy.remove(&from);
+        Some(request)
     }
 
     pub fn back_off(&mut self, now: Time, from: BrokerId) {
