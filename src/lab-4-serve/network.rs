@@ -2,7 +2,7 @@
 //!
 //! Every connection ends at a node that accepted it, so a gate there sees both directions. A cut link holds frames
 //! back, as a firewall that drops packets does. Nodes register their outgoing connections, and clients are known by
-//! their `client.id`.
+//! their `client.id`. The timing of links and the matching of message rules are those of the simulated network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,7 +15,7 @@ use faultline_runner::nemesis::LinkFaults;
 use faultline_scenario::Link;
 use faultline_world::ConnId;
 use faultline_world::real::{self, Gate, Passing, RealEndpoint};
-use faultline_world::sim::{Direction, LinkConditions, LinkModel, LinkTiming, MessageEffect, MessageRule};
+use faultline_world::sim::{Direction, LinkConditions, LinkModel, LinkTiming, MessageRule, apply_first_rule};
 use kafka_protocol::messages::ApiKey;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -126,7 +126,7 @@ impl NetworkFaults {
 
     /// Removes the rules that have hit as many messages as they count. Returns the indexes of their faults.
     pub fn take_spent_rules(&mut self) -> Vec<usize> {
-        self.rules.extract_if(.., |_, rule| rule.count == Some(0)).map(|(fault, _)| fault).collect()
+        self.rules.extract_if(.., |_, rule| rule.is_spent()).map(|(fault, _)| fault).collect()
     }
 
     /// Returns the delay of a frame, or `None` if the frame is dropped.
@@ -136,18 +136,9 @@ impl NetworkFaults {
             let now = real::now();
             delay += timing.arrival(now, bytes).since(now);
         }
-        let has = |machines: &Option<Vec<String>>, name| machines.as_ref().is_none_or(|all| all.contains(name));
-        let mut rules = self
-            .rules
-            .values_mut()
-            .filter(|rule| rule.kind == api_key && rule.direction == direction && rule.count != Some(0));
-        let Some(rule) = rules.find(|rule| has(&rule.from, &link.0) && has(&rule.to, &link.1)) else {
-            return Some(delay);
-        };
-        rule.count = rule.count.map(|count| count - 1);
-        match rule.effect {
-            MessageEffect::Delay(by) => Some(delay + by),
-            MessageEffect::Drop => None,
+        match apply_first_rule(&mut self.rules, api_key, direction, [&link.0, &link.1]) {
+            Some((_, rule)) => Some(delay + rule.effect.delay()?),
+            None => Some(delay),
         }
     }
 }

@@ -169,6 +169,16 @@ pub enum MessageEffect {
     Drop,
 }
 
+impl MessageEffect {
+    /// Returns the delay of the message, or `None` if it is dropped.
+    pub fn delay(self) -> Option<Duration> {
+        match self {
+            MessageEffect::Delay(by) => Some(by),
+            MessageEffect::Drop => None,
+        }
+    }
+}
+
 /// Delays or drops messages of one kind.
 #[derive(Clone, Debug)]
 pub struct MessageRule {
@@ -182,4 +192,11 @@ pub struct MessageRule {
     pub effect: MessageEffect,
     /// The number of messages to affect. `None`: all, until the rule is removed.
     pub count: Option<u32>,
+}
+
+impl MessageRule {
+    /// Whether the rule has affected as many messages as it counts.
+    pub fn is_spent(&self) -> bool {
+        self.count == Some(0)
+    }
 }

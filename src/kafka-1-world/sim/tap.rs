@@ -28,7 +28,26 @@ pub struct Hit {
     pub is_last: bool,
 }
 
-/// Matches messages against rules.
+/// Finds the first rule that matches a message and is not spent, and counts the message against it.
+///
+/// The simulated network, the network between real processes and the network of a server all decide with this.
+pub fn apply_first_rule<'a, K: Copy>(
+    rules: &'a mut BTreeMap<K, MessageRule>,
+    kind: i16,
+    direction: Direction,
+    [from, to]: [&str; 2],
+) -> Option<(K, &'a MessageRule)> {
+    let is_among =
+        |machines: &Option<Vec<String>>, name: &str| machines.as_ref().is_none_or(|m| m.iter().any(|m| m == name));
+    let (key, rule) = rules.iter_mut().find(|(_, rule)| {
+        let is_of_kind = rule.kind == kind && rule.direction == direction;
+        is_of_kind && !rule.is_spent() && is_among(&rule.from, from) && is_among(&rule.to, to)
+    })?;
+    rule.count = rule.count.map(|count| count - 1);
+    Some((*key, rule))
+}
+
+/// Finds the kind of each frame, applies the rules to it, and records their hits.
 pub struct Tap {
     reader: FrameReader,
     /// Correlation id and kind of the requests that await a response, oldest first, by the opener's connection id.
@@ -88,14 +107,8 @@ impl Tap {
         } else {
             (self.match_response(conn, frame)?, Direction::Response)
         };
-        let is_among =
-            |machines: &Option<Vec<String>>, name: &str| machines.as_ref().is_none_or(|m| m.iter().any(|m| m == name));
-        let (id, rule) = self.rules.iter_mut().find(|(_, rule)| {
-            rule.kind == kind && rule.direction == direction && is_among(&rule.from, from) && is_among(&rule.to, to)
-        })?;
-        let (id, effect) = (*id, rule.effect);
-        rule.count = rule.count.map(|count| count - 1);
-        let is_last = rule.count == Some(0);
+        let (id, rule) = apply_first_rule(&mut self.rules, kind, direction, [from, to])?;
+        let (effect, is_last) = (rule.effect, rule.is_spent());
         if is_last {
             self.rules.remove(&id);
         }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use faultline_world::real::{Dial, RealWorld, read_frame};
-use faultline_world::sim::{LinkConditions, LinkTiming, MessageEffect, MessageTap, SimConfig};
+use faultline_world::sim::{LinkConditions, LinkTiming, MessageTap, SimConfig};
 use faultline_world::{ConnId, Time};
 use futures_util::future::{Either, select};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
@@ -223,9 +223,8 @@ impl Network {
         let effect = self.tap.borrow_mut().effect_on(*conn, *is_request, frame, [from, to], now);
         let at = self.link(from, to, |link| link.timing.arrival(now, frame.len()));
         match effect {
+            Some(effect) => Some(at + effect.delay()?),
             None => Some(at),
-            Some(MessageEffect::Delay(by)) => Some(at + by),
-            Some(MessageEffect::Drop) => None,
         }
     }
 
@@ -302,7 +301,7 @@ async fn read_ends(stream: &mut TcpStream) -> Option<[Machine; 2]> {
 
 #[cfg(test)]
 mod tests {
-    use faultline_world::sim::{Direction, MessageRule};
+    use faultline_world::sim::{Direction, MessageEffect, MessageRule};
     use tokio::task::LocalSet;
 
     use super::*;
