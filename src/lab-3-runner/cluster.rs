@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use faultline_world::sim::{ProcessFuture, Simulation};
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World, poll_process};
 
 use super::admin::{self, AdminContext};
+use super::pool::lock;
 use super::recorder::{Recorder, RunState};
 use super::testbed::Testbed;
 
@@ -54,8 +55,7 @@ impl Configs {
     }
 
     pub(super) fn of(&self, machine: &str) -> BrokerConfig {
-        let own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
-        own.get(machine).unwrap_or(&self.shared).clone()
+        lock(&self.own).get(machine).unwrap_or(&self.shared).clone()
     }
 
     fn amend(&self, machine: &str, changes: &BTreeMap<String, String>) {
@@ -63,7 +63,7 @@ impl Configs {
         for (key, value) in changes {
             config.set(key, value).expect("checked when the scenario was read");
         }
-        self.own.lock().unwrap_or_else(PoisonError::into_inner).insert(machine.to_owned(), config);
+        lock(&self.own).insert(machine.to_owned(), config);
     }
 }
 
@@ -172,17 +172,37 @@ impl Cluster {
     pub fn administer(&self, request: AdminRequest) -> String {
         self.admins.set(self.admins.get() + 1);
         let name = format!("admin-{}", self.admins.get());
-        let (bootstrap, recorder, machine) = (self.bootstrap(), self.recorder.clone(), name.clone());
-        let boot = move |world: World, net| {
-            let (bootstrap, recorder, machine) = (bootstrap.clone(), recorder.clone(), machine.clone());
-            let request = request.clone();
-            program(net, move || {
-                let (give_up_at, admin) = (world.now() + ADMIN_TIMEOUT, Admin::new(&world, &machine, bootstrap));
-                Some(AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false })
+        let machine = name.clone();
+        self.add_client(&name, Duration::ZERO, move |world, bootstrap, recorder| {
+            let (give_up_at, admin) = (world.now() + ADMIN_TIMEOUT, Admin::new(&world, &machine, bootstrap));
+            AdminProcess { admin, world, request, recorder, machine, give_up_at, finished: false }
+        });
+        name
+    }
+
+    /// Adds the machine of a client, whose process begins after `delay`. `open` makes the process from the machine's
+    /// world and `bootstrap.servers`, again at each boot.
+    pub fn add_client<P: Process + 'static>(
+        &self,
+        name: &str,
+        delay: Duration,
+        open: impl FnOnce(World, Vec<HostPort>, Recorder) -> P + Clone + 'static,
+    ) {
+        let (testbed, bootstrap, recorder) = (self.testbed.clone(), self.bootstrap(), self.recorder.clone());
+        let start = testbed.now() + delay;
+        let boot = move |world, net| -> ProcessFuture {
+            let (testbed, bootstrap, recorder) = (testbed.clone(), bootstrap.clone(), recorder.clone());
+            let open = open.clone();
+            let program = program(net, move || Some(open(world, bootstrap, recorder)));
+            if testbed.now() >= start {
+                return program;
+            }
+            Box::pin(async move {
+                testbed.sleep_until(start).await;
+                program.await;
             })
         };
-        self.testbed.add_machine(&name, false, Box::new(boot));
-        name
+        self.testbed.add_machine(name, false, Box::new(boot));
     }
 }
 
@@ -194,7 +214,7 @@ pub(super) fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> 
 
 /// Runs the process that `open` returns, if any, until it finishes. This is a single future without nested ones,
 /// because it is polled for every event.
-pub fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Option<P> + 'static) -> ProcessFuture {
+fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> Option<P> + 'static) -> ProcessFuture {
     if let Endpoint::Real(_) = net {
         return Box::pin(async move {
             if let Some(mut process) = open() {
@@ -216,22 +236,6 @@ pub fn program<P: Process + 'static>(mut net: Endpoint, open: impl FnOnce() -> O
             None => Poll::Ready(()),
         }
     }))
-}
-
-/// As [`program`], but not before `start`.
-pub fn program_from<P: Process + 'static>(
-    (testbed, start): (Rc<dyn Testbed>, Time),
-    net: Endpoint,
-    open: impl FnOnce() -> P + 'static,
-) -> ProcessFuture {
-    let program = program(net, move || Some(open()));
-    if testbed.now() >= start {
-        return program;
-    }
-    Box::pin(async move {
-        testbed.sleep_until(start).await;
-        program.await;
-    })
 }
 
 /// The task of an administrative client.

@@ -19,11 +19,8 @@ use serde_json::Value as Json;
 
 use super::groups::DeliveryGuarantee;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
-use super::transactions::{End, Writer};
+use super::transactions::{End, RESTART_DELAY, Writer};
 use super::workload::{into_value, payload, sample_of, sample_value, trace_resets_and_errors};
-
-/// The delay before an application restarts after an exception.
-const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The settings of one member.
 #[derive(Clone, Debug)]
@@ -138,7 +135,8 @@ pub struct MemberProcess {
     batch: VecDeque<Work>,
     /// The batch is to be committed when it is processed.
     is_commit_due: bool,
-    endings: VecDeque<Ending>,
+    /// The planned end of the application, until it has happened.
+    ending: Option<Ending>,
     /// The planned calls, in the order of their times.
     planned_calls: VecDeque<(Time, ConsumerCall)>,
     /// The offsets that its workers have committed.
@@ -170,7 +168,7 @@ impl MemberProcess {
     pub fn new(world: World, spec: MemberSpec, bootstrap: Vec<HostPort>, recorder: Recorder) -> MemberProcess {
         let consumer = Consumer::new(&world, spec.config.clone(), bootstrap.clone());
         let process = recorder.new_process(world.now(), spec.name);
-        let endings = spec.membership.ending.into_iter().collect();
+        let ending = spec.membership.ending;
         let (planned_calls, rng) = (planned_calls(&spec), world.rng("processing"));
         let writer = writer_of(&spec, &world, &bootstrap, &recorder);
         MemberProcess {
@@ -183,7 +181,7 @@ impl MemberProcess {
             activity: Activity::Polling,
             batch: VecDeque::new(),
             is_commit_due: false,
-            endings,
+            ending,
             planned_calls,
             done: BTreeMap::new(),
             epochs: BTreeMap::new(),
@@ -364,8 +362,7 @@ impl MemberProcess {
             None => self.process(now, work),
             Some(PoisonReaction::Skip) => {}
             Some(PoisonReaction::Crash) => {
-                self.restart_at = Some(now + RESTART_DELAY);
-                self.exit(now);
+                self.throw(now);
                 return false;
             }
         }
@@ -426,8 +423,7 @@ impl MemberProcess {
         let writer = self.writer.as_mut().expect("a member that writes has a writer");
         let end = writer.advance(now, net);
         if writer.fatal_error().is_some() {
-            self.restart_at = Some(now + RESTART_DELAY);
-            self.exit(now);
+            self.throw(now);
             return false;
         }
         if let Some(end) = end {
@@ -583,7 +579,7 @@ impl MemberProcess {
     }
 
     fn end_if_due(&mut self, now: Time, net: &mut Endpoint) {
-        let Some(ending) = self.endings.front().copied() else { return };
+        let Some(ending) = self.ending else { return };
         let is_due = self.spec.started_at + ending.at <= now;
         // An orderly stop lets the batch be finished.
         let is_in_batch =
@@ -594,7 +590,7 @@ impl MemberProcess {
         if ending.kind == EndingKind::Stop && is_in_batch {
             return;
         }
-        self.endings.pop_front();
+        self.ending = None;
         self.restart_at = ending.back_after.map(|after| now + after);
         self.drop_work();
         match ending.kind {
@@ -617,6 +613,12 @@ impl MemberProcess {
         self.recorder.state().groups.remove_member(now, self.who());
         self.recorder.notify();
         self.activity = Activity::Down;
+    }
+
+    /// Ends the application with an exception. Its supervisor restarts it.
+    fn throw(&mut self, now: Time) {
+        self.restart_at = Some(now + RESTART_DELAY);
+        self.exit(now);
     }
 
     fn restart_if_due(&mut self, now: Time) {
@@ -717,10 +719,9 @@ impl MemberProcess {
             let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
         }
-        // The error is fatal. The exception ends the application, and its supervisor restarts it.
+        // Every error of the group is fatal.
         if !of_group.is_empty() && !matches!(self.activity, Activity::Down) {
-            self.restart_at = Some(now + RESTART_DELAY);
-            self.exit(now);
+            self.throw(now);
         }
     }
 
@@ -802,18 +803,16 @@ impl Process for MemberProcess {
     }
 
     fn deadline(&self) -> Option<Time> {
-        let ending = self.endings.front().map(|ending| self.spec.started_at + ending.at);
-        let (consumer, work) = match self.activity {
+        let ending = self.ending.map(|ending| self.spec.started_at + ending.at);
+        let work = match self.activity {
             Activity::Down => return self.restart_at,
-            Activity::Processing(until) => (self.consumer.deadline(), Some(until)),
-            Activity::Polling | Activity::Committing(_) | Activity::Writing | Activity::Closing => {
-                (self.consumer.deadline(), None)
-            }
+            Activity::Processing(until) => Some(until),
+            Activity::Polling | Activity::Committing(_) | Activity::Writing | Activity::Closing => None,
         };
         let writer = self.writer.as_ref().and_then(Writer::deadline);
         let call = self.planned_calls.front().map(|(at, _)| *at).filter(|_| matches!(self.activity, Activity::Polling));
         // An ending that waits for the batch needs no timer, because every step checks it.
         let ending = ending.filter(|at| *at > self.world.now());
-        Time::earliest([Time::earliest([consumer, work, ending, call]), writer])
+        Time::earliest([self.consumer.deadline(), work, ending, call, writer])
     }
 }

@@ -22,7 +22,7 @@ pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, NonZeroUsize::get)
 }
 
-/// Locks state that workers share. Poisoning is ignored, because [`for_each`] reports the first panic anyway.
+/// Locks state that threads share. Poisoning is ignored, because whoever waits for the threads reports the panic.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

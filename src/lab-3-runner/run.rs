@@ -26,7 +26,7 @@ use faultline_world::sim::{SimDisk, Simulation};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::protocol::StrBytes;
 
-use super::cluster::{AdminRequest, Cluster, new_topic, program, program_from};
+use super::cluster::{AdminRequest, Cluster, new_topic};
 use super::environment::sim_config;
 use super::ghost::Ghost;
 use super::ghost::waiting::{Disturbers, calm_within};
@@ -348,14 +348,13 @@ impl Supervisor {
         .await
     }
 
+    /// Returns the names of the clients.
     fn start_workloads(&self) -> Vec<String> {
-        let mut names = Vec::new();
+        let defects = self.variant.cluster.defects;
         let mut producers = 0;
         for workload in &self.variant.workloads {
-            let (bootstrap, recorder) = (self.cluster.bootstrap(), self.recorder.clone());
             #[cfg(feature = "programs")]
             if let Some(life) = self.programs.get(workload.name()) {
-                names.push(workload.name().clone());
                 self.start_program(workload, life.clone());
                 continue;
             }
@@ -367,62 +366,53 @@ impl Supervisor {
                         number: producers,
                         topic: TopicName(StrBytes::from_string(topic.clone())),
                         load: load.clone(),
-                        config: ProducerConfig { defects: self.variant.cluster.defects, ..config.clone() },
+                        config: ProducerConfig { defects, ..config.clone() },
                     };
-                    self.recorder.state().busy.push(Name::of(name));
-                    let shares_id = self.variant.shares_transactional_id(&config.transactional_id);
-                    names.push(name.clone());
-                    let from = (self.testbed.clone(), self.testbed.now() + *start);
-                    let boot = move |world, net| {
-                        let (spec, bootstrap, recorder) = (spec.clone(), bootstrap.clone(), recorder.clone());
-                        let from = from.clone();
-                        if !spec.config.transactional_id.is_empty() {
-                            return program_from(from, net, move || {
-                                TransactionalProcess::new(world, spec, shares_id, bootstrap, recorder)
-                            });
-                        }
-                        program_from(from, net, move || ProduceProcess::new(world, spec, bootstrap, recorder))
-                    };
-                    self.testbed.add_machine(name, false, Box::new(boot));
+                    self.start_producer(spec, *start);
                 }
-                Workload::Consume { name, topic, start, config, membership } => {
-                    names.push(name.clone());
-                    let partitions: Vec<TopicPartition> =
-                        self.partitions().into_iter().filter(|p| p.topic.0.as_str() == topic).collect();
-                    let (from, config) = ((self.testbed.clone(), self.testbed.now() + *start), config.clone());
-                    let (name, defects) = (Name::of(name), self.variant.cluster.defects);
-                    let (topic, membership, started_at) = (topic.clone(), membership.clone(), self.testbed.now());
-                    let may_miss_others = members_fall_silent(&self.variant);
+                Workload::Consume { name, topic, start, config, membership: None } => {
+                    let (name, config) = (Name::of(name), ConsumerConfig { defects, ..config.clone() });
+                    let mut partitions = self.partitions();
+                    partitions.retain(|partition| partition.topic.0.as_str() == topic);
+                    self.cluster.add_client(&name, *start, move |world, bootstrap, recorder| {
+                        ConsumeProcess::new(world, name, partitions, config, bootstrap, recorder)
+                    });
+                }
+                Workload::Consume { name, topic, start, config, membership: Some(membership) } => {
                     let cluster = &self.variant.cluster;
                     let of_links = cluster.links.iter().filter_map(|link| link.forgets_idle);
                     let forgets = of_links.chain(cluster.link.forgets_idle).min();
-                    let loses_idle_connections = forgets.is_some_and(|idle| idle < config.max_poll_interval);
-                    let boot = move |world, net| {
-                        let partitions = partitions.clone();
-                        let (topic, membership) = (topic.clone(), membership.clone());
-                        let config = ConsumerConfig { defects, ..config.clone() };
-                        let (bootstrap, recorder, from) = (bootstrap.clone(), recorder.clone(), from.clone());
-                        let Some(membership) = membership else {
-                            return program_from(from, net, move || {
-                                ConsumeProcess::new(world, name, partitions, config, bootstrap, recorder)
-                            });
-                        };
-                        let spec = MemberSpec {
-                            name,
-                            topic,
-                            membership,
-                            config,
-                            started_at,
-                            may_miss_others,
-                            loses_idle_connections,
-                        };
-                        program_from(from, net, move || MemberProcess::new(world, spec, bootstrap, recorder))
+                    let spec = MemberSpec {
+                        name: Name::of(name),
+                        topic: topic.clone(),
+                        membership: membership.clone(),
+                        config: ConsumerConfig { defects, ..config.clone() },
+                        started_at: self.testbed.now(),
+                        may_miss_others: members_fall_silent(&self.variant),
+                        loses_idle_connections: forgets.is_some_and(|idle| idle < config.max_poll_interval),
                     };
-                    self.testbed.add_machine(&name, false, Box::new(boot));
+                    self.cluster.add_client(name, *start, move |world, bootstrap, recorder| {
+                        MemberProcess::new(world, spec, bootstrap, recorder)
+                    });
                 }
             }
         }
-        names
+        self.variant.workloads.iter().map(|workload| workload.name().clone()).collect()
+    }
+
+    fn start_producer(&self, spec: ProduceSpec, delay: Duration) {
+        let name = spec.name;
+        self.recorder.state().busy.push(name);
+        if spec.config.transactional_id.is_empty() {
+            self.cluster.add_client(&name, delay, move |world, bootstrap, recorder| {
+                ProduceProcess::new(world, spec, bootstrap, recorder)
+            });
+        } else {
+            let shares_id = self.variant.shares_transactional_id(&spec.config.transactional_id);
+            self.cluster.add_client(&name, delay, move |world, bootstrap, recorder| {
+                TransactionalProcess::new(world, spec, shares_id, bootstrap, recorder)
+            });
+        }
     }
 
     #[cfg(feature = "programs")]
@@ -689,24 +679,12 @@ impl Supervisor {
     async fn final_read(&self) {
         // The reader may get the ends of the partitions from the ghost.
         self.testbed.poll();
-        let (bootstrap, recorder) = (self.cluster.bootstrap(), self.recorder.clone());
         let partitions: Vec<TopicPartition> = self.partitions().into_iter().map(TopicPartition::plain).collect();
         let has_transactions = self.variant.has_transactions();
-        recorder.state().unread = Some(partitions.iter().cloned().collect());
-        let boot = move |world, net| {
-            let (bootstrap, recorder, partitions) = (bootstrap.clone(), recorder.clone(), partitions.clone());
-            program(net, move || {
-                Some(ConsumeProcess::final_reader(
-                    world,
-                    FINAL_READER,
-                    partitions,
-                    has_transactions,
-                    bootstrap,
-                    recorder,
-                ))
-            })
-        };
-        self.testbed.add_machine(FINAL_READER, false, Box::new(boot));
+        self.recorder.state().unread = Some(partitions.iter().cloned().collect());
+        self.cluster.add_client(FINAL_READER, Duration::ZERO, move |world, bootstrap, recorder| {
+            ConsumeProcess::final_reader(world, partitions, has_transactions, bootstrap, recorder)
+        });
         let is_read = |state: &RunState| state.unread.as_ref().is_some_and(BTreeSet::is_empty);
         let what = "the final read to reach the end of every partition";
         if self.wait(what, self.testbed.now() + PHASE_MAX, is_read).await.is_err() {

@@ -17,7 +17,7 @@ use super::recorder::{Completion, ProcessId, Recorder, Write};
 use super::workload::{Arrivals, ProduceSpec, into_value, trace_of, trace_resets_and_errors};
 
 /// The delay before a program restarts after an exception.
-const RESTART_DELAY: Duration = Duration::from_secs(1);
+pub(super) const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The offsets that a transaction commits, and the group member that they belong to.
 pub(super) type Offsets = (ConsumerGroupMetadata, Vec<(TopicPartition, Offset, LeaderEpoch)>);

@@ -14,7 +14,7 @@ use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_scenario::{ProduceLoad, Rate, ValueFormat};
 use faultline_trace::TraceKind;
 use faultline_trace::breach::Breach;
-use faultline_trace::outcome::EXITED;
+use faultline_trace::outcome::{EXITED, FINAL_READER};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -366,7 +366,7 @@ impl Process for ProduceProcess {
 
     fn deadline(&self) -> Option<Time> {
         let next_record = self.wants_to_send().then(|| self.arrivals.due(self.sent));
-        Time::earliest([Time::earliest([self.producer.deadline(), next_record]), self.exits_at()])
+        Time::earliest([self.producer.deadline(), next_record, self.exits_at()])
     }
 
     fn is_finished(&self) -> bool {
@@ -534,7 +534,6 @@ impl ConsumeProcess {
     /// A consumer that reads every partition from its beginning to its end, and then exits.
     pub fn final_reader(
         world: World,
-        name: &str,
         partitions: Vec<TopicPartition>,
         has_transactions: bool,
         bootstrap: Vec<HostPort>,
@@ -543,7 +542,7 @@ impl ConsumeProcess {
         // If retention overtakes the reader, it continues at the new log start offset.
         let auto_offset_reset = OffsetReset::Earliest;
         let isolation_level = if has_transactions { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
-        let client_id = name.to_owned();
+        let client_id = FINAL_READER.to_owned();
         let config = ConsumerConfig { client_id, auto_offset_reset, isolation_level, ..ConsumerConfig::default() };
         // A broker would report the last stable offset, which hides the records behind a hanging transaction.
         let end = |partition: &TopicPartition| {
@@ -553,7 +552,7 @@ impl ConsumeProcess {
                 .then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
-        let reader = ConsumeProcess::new(world, Name::of(name), partitions, config, bootstrap, recorder);
+        let reader = ConsumeProcess::new(world, Name::of(FINAL_READER), partitions, config, bootstrap, recorder);
         ConsumeProcess { until: Some(until), ..reader }
     }
 
