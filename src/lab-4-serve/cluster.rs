@@ -305,11 +305,7 @@ impl Cluster {
         for controller in controllers.iter_mut() {
             match &mut controller.node {
                 Some(node) => node.resume(),
-                None => {
-                    if let Err(error) = controller.start().await {
-                        complain(&format!("{}: {error:#}", controller.name));
-                    }
-                }
+                None => controller.start_or_complain().await,
             }
         }
         let mut brokers: Vec<&mut Node> = brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
@@ -397,6 +393,12 @@ impl Member {
         Ok(())
     }
 
+    async fn start_or_complain(&mut self) {
+        if let Err(error) = self.start().await {
+            complain(&format!("{}: {error:#}", self.name));
+        }
+    }
+
     /// An orderly stop takes a while, so its outcome is reported later.
     async fn execute(&mut self, action: NodeAction, reply: Reply) {
         match (action, &mut self.node, &mut self.stop) {
@@ -460,11 +462,7 @@ impl Member {
         match (&broker.node, self.node.take()) {
             (None, None) => {}
             (None, Some(own)) => own.kill().await,
-            (Some(_), None) => {
-                if let Err(error) = self.start().await {
-                    complain(&format!("{}: {error:#}", self.name));
-                }
-            }
+            (Some(_), None) => self.start_or_complain().await,
             (Some(broker), Some(mut own)) => {
                 if broker.is_paused() && !own.is_paused() {
                     own.pause();

@@ -21,10 +21,10 @@ mod verdict;
 
 use std::io::{self, Write as _};
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, anyhow};
 use faultline_runner::nemesis::Schedule;
+use faultline_runner::pool::lock;
 use futures_util::future::{Either, select};
 use tokio::runtime::Runtime;
 
@@ -163,9 +163,4 @@ fn runtime() -> anyhow::Result<Runtime> {
 /// Prints an error that does not end the server. A closed stderr is ignored.
 fn complain(message: &str) {
     let _ = writeln!(io::stderr(), "error: {message}");
-}
-
-/// Locks a mutex even if a node has panicked while it held the lock, so that the supervisor can still stop the others.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
