@@ -1,7 +1,7 @@
 //! `faultline assess`: how often a cluster loses records, what to change, and what that costs.
 
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::pool::{self, Task};
 use super::shard::Log;
-use super::{Exit, HumanOrJson, open_page, print, print_errors, stdout_look, stop_on_signal};
+use super::{Exit, HumanOrJson, announce_report, inform, print, stdout_look, stop_on_signal, to_json};
 use faultline_runner::pool::lock;
 
 /// Length of a step of the rolling restart, in seconds.
@@ -125,7 +125,7 @@ impl Cells {
         format: HumanOrJson,
         open: bool,
     ) -> anyhow::Result<Exit> {
-        let Some(plan) = plan(&self.options) else { return Ok(Exit::Usage) };
+        let plan = plan(&self.options)?;
         if Cells::of(&self.options, &plan) != *self {
             bail!("the files of `{}` have changed since the shards ran", command(&self.options));
         }
@@ -154,7 +154,7 @@ Incidents, and how often they happen in a year without --incidents:
 pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     // A wrong --incidents is reported before the runs start.
     let _ = frequencies(&args.options.incidents)?;
-    let Some(plan) = plan(&args.options) else { return Ok(Exit::Usage) };
+    let plan = plan(&args.options)?;
     let stop = stop_on_signal();
     let Some(shard) = args.shard else {
         write_scenarios(&args.out, &plan)?;
@@ -173,19 +173,19 @@ pub fn assess(args: &AssessArgs) -> anyhow::Result<Exit> {
     log.finish(|blocks| format!("{} runs", blocks.iter().map(|block| block.result.runs.len()).sum::<usize>()))
 }
 
-/// Returns `None` after printing the errors in the user's files.
-fn plan(args: &Options) -> Option<Plan> {
+/// Reads the user's files, and prints the notes about them.
+fn plan(args: &Options) -> anyhow::Result<Plan> {
     let cluster = Cluster {
         kafka: args.kafka.as_deref(),
         properties: args.properties.as_deref(),
         producer: args.producer.as_deref(),
         scenario: args.scenario.as_deref(),
     };
-    let plan = Plan::of(&cluster).inspect_err(print_errors).ok()?;
+    let plan = Plan::of(&cluster)?;
     for note in &plan.notes {
-        let _ = writeln!(io::stderr(), "note: {note}");
+        inform(&format!("note: {note}"));
     }
-    Some(plan)
+    Ok(plan)
 }
 
 /// Writes the pages, and prints the result.
@@ -210,7 +210,7 @@ fn conclude(args: &AssessArgs, plan: &Plan, done: Vec<CellRuns>, is_interrupted:
         shown.push(restart);
     }
     show_worst(&args.out, plan, &assessment, &shown, args.jobs)?;
-    let json = serde_json::to_string_pretty(&assessment)? + "\n";
+    let json = to_json(&assessment)?;
     let page = args.out.join("report.html");
     std::fs::write(args.out.join("report.json"), &json)?;
     std::fs::write(&page, assessment.page(&format!("{} --out {}", command(&args.options), args.out.display()))?)?;
@@ -218,10 +218,7 @@ fn conclude(args: &AssessArgs, plan: &Plan, done: Vec<CellRuns>, is_interrupted:
         HumanOrJson::Human => print(&assessment.text(stdout_look()))?,
         HumanOrJson::Json => print(&json)?,
     }
-    let _ = writeln!(io::stderr(), "report: {}", page.display());
-    if args.open {
-        open_page(&page);
-    }
+    announce_report(&page, args.open);
     let is_whole = unfinished == 0 && !is_interrupted;
     Ok(if is_whole { Exit::AsExpected } else { Exit::Broken })
 }

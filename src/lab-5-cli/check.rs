@@ -17,7 +17,7 @@ use faultline_trace::history::{self, HistoryConfig, HistoryEvent, Joined, MicroO
 use faultline_world::name::Name;
 use serde::Serialize;
 
-use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look};
+use super::{CheckArgs, Exit, HumanOrJson, print, stdout_look, to_json};
 
 /// The most cases of each anomaly in the text output. The JSON has every case.
 const EVIDENCE_MAX: usize = 8;
@@ -208,9 +208,7 @@ fn json(outcome: &Outcome) -> String {
         violations: [],
         measured: &outcome.measured,
     };
-    let mut text = serde_json::to_string_pretty(&checked).expect("string keys and finite numbers");
-    text.push('\n');
-    text
+    to_json(&checked).expect("string keys and finite numbers")
 }
 
 fn human(outcome: &Outcome, look: Look) -> String {

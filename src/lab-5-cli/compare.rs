@@ -12,7 +12,7 @@ use faultline_scenario::{Scenario, Shipped};
 use serde::Serialize;
 
 use super::pool::{self, Task};
-use super::{Exit, HumanOrJson, note_new_name, print, print_errors, stdout_look};
+use super::{Exit, HumanOrJson, note_new_name, print, stdout_look, to_json};
 
 /// Run two scenarios with the same seeds, and say what differs.
 ///
@@ -82,13 +82,7 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut scenarios: Vec<Scenario> = Vec::new();
     for path in [&args.one, &args.other] {
         note_new_name(path, shipped);
-        match shipped.find(path)?.load() {
-            Ok(scenario) => scenarios.push(scenario),
-            Err(error) => {
-                print_errors(&error);
-                return Ok(Exit::Usage);
-            }
-        }
+        scenarios.push(shipped.find(path)?.load()?);
     }
     let variants = scenarios[0].variants.len();
     if variants != scenarios[1].variants.len() {
@@ -122,9 +116,9 @@ pub fn compare(args: &CompareArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         comparisons.push(Comparison { labels, differences: differences(&figures, own, other) });
     }
     let differs = comparisons.iter().any(|comparison| !comparison.differences.is_empty());
-    let json = serde_json::to_string_pretty(&serde_json::json!({
+    let json = to_json(&serde_json::json!({
         "schema": SCHEMA, "seed": args.seed, "seeds": args.seeds, "differs": differs, "variants": comparisons,
-    }))? + "\n";
+    }))?;
     if let Some(out) = &args.out {
         let written = std::fs::create_dir_all(out).and_then(|()| std::fs::write(out.join("report.json"), &json));
         written.with_context(|| format!("cannot write the report to {}", out.display()))?;

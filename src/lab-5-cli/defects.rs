@@ -6,7 +6,7 @@ use faultline_protocol::defect::Defect;
 use faultline_report::{Look, SCHEMA, wrap};
 use serde::Serialize;
 
-use super::{DefectsArgs, Exit, HumanOrJson, print, stdout_look};
+use super::{DefectsArgs, Exit, HumanOrJson, print, stdout_look, to_json};
 
 #[derive(Serialize)]
 struct Listed {
@@ -38,11 +38,7 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<Exit> {
     let entries: Vec<Entry> = Defect::ALL.iter().map(|defect| Entry::of(*defect)).collect();
     let text = match args.format {
         HumanOrJson::Human => human(&entries, stdout_look()),
-        HumanOrJson::Json => {
-            let mut text = serde_json::to_string_pretty(&Listed { schema: SCHEMA, defects: entries })?;
-            text.push('\n');
-            text
-        }
+        HumanOrJson::Json => to_json(&Listed { schema: SCHEMA, defects: entries })?,
     };
     print(&text)?;
     Ok(Exit::AsExpected)
@@ -51,7 +47,7 @@ pub fn defects(args: &DefectsArgs) -> anyhow::Result<Exit> {
 fn human(entries: &[Entry], look: Look) -> String {
     let mut text = String::new();
     for Entry { name, sentence, source, scenario } in entries {
-        let _ = writeln!(text, "{}", if look.color { format!("\x1b[1m{name}\x1b[0m") } else { (*name).to_owned() });
+        let _ = writeln!(text, "{}", look.bold(name));
         wrap(&mut text, sentence, "    ", look);
         wrap(&mut text, &format!("Source: {source}"), "    ", look);
         if let Some(scenario) = scenario {

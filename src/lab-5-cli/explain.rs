@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use serde::Serialize;
 
 use super::saved::{self, SavedReport, SavedRun};
-use super::{Exit, ExplainArgs, HumanOrJson, print, stdout_look};
+use super::{Exit, ExplainArgs, HumanOrJson, print, stdout_look, to_json};
 
 #[derive(Serialize)]
 struct Explained<'a> {
@@ -29,7 +29,7 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let mut explained: Vec<Explained<'_>> = Vec::new();
     let mut unknown = None;
     for run in select(&report.runs, args.variant.as_deref(), args.seed)? {
-        let Some((scenarios, tasks)) = saved::prepare([run], shipped)? else { return Ok(Exit::Usage) };
+        let (scenarios, tasks) = saved::prepare([run], shipped)?;
         let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
         let case = Case::of_run(&scenarios[0].variants[tasks[0].variant], &outcome);
         let all = matches!(wanted, Wanted::First).then(|| explain::explain(&case, &Wanted::All)).transpose()?;
@@ -53,9 +53,7 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
     print(&match args.format {
         HumanOrJson::Human => human(&explained),
-        HumanOrJson::Json => {
-            serde_json::to_string_pretty(&serde_json::json!({ "schema": SCHEMA, "runs": explained }))? + "\n"
-        }
+        HumanOrJson::Json => to_json(&serde_json::json!({ "schema": SCHEMA, "runs": explained }))?,
     })?;
     Ok(Exit::AsExpected)
 }

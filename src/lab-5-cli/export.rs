@@ -63,7 +63,7 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
     let mut reports = Vec::new();
     for run in runs {
-        let Some((scenarios, tasks)) = saved::prepare([run], shipped)? else { return Ok(Exit::Usage) };
+        let (scenarios, tasks) = saved::prepare([run], shipped)?;
         let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
         let report = RunReport::of(&scenarios[0], tasks[0].variant, &outcome);
         let faults =

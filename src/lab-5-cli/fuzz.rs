@@ -1,6 +1,6 @@
 //! `faultline fuzz` generates scenarios, and shrinks those that fail.
 
-use std::io::{self, IsTerminal, Write as _};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use faultline_fuzz::report::{FailureReport, Report, as_drawn};
 use faultline_fuzz::shard::Shard;
 use faultline_fuzz::{Profile, found};
 use faultline_protocol::defect::Defect;
-use faultline_scenario::{ScenarioError, parse_duration};
+use faultline_scenario::parse_duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::shard::Log;
-use super::{Exit, HumanOrJson, print, print_errors, stop_on_signal};
+use super::{Exit, HumanOrJson, inform, print, stop_on_signal};
 use faultline_runner::pool::{cores, lock};
 
 /// Generate scenarios, run them, and shrink those that fail.
@@ -120,14 +120,7 @@ fn parse_defect(name: &str) -> Result<Defect, String> {
 }
 
 pub fn fuzz(args: &FuzzArgs) -> anyhow::Result<Exit> {
-    let own = match args.scenario.as_deref().map(own_cluster).transpose()? {
-        None => None,
-        Some(Ok(own)) => Some(own),
-        Some(Err(error)) => {
-            print_errors(&error);
-            return Ok(Exit::Usage);
-        }
-    };
+    let own = args.scenario.as_deref().map(own_cluster).transpose()?;
     let profile = args.profile.profile();
     let campaign = Campaign {
         profile,
@@ -186,18 +179,15 @@ fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Resu
     Ok(Steering { file, store })
 }
 
-/// Reads the file of `--scenario`. The inner error holds the errors in its text.
-fn own_cluster(path: &Path) -> anyhow::Result<Result<Own, ScenarioError>> {
+/// Reads the file of `--scenario`.
+fn own_cluster(path: &Path) -> anyhow::Result<Own> {
     let file = path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
     let own = Own { file, text };
-    Ok(match own.scenario() {
-        Ok(scenario) if scenario.variants.iter().any(|variant| variant.topics.is_empty()) => {
-            bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file)
-        }
-        Ok(_) => Ok(own),
-        Err(error) => Err(error),
-    })
+    if own.scenario()?.variants.iter().any(|variant| variant.topics.is_empty()) {
+        bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file);
+    }
+    Ok(own)
 }
 
 fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -> anyhow::Result<Exit> {
@@ -231,7 +221,7 @@ fn report(found: &Found, campaign: &Campaign, args: &FuzzArgs) -> anyhow::Result
         }
         return Ok(report);
     }
-    let _ = writeln!(io::stderr(), "shrinking seed {}: {}", found.seed(), found.failure.signature);
+    inform(&format!("shrinking seed {}: {}", found.seed(), found.failure.signature));
     let (mut report, file) = FailureReport::shrunk(found, campaign);
     let directory = args.out.as_deref().unwrap_or(Path::new("reports/found"));
     report.scenario = Some(save(directory, &file)?.display().to_string());

@@ -1,7 +1,7 @@
 //! `faultline learn` shows lessons about Kafka. Each lesson is a simulated run to watch in the browser.
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal, Write as _};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -9,7 +9,7 @@ use clap::Args;
 use faultline_apps::lesson::{self, Lesson};
 use faultline_scenario::{Shipped, ShippedScenario};
 
-use super::{Exit, open_page, print};
+use super::{Exit, inform, open_page, print};
 
 /// Learn how Kafka keeps or loses records: eleven lessons to watch.
 ///
@@ -64,7 +64,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         std::fs::create_dir_all(directory).with_context(place)?;
     }
     std::fs::write(&path, page).with_context(place)?;
-    let _ = writeln!(io::stderr(), "lesson: {}", path.display());
+    inform(&format!("lesson: {}", path.display()));
     if args.out.is_none() && io::stdout().is_terminal() {
         open_page(&path);
     }

@@ -20,7 +20,6 @@ mod replay;
 mod run;
 mod saved;
 mod scenarios;
-mod schema;
 mod serve;
 mod shard;
 mod shell;
@@ -373,16 +372,24 @@ fn main() -> ExitCode {
         Command::Node(args) => serve::node(&args),
         Command::ServeNode(args) => serve::serve_node(&args),
         Command::Topics(args) => topics::topics(&args),
-        Command::Schema(SchemaArgs {}) => schema::run(),
+        Command::Schema(SchemaArgs {}) => schema(),
         Command::Completions(args) => shell::completions(&args),
         Command::Man(shell::ManArgs {}) => shell::man(),
         Command::Help(args) => help::help(&args),
     };
     let exit = result.unwrap_or_else(|error| {
-        complain(&format!("{error:#}"));
+        match error.downcast_ref::<ScenarioError>() {
+            Some(mistakes) => print_errors(mistakes),
+            None => complain(&format!("{error:#}")),
+        }
         Exit::Usage
     });
     ExitCode::from(exit as u8)
+}
+
+fn schema() -> anyhow::Result<Exit> {
+    print(&to_json(&faultline_scenario::schema())?)?;
+    Ok(Exit::AsExpected)
 }
 
 /// Prints to stdout. A closed pipe is not an error, because the exit code still gives the verdict.
@@ -394,21 +401,30 @@ fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// Prints an error on stderr. If stderr is closed, that cannot be reported anywhere.
+/// Formats the output of `--format json`.
+fn to_json(value: &impl serde::Serialize) -> serde_json::Result<String> {
+    Ok(serde_json::to_string_pretty(value)? + "\n")
+}
+
+/// Prints a line on stderr. If stderr is closed, that cannot be reported anywhere.
+fn inform(line: &str) {
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
 fn complain(message: &str) {
-    let _ = writeln!(io::stderr(), "error: {message}");
+    inform(&format!("error: {message}"));
 }
 
 /// Prints the errors in a scenario, each with its position.
 fn print_errors(error: &ScenarioError) {
     let look = stderr_look();
-    let _ = writeln!(io::stderr(), "{}", error.render(look.color, look.width));
+    inform(&error.render(look.color, look.width));
 }
 
 /// Says what a shipped scenario is called now, if `path` is its former name.
 fn note_new_name(path: &Path, shipped: Shipped) {
     if let Some(scenario) = shipped.renamed(path) {
-        let _ = writeln!(io::stderr(), "note: `{}` is now called `{}`", path.display(), scenario.name);
+        inform(&format!("note: `{}` is now called `{}`", path.display(), scenario.name));
     }
 }
 
@@ -425,6 +441,14 @@ fn stop_on_signal() -> &'static AtomicBool {
         }
     });
     &STOP
+}
+
+/// Says where the page of a report is, and opens it if the user has asked for that.
+fn announce_report(page: &Path, open: bool) {
+    inform(&format!("report: {}", page.display()));
+    if open {
+        open_page(page);
+    }
 }
 
 /// Opens a page in the browser. A missing browser is not an error, because the path was printed.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
@@ -23,13 +22,13 @@ use super::fuzz::exit;
 use super::pool::{self, Task};
 use super::run::{Scenarios, below};
 use super::shard::build;
-use super::{Exit, HumanOrJson, open_page, print};
+use super::{Exit, HumanOrJson, announce_report, inform, print, to_json};
 
 /// Join the shards of a campaign, and shrink each failure once.
 ///
 /// The result is that of one machine. After `faultline fuzz --shard` it is a page with a section for each failure,
-/// report.json, and scenario files in found/ that write_failure the failures. After `faultline run --shard` it is the list of all
-/// scenarios, and after `faultline assess --shard` the assessment. Shards that are missing are named with the
+/// report.json, and scenario files in found/ that reproduce the failures. After `faultline run --shard` it is the list
+/// of all scenarios, and after `faultline assess --shard` the assessment. Shards that are missing are named with the
 /// command that runs them.
 #[derive(Args, Debug)]
 #[command(after_help = "\
@@ -126,32 +125,19 @@ fn merge_scenarios(args: &MergeArgs, shards: &BTreeMap<String, Kept<Scenarios>>)
         all.summary.runs += saved.summary.runs;
         all.summary.unexpected += saved.summary.unexpected;
     }
-    let json = serde_json::to_string_pretty(&all)? + "\n";
+    let json = to_json(&all)?;
     files::write_combined(out, &json, &rows).with_context(|| out.display().to_string())?;
     let wrong = rows.iter().filter(|row| row.verdict != Verdict::AsExpected);
     let wrong: String = wrong.map(|row| format!("\n{}: {}", row.scenario, row.outcome)).collect();
     let Summary { runs, unexpected } = all.summary;
-    print_result(
-        args,
-        &out.join("index.html"),
-        &match args.format {
-            HumanOrJson::Human => {
-                format!("{} scenarios, {runs} runs, {unexpected} not as expected{wrong}\n", rows.len())
-            }
-            HumanOrJson::Json => json,
-        },
-    )?;
+    print(&match args.format {
+        HumanOrJson::Human => {
+            format!("{} scenarios, {runs} runs, {unexpected} not as expected{wrong}\n", rows.len())
+        }
+        HumanOrJson::Json => json,
+    })?;
+    announce_report(&out.join("index.html"), args.open);
     Ok(rows.iter().map(|row| Exit::of_verdict(row.verdict)).max().unwrap_or(Exit::AsExpected))
-}
-
-/// Prints the result, and says where its page is.
-fn print_result(args: &MergeArgs, page: &Path, text: &str) -> anyhow::Result<()> {
-    print(text)?;
-    let _ = writeln!(io::stderr(), "report: {}", page.display());
-    if args.open {
-        open_page(page);
-    }
-    Ok(())
 }
 
 fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -> anyhow::Result<Exit> {
@@ -164,7 +150,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     let known = if args.known.is_empty() { None } else { Some(known(&args.known, out)?) };
 
     if !tally.found.is_empty() {
-        let _ = writeln!(io::stderr(), "failures to shrink: {}, up to a minute each", tally.found.len());
+        inform(&format!("failures to shrink: {}, up to a minute each", tally.found.len()));
     }
     let tasks: Vec<Task> = (0..tally.found.len()).map(|scenario| Task { scenario, variant: 0, seed: 0 }).collect();
     let shrunk = pool::run_all(&tasks, args.jobs, |at, _| FailureReport::shrunk(&tally.found[at], campaign));
@@ -183,14 +169,11 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     let page = out.join("report.html");
     fs::write(out.join("report.json"), report.json()).with_context(|| out.display().to_string())?;
     fs::write(&page, report.page(&command(args))?)?;
-    print_result(
-        args,
-        &page,
-        &match args.format {
-            HumanOrJson::Human => report.text(),
-            HumanOrJson::Json => report.json(),
-        },
-    )?;
+    print(&match args.format {
+        HumanOrJson::Human => report.text(),
+        HumanOrJson::Json => report.json(),
+    })?;
+    announce_report(&page, args.open);
     // This comes last, so that the report exists even if the coverage file cannot be written.
     if let Some(steering) = &campaign.steering {
         add_coverage(steering, &tally).with_context(|| format!("cannot add this campaign to {}", steering.file))?;
@@ -204,7 +187,7 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
 /// twice neither counts runs twice nor undoes a later campaign.
 fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
     if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
-        let _ = writeln!(io::stderr(), "{file} has changed since this campaign began, so nothing is added");
+        inform(&format!("{file} has changed since this campaign began, so nothing is added"));
         return Ok(());
     }
     let (mut store, next) = (store.clone(), format!("{file}.new"));

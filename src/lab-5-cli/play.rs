@@ -1,6 +1,6 @@
 //! `faultline play`: a cluster to break with the mouse, on a page that this process serves to its own machine.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -8,7 +8,7 @@ use clap::Args;
 use faultline_apps::playground::{self, Outcome, PLAYGROUND, PlayRequest, PlayResponse};
 use faultline_scenario::{Shipped, Source};
 
-use super::{Exit, note_new_name, open_page, print_errors};
+use super::{Exit, inform, note_new_name, open_page};
 use faultline_serve::http::{self, HTML, HttpRequest, HttpResponse, JSON, TEXT};
 
 /// Break a cluster with the mouse, and see what happens to its records.
@@ -48,17 +48,14 @@ pub fn play(args: &PlayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
             }
         }
     };
-    if let Err(error) = faultline_scenario::parse(&name, &file, &text) {
-        print_errors(&error);
-        return Ok(Exit::Usage);
-    }
+    faultline_scenario::parse(&name, &file, &text)?;
     let (listener, address) = http::listen(args.port)?;
     let first = playground::respond(&name, &file, &PlayRequest { text, edit: None, at: None });
     if let Outcome::Mistakes { text, .. } = &first.result {
         anyhow::bail!("{text}");
     }
     let site = Site { name, file, first };
-    let _ = writeln!(io::stderr(), "playground: {address}\nstop with Ctrl-C");
+    inform(&format!("playground: {address}\nstop with Ctrl-C"));
     if io::stdout().is_terminal() {
         open_page(Path::new(&address));
     }

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::pool::{self, Task};
-use super::{Exit, RunArgs, RunFormat, complain, print, stdout_look, stop_on_signal};
+use super::{Exit, RunArgs, RunFormat, complain, inform, print, stdout_look, stop_on_signal, to_json};
 
 /// The software that a scenario runs on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -179,7 +179,7 @@ pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exi
     };
     let (all, name) = (scenarios.len(), software.name());
     let playable = scenarios.iter().filter(playable).count();
-    let _ = writeln!(io::stderr(), "{playable} of {all} scenarios are playable on {name}");
+    inform(&format!("{playable} of {all} scenarios are playable on {name}"));
     fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
     let file = directory.join(format!("on-{}.jsonl", on.word()));
     let known = read(&file);
@@ -206,7 +206,7 @@ pub fn run(args: &RunArgs, on: On, scenarios: &[Scenario]) -> anyhow::Result<Exi
     let table = directory.join(format!("on-{}.md", on.word()));
     fs::write(&table, markdown(&done, &name)).with_context(|| table.display().to_string())?;
     match args.format {
-        RunFormat::Json => print(&(serde_json::to_string_pretty(&done)? + "\n"))?,
+        RunFormat::Json => print(&to_json(&done)?)?,
         RunFormat::Junit => print(&junit(done.iter().map(|done| (&*done.scenario, &*done.variants)))?)?,
         RunFormat::Human => print(&summary(&done, &name, &table))?,
     }
@@ -245,7 +245,7 @@ fn one(
                     "-" => scenario.name.clone(),
                     label => format!("{}, {label},", scenario.name),
                 };
-                let _ = writeln!(io::stderr(), "{what} is not playable on {name}: it needs {missing}");
+                inform(&format!("{what} is not playable on {name}: it needs {missing}"));
             }
         }
     }
@@ -257,7 +257,7 @@ fn one(
     match args.format {
         RunFormat::Json => {
             let compared = Compared { report: Report::of(&reports), variants: &variants };
-            print(&(serde_json::to_string_pretty(&compared)? + "\n"))?;
+            print(&to_json(&compared)?)?;
         }
         RunFormat::Junit => print(&junit([(&*scenario.name, &*variants)])?)?,
         RunFormat::Human => {
@@ -325,7 +325,7 @@ fn play_one(
         "-" => scenario.name.clone(),
         label => format!("{} {label}", scenario.name),
     };
-    let say = move |what: &str| drop(writeln!(io::stderr(), "{title}: {what}"));
+    let say = move |what: &str| inform(&format!("{title}: {what}"));
     say(&format!("starting {name}"));
     let files = directory.join(&scenario.name).join(format!("processes-{variant}"));
     // An earlier run may have left files there.

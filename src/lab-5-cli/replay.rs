@@ -15,7 +15,7 @@ use super::{Exit, ReplayArgs, print};
 
 pub fn replay(args: ReplayArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     let saved = SavedReport::read(&args.report)?;
-    let Some((scenarios, tasks)) = saved::prepare(&saved.runs, shipped)? else { return Ok(Exit::Usage) };
+    let (scenarios, tasks) = saved::prepare(&saved.runs, shipped)?;
     let results = pool::run_all(&tasks, args.jobs, |index, task| {
         compare(&saved.runs[index], &saved.directory, &scenarios[task.scenario], task)
     });

@@ -1,7 +1,6 @@
 //! `faultline run` runs scenarios, and writes their verdicts and reports.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -20,7 +19,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::pool::{self, Task};
 use super::shard::Log;
 use super::{
-    Exit, RunArgs, RunFormat, note_new_name, open_page, print, print_errors, real, stdout_look, stop_on_signal,
+    Exit, RunArgs, RunFormat, announce_report, inform, note_new_name, print, print_errors, real, stdout_look,
+    stop_on_signal,
 };
 use faultline_runner::pool::lock;
 
@@ -99,13 +99,10 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         RunFormat::Junit => print(&junit(&reports)?)?,
     }
     if let Some(page) = page {
-        let _ = writeln!(io::stderr(), "report: {}", page.display());
-        if args.open {
-            open_page(&page);
-        }
+        announce_report(&page, args.open);
     }
     if stop.load(Ordering::Relaxed) {
-        let _ = writeln!(io::stderr(), "interrupted: {} of {} runs were done", reports.len(), tasks.len());
+        inform(&format!("interrupted: {} of {} runs were done", reports.len(), tasks.len()));
         return Ok(Exit::Broken);
     }
     Ok(Exit::of_runs(&reports))
@@ -122,7 +119,7 @@ fn load(paths: &[PathBuf], shipped: Shipped) -> anyhow::Result<Option<Vec<Scenar
         match source.load() {
             Ok(scenario) => {
                 for note in &scenario.notes {
-                    let _ = writeln!(io::stderr(), "note: {note}");
+                    inform(&format!("note: {note}"));
                 }
                 scenarios.push(scenario);
             }

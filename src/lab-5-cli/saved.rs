@@ -10,7 +10,6 @@ use indexmap::IndexMap;
 use serde::Deserialize;
 
 use super::pool::Task;
-use super::print_errors;
 
 #[derive(Deserialize)]
 pub struct SavedReport {
@@ -67,22 +66,16 @@ impl SavedRun {
     }
 }
 
-/// Loads each scenario once, and finds each run's variant. Returns `None` after printing the errors in a scenario file.
+/// Loads each scenario once, and finds each run's variant.
 pub fn prepare<'a>(
     runs: impl IntoIterator<Item = &'a SavedRun>,
     shipped: Shipped,
-) -> anyhow::Result<Option<(Vec<Scenario>, Vec<Task>)>> {
+) -> anyhow::Result<(Vec<Scenario>, Vec<Task>)> {
     let mut scenarios: IndexMap<&str, Scenario> = IndexMap::new();
     let mut tasks = Vec::new();
     for run in runs {
         if !scenarios.contains_key(run.file.as_str()) {
-            match shipped.find(Path::new(&run.file))?.load() {
-                Ok(scenario) => scenarios.insert(&run.file, scenario),
-                Err(error) => {
-                    print_errors(&error);
-                    return Ok(None);
-                }
-            };
+            scenarios.insert(&run.file, shipped.find(Path::new(&run.file))?.load()?);
         }
         let index = scenarios.get_index_of(run.file.as_str()).expect("just loaded");
         let is_same = |point: &[(String, String)]| point.iter().map(|(k, v)| (k, v)).eq(run.variant.iter());
@@ -91,5 +84,5 @@ pub fn prepare<'a>(
         };
         tasks.push(Task { scenario: index, variant, seed: run.seed });
     }
-    Ok(Some((scenarios.into_values().collect(), tasks)))
+    Ok((scenarios.into_values().collect(), tasks))
 }

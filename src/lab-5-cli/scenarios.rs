@@ -7,7 +7,7 @@ use faultline_report::{Look, SCHEMA, wrap};
 use faultline_scenario::{Shipped, ShippedScenario};
 use serde::Serialize;
 
-use super::{Exit, HumanOrJson, print, stdout_look};
+use super::{Exit, HumanOrJson, print, stdout_look, to_json};
 
 const WIDTH: usize = 80;
 
@@ -71,7 +71,7 @@ pub fn scenarios(args: &ScenariosArgs, shipped: Shipped) -> anyhow::Result<Exit>
     let entries: Vec<Entry> = shipped.scenarios.iter().filter_map(|scenario| Entry::of(scenario, &words)).collect();
     let text = match args.format {
         HumanOrJson::Human => human(&entries, &args.words.join(" "), Look { width: WIDTH, ..stdout_look() }),
-        HumanOrJson::Json => serde_json::to_string_pretty(&Listed { schema: SCHEMA, scenarios: entries })? + "\n",
+        HumanOrJson::Json => to_json(&Listed { schema: SCHEMA, scenarios: entries })?,
     };
     print(&text)?;
     Ok(Exit::AsExpected)
@@ -79,12 +79,11 @@ pub fn scenarios(args: &ScenariosArgs, shipped: Shipped) -> anyhow::Result<Exit>
 
 fn human(entries: &[Entry], words: &str, look: Look) -> String {
     let Some(first) = entries.first() else { return format!("No scenario mentions \"{words}\".\n") };
-    let bold = |name: &str| if look.color { format!("\x1b[1m{name}\x1b[0m") } else { name.to_owned() };
     let mut text = String::new();
     for folder in entries.chunk_by(|one, next| one.folder == next.folder) {
         let _ = writeln!(text, "{}/", folder[0].folder);
         for entry in folder {
-            let _ = writeln!(text, "  {}", bold(entry.name));
+            let _ = writeln!(text, "  {}", look.bold(entry.name));
             wrap(&mut text, entry.claim, "    ", look);
             if let Some(mention) = &entry.mention {
                 wrap(&mut text, mention, "    > ", look);

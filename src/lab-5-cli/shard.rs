@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use faultline_fuzz::shard::{Block, Head, Kept, Plan, Shard, line};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Exit, print};
+use super::{Exit, inform, print};
 use faultline_runner::pool::lock;
 
 /// The file of a shard.
@@ -39,8 +39,7 @@ impl<P: Plan> Log<P> {
         fs::create_dir_all(directory).with_context(place)?;
         let (file, kept) = open(&path, head).with_context(place)?;
         if !kept.blocks.is_empty() {
-            let _ =
-                writeln!(io::stderr(), "{}: {} of {} blocks are done", place(), kept.blocks.len(), kept.head.blocks());
+            inform(&format!("{}: {} of {} blocks are done", place(), kept.blocks.len(), kept.head.blocks()));
         }
         let state = Mutex::new(ShardProgress { kept, waiting: BTreeMap::new(), failed: None });
         Ok(Log { path, file, state, stop })
@@ -122,7 +121,7 @@ fn open<P: Plan>(path: &Path, head: Head<P>) -> anyhow::Result<(File, Kept<P>)> 
 /// then waits for the first. Errors are ignored, because some network file systems have no locks.
 fn wait_for_others(file: &File) {
     if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        let _ = writeln!(io::stderr(), "another process runs this shard: waiting for it");
+        inform("another process runs this shard: waiting for it");
         let _ = file.lock();
     }
 }

@@ -1,7 +1,6 @@
 //! `faultline shrink` reduces a failing scenario to the parts that the failure needs.
 
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, parse_duration};
 use serde::Serialize;
 
-use super::{Exit, HumanOrJson, note_new_name, print, print_errors};
+use super::{Exit, HumanOrJson, inform, note_new_name, print, to_json};
 
 /// Make a failing scenario small.
 ///
@@ -63,19 +62,13 @@ struct Report {
 
 pub fn shrink(args: &ShrinkArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     note_new_name(&args.scenario, shipped);
-    let mut scenario = match shipped.find(&args.scenario)?.load() {
-        Ok(scenario) => scenario,
-        Err(error) => {
-            print_errors(&error);
-            return Ok(Exit::Usage);
-        }
-    };
+    let mut scenario = shipped.find(&args.scenario)?.load()?;
     scenario.seed = args.seed.unwrap_or(scenario.seed);
     let Some((single, failure, oracle)) = first_failing(&scenario) else {
-        let _ = writeln!(io::stderr(), "nothing fails under seed {}: there is nothing to shrink", scenario.seed);
+        inform(&format!("nothing fails under seed {}: there is nothing to shrink", scenario.seed));
         return Ok(Exit::AsExpected);
     };
-    let _ = writeln!(io::stderr(), "shrinking: {}", failure.signature);
+    inform(&format!("shrinking: {}", failure.signature));
     let shrunk = shrink::shrink(&single, failure, oracle, Budget { time: args.time, ..Budget::default() });
     let file = found::file(&shrunk, Origin::File(&args.scenario.display().to_string()));
     let out = args.out.clone().unwrap_or_else(|| format!("reports/shrunk/{}.toml", scenario.name).into());
@@ -101,7 +94,7 @@ fn summary(format: HumanOrJson, shrunk: &Shrunk, out: &str) -> anyhow::Result<St
         certificate: shrunk.certificate(),
     };
     if format == HumanOrJson::Json {
-        return Ok(serde_json::to_string_pretty(&report)? + "\n");
+        return Ok(to_json(&report)?);
     }
     let mut text = String::new();
     let Report { signature, faults_before, faults_after, runs, certificate, .. } = report;

@@ -146,9 +146,8 @@ fn run(verb: Verb) -> Result<(), RequestError> {
 }
 
 fn create(cluster: &Cluster, topic: &NewTopic, if_not_exists: bool) -> Result<(), RequestError> {
-    let wanted = topic.clone();
     let outcome = cluster.call(move |admin, now, net| {
-        admin.create_topics(now, std::slice::from_ref(&wanted), net);
+        admin.create_topics(now, std::slice::from_ref(topic), net);
     })?;
     let AdminOutcome::TopicsCreated(created) = outcome else { return Err(unexpected(&outcome)) };
     let error = created.into_iter().find_map(|(_, error)| error);

@@ -9,7 +9,6 @@ use anyhow::Context as _;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use faultline_runner::real::NODE_STARTED;
-use faultline_scenario::ScenarioError;
 use faultline_serve::control::{self, NodeName};
 pub(super) use faultline_serve::host_port;
 use faultline_serve::{Ending, Options, Settings};
@@ -17,7 +16,7 @@ use faultline_world::HostPort;
 use futures_util::future::{Either, select};
 use tokio::sync::oneshot;
 
-use super::{Exit, complain, print, print_errors};
+use super::{Exit, complain, print};
 
 /// Serve real Kafka clients on this machine: the brokers that are simulated elsewhere, on real sockets and files.
 #[derive(Args, Clone, Debug)]
@@ -151,13 +150,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<Exit> {
         let started = |_: &str| eprintln!("data in {}; stop with Ctrl-C", settings.data_dir.display());
         faultline_serve::serve(&settings, started, stop_signal)
     };
-    match ending {
-        Ok(ending) => report(ending),
-        Err(error) => {
-            print_errors(&error.downcast::<ScenarioError>()?);
-            Ok(Exit::Usage)
-        }
-    }
+    report(ending?)
 }
 
 pub fn serve_node(args: &ServeNodeArgs) -> anyhow::Result<Exit> {
