@@ -11,7 +11,7 @@ use faultline_scenario::{Shipped, ShippedScenario};
 
 use super::{Exit, inform, open_page, print};
 
-/// Learn how Kafka keeps or loses records: eleven lessons to watch.
+/// Learn how Kafka keeps or loses records, in lessons to watch.
 ///
 /// Without NUMBER, it lists the lessons. A lesson is a page in English and Chinese, with a simulated run that pauses
 /// where something happens. It needs no network. In a terminal, the page opens in the browser.
