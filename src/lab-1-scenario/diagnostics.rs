@@ -56,18 +56,6 @@ impl Diagnostic {
     }
 }
 
-impl miette::Diagnostic for Diagnostic {
-    fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.help.as_ref().map(|help| Box::new(help) as Box<dyn fmt::Display>)
-    }
-
-    fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        let span = self.span.clone()?;
-        let labelled = LabeledSpan::new(self.label.clone(), span.start, span.len());
-        Some(Box::new(std::iter::once(labelled)))
-    }
-}
-
 /// A scenario file was rejected. The error has all its diagnostics, in the order of the file.
 #[derive(Debug, thiserror::Error)]
 #[error("{file}: {}", count(.diagnostics.len()))]
@@ -82,16 +70,6 @@ fn count(diagnostics: usize) -> String {
     match diagnostics {
         1 => "1 mistake".to_owned(),
         n => format!("{n} mistakes"),
-    }
-}
-
-impl miette::Diagnostic for ScenarioError {
-    fn source_code(&self) -> Option<&dyn SourceCode> {
-        Some(&self.source_code)
-    }
-
-    fn related<'a>(&'a self) -> Option<Box<dyn Iterator<Item = &'a dyn miette::Diagnostic> + 'a>> {
-        Some(Box::new(self.diagnostics.iter().map(|diagnostic| diagnostic as &dyn miette::Diagnostic)))
     }
 }
 
@@ -136,11 +114,13 @@ struct Located<'a> {
 
 impl miette::Diagnostic for Located<'_> {
     fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        miette::Diagnostic::help(self.diagnostic)
+        self.diagnostic.help.as_ref().map(|help| Box::new(help) as Box<dyn fmt::Display>)
     }
 
     fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        miette::Diagnostic::labels(self.diagnostic)
+        let span = self.diagnostic.span.clone()?;
+        let labelled = LabeledSpan::new(self.diagnostic.label.clone(), span.start, span.len());
+        Some(Box::new(std::iter::once(labelled)))
     }
 
     fn source_code(&self) -> Option<&dyn SourceCode> {

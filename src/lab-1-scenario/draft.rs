@@ -6,15 +6,13 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use faultline_config::{ConfigError, Scope};
+use faultline_config::{BrokerConfig, ConfigError, Scope};
 use faultline_protocol::defect::{Defects, Release};
-use faultline_world::sim::LinkModel;
 
 use super::catalogue::{self, CLUSTER, Clients, TOP, TOPIC, workload_keys};
 use super::diagnostics::{Diagnostic, Diagnostics, did_you_mean};
 use super::model::{
-    ClockSetting, CommitStyle, Ending, Leeway, LinkSetting, Membership, Pause, Poison, ProduceLoad, Rate, Seek,
-    is_program,
+    Cluster, CommitStyle, Ending, Leeway, Membership, Pause, Poison, ProduceLoad, Rate, Seek, is_program,
 };
 use super::table::{Section, Spanned, Text, scalar, text_at, type_of};
 use super::vocabulary::{
@@ -30,18 +28,9 @@ pub(super) struct Setting {
     pub value: Spanned<String>,
 }
 
+/// The keys of `[cluster]` that an axis may set instead.
 #[derive(Debug)]
-pub(super) struct ClusterDraft {
-    pub brokers: u32,
-    pub controllers: u32,
-    pub observers: u32,
-    pub is_combined: bool,
-    /// The number of log directories of each broker.
-    pub log_dirs: u32,
-    pub link: LinkModel,
-    pub event_cost: Duration,
-    pub racks: Vec<String>,
-    pub rack_aware: bool,
+pub(super) struct BrokerDraft {
     pub config: Vec<Setting>,
     /// `None` if the file does not set `defects`.
     pub defects: Option<Defects>,
@@ -50,20 +39,12 @@ pub(super) struct ClusterDraft {
     pub span: Range<usize>,
 }
 
-impl ClusterDraft {
+impl Cluster {
     /// Returns the help for a rack that does not exist.
     pub(super) fn racks_help(&self) -> String {
         match self.racks.as_slice() {
             [] => "give each broker its rack in [cluster]: `racks = [\"a\", \"b\", \"c\"]`".to_owned(),
             racks => format!("the racks are {}", racks.join(", ")),
-        }
-    }
-
-    /// Returns the names of the log directories.
-    pub(super) fn log_dirs(&self) -> Vec<String> {
-        match self.log_dirs {
-            1 => vec!["data".to_owned()],
-            several => (1..=several).map(|number| format!("data-{number}")).collect(),
         }
     }
 }
@@ -85,13 +66,6 @@ pub(super) struct AxisDraft {
     pub values: Vec<Spanned<String>>,
     /// The configurations that the axis sets. The axes `defects` and `kafka` set none.
     pub scopes: Vec<Scope>,
-}
-
-impl AxisDraft {
-    /// Returns whether this is the axis `defects` or `kafka`, which set no configuration key.
-    pub(super) fn is_release_or_defects(&self) -> bool {
-        is_release_or_defects(&self.name.value)
-    }
 }
 
 #[derive(Clone, Debug)]
@@ -138,9 +112,9 @@ pub(super) struct Draft {
     pub title: String,
     pub seed: u64,
     pub duration: Option<Spanned<Duration>>,
-    pub cluster: ClusterDraft,
-    pub links: Vec<LinkSetting>,
-    pub clocks: Vec<ClockSetting>,
+    /// The cluster without its configuration and defects, which each variant makes from `broker`.
+    pub cluster: Cluster,
+    pub broker: BrokerDraft,
     pub topics: Vec<TopicDraft>,
     /// Whether every `[[topic]]` could be read. If not, an unknown topic name is not reported.
     pub topics_are_complete: bool,
@@ -152,13 +126,23 @@ pub(super) struct Draft {
     pub workloads_are_complete: bool,
 }
 
+impl Draft {
+    pub(super) fn topic(&self, name: &str) -> Option<&TopicDraft> {
+        self.topics.iter().find(|topic| topic.name == name)
+    }
+
+    pub(super) fn topic_names(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().map(|topic| topic.name.as_str())
+    }
+}
+
 /// Reads all but `[[fault]]` and `[expect]`.
 pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     root.allow(&TOP.names(), diagnostics);
     let title = title(root.file(), diagnostics);
     let seed = root.whole("seed", diagnostics).map_or(1, |seed| seed.value as u64);
     let duration = root.positive_duration("duration", diagnostics);
-    let cluster = cluster(root, diagnostics);
+    let (cluster, broker) = cluster(root, diagnostics);
     let before = diagnostics.len();
     let axes = axes(root, diagnostics);
     let axes_are_complete = diagnostics.len() == before;
@@ -167,8 +151,7 @@ pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
         seed,
         duration,
         cluster,
-        links: Vec::new(),
-        clocks: Vec::new(),
+        broker,
         topics: Vec::new(),
         topics_are_complete: true,
         axes,
@@ -199,82 +182,68 @@ fn title(file: &str, diagnostics: &mut Diagnostics) -> String {
     }
     let start = file.len() - rest.len();
     let line = rest.lines().next().unwrap_or("");
-    match line.strip_prefix('#').map(str::trim) {
-        Some(title) if !title.is_empty() => title.to_owned(),
-        Some(_) | None => {
-            diagnostics
-                .add(
-                    &(start..start + line.len()),
-                    "the claim is missing: a scenario begins with a comment that states it",
-                )
-                .help("for example `# An isolated leader stops acknowledging acks=all.`");
-            String::new()
-        }
+    let title = line.strip_prefix('#').map_or("", str::trim);
+    if title.is_empty() {
+        diagnostics
+            .add(&(start..start + line.len()), "the claim is missing: a scenario begins with a comment that states it")
+            .help("for example `# An isolated leader stops acknowledging acks=all.`");
     }
+    title.to_owned()
 }
 
-fn cluster(root: &Section<'_>, diagnostics: &mut Diagnostics) -> ClusterDraft {
-    let mut draft = ClusterDraft {
-        brokers: 3,
-        controllers: 1,
-        observers: 0,
-        is_combined: false,
-        log_dirs: 1,
-        link: LinkModel::default(),
-        event_cost: Duration::ZERO,
-        racks: Vec::new(),
-        rack_aware: true,
-        config: Vec::new(),
-        defects: None,
-        kafka: None,
-        span: 0..0,
-    };
-    let Some(section) = root.table("cluster", "[cluster]", diagnostics) else { return draft };
+fn cluster(root: &Section<'_>, diagnostics: &mut Diagnostics) -> (Cluster, BrokerDraft) {
+    let nothing = toml_edit::Table::new();
+    let section = root.table("cluster", "[cluster]", diagnostics);
+    let section = section.unwrap_or_else(|| Section::new(&nothing, "[cluster]", 0..0, root.file()));
     section.allow(&CLUSTER.names(), diagnostics);
-    draft.span = section.span.clone();
-    if let Some(brokers) = section.whole("brokers", diagnostics) {
-        draft.brokers = brokers.value as u32;
+    let brokers = section.whole("brokers", diagnostics).map_or(3, |n| n.value as u32);
+    let controllers = section.whole("controllers", diagnostics).map_or(1, |n| n.value as u32);
+    let observers = section.whole("observers", diagnostics);
+    if let Some(observers) = observers.as_ref().filter(|observers| observers.value as u32 >= controllers) {
+        diagnostics
+            .add(&observers.span, "no controller is left to vote")
+            .help("`controllers` counts voters and observers");
     }
-    if let Some(controllers) = section.whole("controllers", diagnostics) {
-        draft.controllers = controllers.value as u32;
+    let combined = section.boolean("combined", diagnostics).filter(|combined| combined.value);
+    if let Some(combined) = combined.as_ref().filter(|_| controllers > brokers) {
+        let help = "raise `brokers`, or lower `controllers`";
+        diagnostics.add(&combined.span, "each combined controller needs a broker").help(help);
     }
-    if let Some(observers) = section.whole("observers", diagnostics) {
-        draft.observers = observers.value as u32;
-        if draft.observers >= draft.controllers {
-            diagnostics
-                .add(&observers.span, "no controller is left to vote")
-                .help("`controllers` counts voters and observers");
-        }
+    let log_dirs = section.whole("log-dirs", diagnostics).map(|n| n.value as u32);
+    let log_dirs = match log_dirs.or_else(|| properties::log_dirs(&section, diagnostics)) {
+        None | Some(1) => vec!["data".to_owned()],
+        Some(several) => (1..=several).map(|number| format!("data-{number}")).collect(),
+    };
+    let cluster = Cluster {
+        brokers,
+        controllers,
+        observers: observers.map_or(0, |n| n.value as u32),
+        is_combined: combined.is_some(),
+        log_dirs,
+        defects: Defects::NONE,
+        config: BrokerConfig::default(),
+        link: machines::link_keys(&section, diagnostics).model(),
+        links: Vec::new(),
+        clocks: Vec::new(),
+        event_cost: section.duration("event-cost", diagnostics).map_or(Duration::ZERO, |cost| cost.value),
+        racks: machines::racks(&section, brokers, diagnostics),
+        rack_aware: rack_aware(&section, diagnostics),
+    };
+    let broker = BrokerDraft {
+        config: settings(&section, "[cluster.config]", Scope::Broker, diagnostics),
+        defects: defects(&section, diagnostics),
+        kafka: section.parsed("kafka", expression::release, diagnostics),
+        span: section.span,
+    };
+    (cluster, broker)
+}
+
+fn rack_aware(section: &Section<'_>, diagnostics: &mut Diagnostics) -> bool {
+    let rack_aware = section.boolean("rack-aware", diagnostics);
+    if rack_aware.is_some() && !section.has("racks") {
+        diagnostics.add(&section.span_of("rack-aware"), "`rack-aware` goes with `racks`");
     }
-    if let Some(combined) = section.boolean("combined", diagnostics) {
-        draft.is_combined = combined.value;
-        if draft.is_combined && draft.controllers > draft.brokers {
-            diagnostics
-                .add(&combined.span, "each combined controller needs a broker")
-                .help("raise `brokers`, or lower `controllers`");
-        }
-    }
-    if let Some(log_dirs) = section.whole("log-dirs", diagnostics) {
-        draft.log_dirs = log_dirs.value as u32;
-    } else if section.has("properties") {
-        draft.log_dirs = properties::log_dirs(&section, diagnostics).unwrap_or(1);
-    }
-    draft.link = machines::link_keys(&section, diagnostics).model();
-    draft.event_cost = section.duration("event-cost", diagnostics).map_or(Duration::ZERO, |cost| cost.value);
-    draft.racks = machines::racks(&section, draft.brokers, diagnostics);
-    if let Some(rack_aware) = section.boolean("rack-aware", diagnostics) {
-        draft.rack_aware = rack_aware.value;
-        if !section.has("racks") {
-            diagnostics.add(&section.span_of("rack-aware"), "`rack-aware` goes with `racks`");
-        }
-    }
-    draft.config = settings(&section, "[cluster.config]", Scope::Broker, diagnostics);
-    draft.defects = defects(&section, diagnostics);
-    draft.kafka = section
-        .text("kafka", diagnostics)
-        .and_then(|text| text.read(expression::release, diagnostics))
-        .map(|r| r.value);
-    draft
+    rack_aware.is_none_or(|rack_aware| rack_aware.value)
 }
 
 fn defects(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Defects> {
@@ -297,7 +266,7 @@ fn topics(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) 
             continue;
         };
         check_topic_name(&name, diagnostics);
-        if draft.topics.iter().any(|topic| topic.name == name.value) {
+        if draft.topic(&name.value).is_some() {
             diagnostics.add(&name.span, format!("topic `{}` is declared twice", name.value));
             continue;
         }
@@ -318,9 +287,7 @@ pub(super) fn replication_factor(
     brokers: u32,
     diagnostics: &mut Diagnostics,
 ) -> Option<Spanned<i16>> {
-    if !section.require("replication-factor", "3", diagnostics) {
-        return None;
-    }
+    section.require("replication-factor", "3", diagnostics);
     let factor = section.whole("replication-factor", diagnostics)?;
     if factor.value > i64::from(brokers) {
         let have = if brokers == 1 { "1 broker".to_owned() } else { format!("{brokers} brokers") };
@@ -389,10 +356,9 @@ fn workloads(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostic
 fn program(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<String> {
     let name = section.text("program", diagnostics)?;
     let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
-    let is_ours = |name: &str| !is_program(name);
     let wrong = if name.value.is_empty() || !is_plain(&name.value) {
         "a program's name has letters, digits, `.`, `_` and `-`"
-    } else if is_ours(&name.value) {
+    } else if !is_program(&name.value) {
         "a program needs a name that no other machine of a scenario has"
     } else if draft.workloads.iter().any(|workload| workload.name == name.value) {
         "two workloads have the same program"
@@ -410,13 +376,12 @@ fn workload(
     draft: &Draft,
     diagnostics: &mut Diagnostics,
 ) -> Option<WorkloadDraft> {
-    let is_producer = scope == Scope::Producer;
     let start = section.duration("start", diagnostics).unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
     if let Some(end) = draft.duration.as_ref().filter(|end| start.value >= end.value && !start.span.is_empty()) {
         diagnostics.add(&start.span, format!("this workload starts after the scenario's end ({:?})", end.value));
     }
     let config = settings(section, "the workload's config", scope, diagnostics);
-    let kind = if is_producer {
+    let kind = if scope == Scope::Producer {
         produce(section, &config, diagnostics)
     } else {
         consume(section, start.value, draft, diagnostics)
@@ -457,12 +422,8 @@ fn clients_of(workload: &WorkloadDraft, clients: u64, before: u64) -> Vec<Worklo
 /// Reads records per second: `rate = 0.5` means one record every two seconds.
 fn rate(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Rate> {
     const PARTS: f64 = 1_000_000.0;
-    let (value, span) = section.value("rate", "a number", diagnostics)?;
-    let number = value.as_float().or(value.as_integer().map(|number| number as f64));
-    let Some(number) = number else {
-        section.wrong_type("rate", "a number", value, &span, diagnostics);
-        return None;
-    };
+    let as_number = |value: &toml_edit::Value| value.as_float().or(value.as_integer().map(|number| number as f64));
+    let Spanned { value: number, span } = section.typed("rate", "a number", as_number, diagnostics)?;
     if !(0.001..=1_000_000.0).contains(&number) {
         diagnostics.add(&span, "`rate` must be from 0.001 to 1000000 records per second");
         return None;
@@ -477,8 +438,8 @@ fn produce(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnost
     let key_prefix = section.text("key-prefix", diagnostics).map(|text| text.value);
     let tombstones = section.whole("tombstones", diagnostics).map(|every| every.value as u64);
     if !section.has("keys") {
-        let of_keys = |key: &&Text| ["key-prefix", "tombstones"].contains(&key.value.as_str());
-        if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(|key| of_keys(&key)) {
+        let of_keys = |key: &Text| ["key-prefix", "tombstones"].contains(&key.value.as_str());
+        if let Some(key) = section.entries().into_iter().map(|entry| entry.key).find(of_keys) {
             diagnostics
                 .add(&key.span, format!("`{}` needs `keys`: the records have none", key.value))
                 .help("for example `keys = 10`");
@@ -562,8 +523,8 @@ fn output(
     diagnostics: &mut Diagnostics,
 ) -> Option<Option<String>> {
     let Some(topic) = section.text("output", diagnostics) else {
-        if commit == CommitStyle::Transaction && !section.has("output") {
-            section.missing("output", "output = \"invoices\"", diagnostics);
+        if commit == CommitStyle::Transaction {
+            section.require("output", "\"invoices\"", diagnostics);
         }
         return (commit != CommitStyle::Transaction).then_some(None);
     };
@@ -578,11 +539,11 @@ fn output(
 
 /// Reports a topic that the scenario does not have, and returns whether it did.
 fn report_unknown_topic(topic: &Text, draft: &Draft, diagnostics: &mut Diagnostics) -> bool {
-    let is_unknown = draft.topics_are_complete && !draft.topics.iter().any(|known| known.name == topic.value);
+    let is_unknown = draft.topics_are_complete && draft.topic(&topic.value).is_none();
     if is_unknown {
         diagnostics
             .add(&topic.span, format!("unknown topic `{}`", topic.value))
-            .suggest(&topic.value, draft.topics.iter().map(|known| known.name.as_str()));
+            .suggest(&topic.value, draft.topic_names());
     }
     is_unknown
 }
@@ -616,25 +577,16 @@ fn leeway(start: (Duration, Duration), duration: (Duration, Duration)) -> Leeway
     Leeway { start: start.1 - start.0, duration: duration.1 - duration.0 }
 }
 
-/// Returns whether the table has both keys, or `None` if it has only one. Each key comes with an example.
-fn together(
-    section: &Section<'_>,
-    one: (&str, &str),
-    other: (&str, &str),
-    diagnostics: &mut Diagnostics,
-) -> Option<bool> {
-    for ((key, _), (missing, example)) in [(one, other), (other, one)] {
-        if section.has(key) && !section.has(missing) {
-            section.missing(missing, example, diagnostics);
-            return None;
-        }
+/// Returns whether the table has both keys, or `None` if it has only one. Each key comes with a valid value.
+fn together(section: &Section<'_>, keys: [(&str, &str); 2], diagnostics: &mut Diagnostics) -> Option<bool> {
+    if !keys.iter().any(|(key, _)| section.has(key)) {
+        return Some(false);
     }
-    Some(section.has(one.0))
+    keys.iter().all(|(key, example)| section.require(key, example, diagnostics)).then_some(true)
 }
 
 fn pause(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Pause>> {
-    let keys = (("pause-at", "pause-at = \"10s\""), ("pause-for", "pause-for = \"5s\""));
-    if !together(section, keys.0, keys.1, diagnostics)? {
+    if !together(section, [("pause-at", "\"10s\""), ("pause-for", "\"5s\"")], diagnostics)? {
         return Some(None);
     }
     let (at, lasts) =
@@ -644,8 +596,7 @@ fn pause(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<
 }
 
 fn seek(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Seek>> {
-    let keys = (("seek-at", "seek-at = \"10s\""), ("seek-to", "seek-to = \"beginning\""));
-    if !together(section, keys.0, keys.1, diagnostics)? {
+    if !together(section, [("seek-at", "\"10s\""), ("seek-to", "\"beginning\"")], diagnostics)? {
         return Some(None);
     }
     let (at, to) = (section.durations("seek-at", diagnostics), section.word("seek-to", SEEKS, diagnostics));
@@ -654,8 +605,7 @@ fn seek(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<S
 }
 
 fn poison(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<Option<Poison>> {
-    let keys = (("poison", "poison = 100"), ("on-poison", "on-poison = \"crash\""));
-    if !together(section, keys.0, keys.1, diagnostics)? {
+    if !together(section, [("poison", "100"), ("on-poison", "\"crash\"")], diagnostics)? {
         return Some(None);
     }
     let value = section.whole("poison", diagnostics);
@@ -676,27 +626,29 @@ fn acks(section: &Section<'_>, config: &[Setting], diagnostics: &mut Diagnostics
 
 /// Reads the `config` and `properties` of a section. Every key must be modelled, valid, and set only once.
 pub(super) fn settings(section: &Section<'_>, what: &str, scope: Scope, diagnostics: &mut Diagnostics) -> Vec<Setting> {
-    let from_file = if section.has("properties") { properties::read(section, scope, diagnostics) } else { Vec::new() };
+    let mut from_file = properties::read(section, scope, diagnostics);
     let Some(table) = section.table("config", what, diagnostics) else { return from_file };
     let mut settings: Vec<Setting> = Vec::new();
     for entry in table.entries() {
         let Some(new) = setting(entry.key, entry.item.as_value(), scope, diagnostics) else { continue };
-        let name = faultline_config::canonical_name(scope, &new.key.value);
-        match settings.iter().find(|old| faultline_config::canonical_name(scope, &old.key.value) == name) {
-            Some(old) => {
-                diagnostics.add(
-                    &new.key.span,
-                    format!("`{}` and `{}` are two names of one configuration", old.key.value, new.key.value),
-                );
-            }
+        match find_setting(&settings, &new.key.value, scope) {
+            Some(old) => report_two_names(&old.key, &new.key, diagnostics),
             None => settings.push(new),
         }
     }
     // The scenario's `config` overrides the properties file.
-    let name = |setting: &Setting| faultline_config::canonical_name(scope, &setting.key.value).to_owned();
-    let own: Vec<String> = settings.iter().map(name).collect();
-    settings.extend(from_file.into_iter().filter(|setting| !own.contains(&name(setting))));
+    from_file.retain(|setting| find_setting(&settings, &setting.key.value, scope).is_none());
+    settings.extend(from_file);
     settings
+}
+
+/// Finds the setting of `key`, under any of its names.
+pub(super) fn find_setting<'a>(settings: &'a [Setting], key: &str, scope: Scope) -> Option<&'a Setting> {
+    settings.iter().find(|setting| same_key(&setting.key.value, key, Some(scope)))
+}
+
+fn report_two_names(old: &Text, new: &Text, diagnostics: &mut Diagnostics) {
+    diagnostics.add(&new.span, format!("`{}` and `{}` are two names of one configuration", old.value, new.value));
 }
 
 /// Returns the values of the settings by key.
@@ -734,10 +686,7 @@ pub(super) fn report_config<'d>(
     value: &Range<usize>,
     diagnostics: &'d mut Diagnostics,
 ) -> &'d mut Diagnostic {
-    let span = match error {
-        ConfigError::Invalid { .. } => value,
-        ConfigError::Unknown { .. } | ConfigError::NotModelled { .. } | ConfigError::Conflict { .. } => key,
-    };
+    let span = if matches!(error, ConfigError::Invalid { .. }) { value } else { key };
     diagnostics.add(span, error.to_string()).help_if_any(error.help())
 }
 
@@ -782,9 +731,7 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
         let duplicate =
             axes.iter().find(|axis| axis.scopes == scopes && same_key(&axis.key, &key, scopes.first().copied()));
         if let Some(other) = duplicate {
-            let message =
-                format!("`{}` and `{}` are two names of one configuration", other.name.value, entry.key.value);
-            diagnostics.add(&entry.key.span, message);
+            report_two_names(&other.name, &entry.key, diagnostics);
             continue;
         }
         if !unique.is_empty() && (is_release_or_defects || !scopes.is_empty()) {
@@ -794,7 +741,8 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
     axes
 }
 
-fn is_release_or_defects(axis: &str) -> bool {
+/// Returns whether this is the axis `defects` or `kafka`, which set no configuration key.
+pub(super) fn is_release_or_defects(axis: &str) -> bool {
     [DEFECTS_AXIS, RELEASE_AXIS].contains(&axis)
 }
 
@@ -838,11 +786,8 @@ fn axis_scopes(key: &Text, diagnostics: &mut Diagnostics) -> Vec<Scope> {
 }
 
 fn report_unknown_axis(key: &Text, diagnostics: &mut Diagnostics) {
-    let owner = Scope::ALL.into_iter().find_map(|scope| match faultline_config::unknown_key(scope, &key.value) {
-        error @ ConfigError::NotModelled { .. } => Some(error),
-        ConfigError::Unknown { .. } | ConfigError::Invalid { .. } | ConfigError::Conflict { .. } => None,
-    });
-    if let Some(error) = owner {
+    let errors = Scope::ALL.map(|scope| faultline_config::unknown_key(scope, &key.value));
+    if let Some(error) = errors.into_iter().find(|error| matches!(error, ConfigError::NotModelled { .. })) {
         report_config(&error, &key.span, &key.span, diagnostics);
         return;
     }
@@ -893,10 +838,7 @@ fn kafka_value(
 pub(super) fn normalize(key: &str, value: &str) -> String {
     match (key, value.trim()) {
         ("acks", "-1") => "all".to_owned(),
-        (DEFECTS_AXIS, names) => match expression::defects(names) {
-            Ok(defects) => defects.to_string(),
-            Err(_) => names.to_owned(),
-        },
+        (DEFECTS_AXIS, names) if let Ok(defects) = expression::defects(names) => defects.to_string(),
         (_, other) => other.to_owned(),
     }
 }
@@ -909,11 +851,8 @@ pub(super) fn element_text(
     diagnostics: &mut Diagnostics,
 ) -> Option<Text> {
     let span = value.span()?;
-    match value.as_str() {
-        Some(text) => Some(text_at(text, span, file)),
-        None => {
-            diagnostics.add(&span, format!("{what} must be a string, not {}", type_of(value)));
-            None
-        }
+    if !value.is_str() {
+        diagnostics.add(&span, format!("{what} must be a string, not {}", type_of(value)));
     }
+    Some(text_at(value.as_str()?, span, file))
 }

@@ -20,11 +20,7 @@ pub(super) struct ExpectDraft {
 /// Reads `[expect]`. `axes` is `None` if the axes could not be read, and then selectors are not checked against them.
 pub(super) fn read(root: &Section<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Vec<ExpectDraft> {
     let Some(section) = root.table("expect", "[expect]", diagnostics) else { return Vec::new() };
-    let mut drafts = Vec::new();
-    for entry in section.entries() {
-        drafts.extend(selected(&entry, axes, root.file(), diagnostics));
-    }
-    drafts
+    section.entries().iter().flat_map(|entry| selected(entry, axes, root.file(), diagnostics)).collect()
 }
 
 fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, diagnostics: &mut Diagnostics) -> Vec<ExpectDraft> {
@@ -48,12 +44,9 @@ fn selected(entry: &Entry<'_>, axes: Option<&[Axis]>, file: &str, diagnostics: &
 
 /// Reads the selector, and checks that its axes and values exist.
 fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnostics) -> Option<Selector> {
-    let mut pins = match entry.key.read(expression::selector, diagnostics)?.value {
-        Selector::Every => return Some(Selector::Every),
-        Selector::Where(pins) => pins,
-    };
-    let axes = axes?;
+    let Selector(mut pins) = entry.key.read(expression::selector, diagnostics)?.value;
     for (name, value) in &mut pins {
+        let axes = axes?;
         let Some(axis) = axes.iter().find(|axis| axis.name == *name) else {
             let found =
                 diagnostics.add(&entry.key.span, format!("no variant is meant: the matrix has no axis `{name}`"));
@@ -72,7 +65,7 @@ fn selector(entry: &Entry<'_>, axes: Option<&[Axis]>, diagnostics: &mut Diagnost
             return None;
         }
     }
-    Some(Selector::Where(pins))
+    Some(Selector(pins))
 }
 
 fn expectation(entry: &Entry<'_>, file: &str, diagnostics: &mut Diagnostics) -> Option<Expectation> {

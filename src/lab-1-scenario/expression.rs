@@ -376,28 +376,20 @@ pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
     Ok(defects)
 }
 
-/// The variants that an expectation applies to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Selector {
-    /// `*`
-    Every,
-    /// `acks=all,min.insync.replicas=1`: variants with all of these values.
-    Where(Vec<(String, String)>),
-}
+/// The axes and values that a variant must have for an expectation to apply to it. `*` names none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Selector(pub Vec<(String, String)>);
 
 impl Selector {
     /// Returns whether the variant at `point` is selected.
     pub(super) fn matches(&self, point: &[(String, String)]) -> bool {
-        match self {
-            Selector::Every => true,
-            Selector::Where(pins) => pins.iter().all(|pin| point.contains(pin)),
-        }
+        self.0.iter().all(|pin| point.contains(pin))
     }
 }
 
 pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
     if text.trim() == "*" {
-        return Ok(Selector::Every);
+        return Ok(Selector::default());
     }
     let mut pins = Vec::new();
     let mut start = 0;
@@ -416,7 +408,7 @@ pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
         }
         pins.push((axis.to_owned(), value.to_owned()));
     }
-    Ok(Selector::Where(pins))
+    Ok(Selector(pins))
 }
 
 impl Comparison {

@@ -8,12 +8,11 @@ use super::catalogue::{CLOCK, LINK};
 use super::diagnostics::Diagnostics;
 use super::draft::{Draft, element_text};
 use super::faults::{self, Names};
-use super::model::{ClockSetting, LinkSetting, Links, Target};
+use super::model::{ClockSetting, LinkSetting, Target};
 use super::table::{Section, Spanned, Text};
 use super::{expression, quantity};
 
 /// The keys that `[cluster]` and `[[link]]` share.
-#[derive(Default)]
 pub(super) struct LinkKeys {
     latency: Option<Latency>,
     jitter: Option<Duration>,
@@ -24,17 +23,12 @@ pub(super) struct LinkKeys {
 
 /// Reads these keys. A wrong value is reported and left out.
 pub(super) fn link_keys(section: &Section<'_>, diagnostics: &mut Diagnostics) -> LinkKeys {
-    let latency = section.text("latency", diagnostics).and_then(|text| text.read(quantity::latency, diagnostics));
-    let jitter = section.duration("jitter", diagnostics);
-    let bandwidth = section.text("bandwidth", diagnostics).and_then(|text| text.read(quantity::bandwidth, diagnostics));
-    let loss = section.text("loss", diagnostics).and_then(|text| faults::loss(&text, diagnostics));
-    let forgets_idle = section.positive_duration("forgets-idle", diagnostics);
     LinkKeys {
-        latency: latency.map(|latency| latency.value),
-        jitter: jitter.map(|jitter| jitter.value),
-        bandwidth: bandwidth.map(|bandwidth| bandwidth.value),
-        loss: loss.map(|loss| loss.value),
-        forgets_idle: forgets_idle.map(|limit| limit.value),
+        latency: section.parsed("latency", quantity::latency, diagnostics),
+        jitter: section.duration("jitter", diagnostics).map(|jitter| jitter.value),
+        bandwidth: section.parsed("bandwidth", quantity::bandwidth, diagnostics),
+        loss: section.text("loss", diagnostics).and_then(|text| Some(faults::loss(&text, diagnostics)?.value)),
+        forgets_idle: section.positive_duration("forgets-idle", diagnostics).map(|limit| limit.value),
     }
 }
 
@@ -74,7 +68,7 @@ pub(super) fn racks(section: &Section<'_>, brokers: u32, diagnostics: &mut Diagn
 /// Reads `[[link]]` and `[[clock]]`, whose targets name machines of the draft.
 pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diagnostics) {
     let links = root.tables("link", diagnostics);
-    draft.links = links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
+    draft.cluster.links = links.iter().filter_map(|section| link(section, draft, diagnostics)).collect();
     let mut clocks: Vec<ClockSetting> = Vec::new();
     for section in &root.tables("clock", diagnostics) {
         let Some(clock) = clock(section, draft, diagnostics) else { continue };
@@ -85,7 +79,7 @@ pub(super) fn read(root: &Section<'_>, draft: &mut Draft, diagnostics: &mut Diag
         }
         clocks.push(clock);
     }
-    draft.clocks = clocks;
+    draft.cluster.clocks = clocks;
 }
 
 fn link(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> Option<LinkSetting> {
@@ -104,12 +98,7 @@ fn link(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) -> 
             .help("add latency, jitter, bandwidth, loss or forgets-idle");
         return None;
     }
-    let (from, to) = (from?, to?);
-    if from.value == to.value && !from.value.may_be_several() {
-        diagnostics.add(&to.span, format!("`{}` is at both ends of the link", to.value));
-        return None;
-    }
-    let links = Links { from: from.value, to: to.value, both_ways };
+    let links = faults::between(from?, to?, both_ways, diagnostics)?;
     Some(LinkSetting { links, latency, jitter, bandwidth, loss, forgets_idle })
 }
 
@@ -120,13 +109,9 @@ fn clock(section: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnostics) ->
         diagnostics.add(&section.span, "this clock is right").help("add `offset = \"-2s\"` or `drift = \"200ppm\"`");
         return None;
     }
-    let quantity = |key: &str, read: fn(&str) -> Result<i64, expression::ParseError>, diagnostics: &mut Diagnostics| {
-        section.optional(|s, key, m| s.text(key, m)?.read(read, m), key, diagnostics)
-    };
-    let (offset, drift) =
-        (quantity("offset", quantity::shift, diagnostics), quantity("drift", quantity::drift, diagnostics));
-    let value = |quantity: Option<Spanned<i64>>| quantity.map_or(0, |quantity| quantity.value);
-    Some(ClockSetting { offset_ns: value(offset?), drift_ppm: value(drift?), target: target?.value })
+    let offset = section.optional(|s, key, d| s.parsed(key, quantity::shift, d), "offset", diagnostics);
+    let drift = section.optional(|s, key, d| s.parsed(key, quantity::drift, d), "drift", diagnostics);
+    Some(ClockSetting { offset_ns: offset?.unwrap_or(0), drift_ppm: drift?.unwrap_or(0), target: target?.value })
 }
 
 /// Reads a target that means the same machines during the whole run.
@@ -159,9 +144,6 @@ fn machine(
             return None;
         }
     }
-    if let Err((message, help)) = Names::new(draft).target(&target.value) {
-        diagnostics.add(&target.span, message).help_if_any(help);
-        return None;
-    }
+    faults::checked(Names::new(draft).target(&target.value), &target.span, diagnostics)?;
     Some(target)
 }

@@ -67,20 +67,20 @@ impl Variant {
 
     /// Returns the `transactional.id`s of the produce workloads.
     pub fn transactional_ids(&self) -> BTreeSet<String> {
-        let id = |workload: &Workload| match workload {
-            Workload::Produce { config, .. } => Some(config.transactional_id.clone()).filter(|id| !id.is_empty()),
-            Workload::Consume { .. } => None,
-        };
-        self.workloads.iter().filter_map(id).collect()
+        self.producer_ids().filter(|id| !id.is_empty()).cloned().collect()
     }
 
     /// Whether several producers have this `transactional.id`.
     pub fn shares_transactional_id(&self, id: &str) -> bool {
-        let has_id = |workload: &&Workload| match workload {
-            Workload::Produce { config, .. } => config.transactional_id == id,
-            Workload::Consume { .. } => false,
-        };
-        self.workloads.iter().filter(has_id).count() > 1
+        self.producer_ids().filter(|other| *other == id).count() > 1
+    }
+
+    /// Returns the `transactional.id` of each producer, which may be empty.
+    fn producer_ids(&self) -> impl Iterator<Item = &String> {
+        self.workloads.iter().filter_map(|workload| match workload {
+            Workload::Produce { config, .. } => Some(&config.transactional_id),
+            Workload::Consume { .. } => None,
+        })
     }
 }
 

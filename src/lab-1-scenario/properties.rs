@@ -5,7 +5,7 @@ use std::path::Path;
 use faultline_config::{ConfigError, Scope};
 
 use super::diagnostics::Diagnostics;
-use super::draft::{Setting, report_config};
+use super::draft::{Setting, find_setting, report_config};
 use super::table::{Section, Spanned, Text};
 
 /// Keys that set another key in a larger unit, with the milliseconds of that unit. The first key that is set wins
@@ -36,10 +36,8 @@ pub(super) fn read(section: &Section<'_>, scope: Scope, diagnostics: &mut Diagno
     pairs.sort_by_key(|(_, key, _)| IN_OTHER_UNITS.iter().position(|(other, ..)| other == key).map_or(0, |at| at + 1));
     for (line, key, value) in pairs {
         let (key, value) = in_milliseconds(key, value);
-        let canonical = faultline_config::canonical_name(scope, &key).to_owned();
         match faultline_config::check(scope, &key, &value) {
-            Ok(())
-                if settings.iter().any(|set| faultline_config::canonical_name(scope, &set.key.value) == canonical) => {}
+            Ok(()) if find_setting(&settings, &key, scope).is_some() => {}
             Ok(()) => settings.push(Setting {
                 key: Text::elsewhere(key, name.span.clone()),
                 value: Spanned { value, span: name.span.clone() },

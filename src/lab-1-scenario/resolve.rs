@@ -9,7 +9,8 @@ use faultline_protocol::defect::{Defects, Release};
 
 use super::diagnostics::{Diagnostics, did_you_mean};
 use super::draft::{
-    AxisDraft, ClusterDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, report_config, same_key, to_map,
+    AxisDraft, Draft, Kind, Setting, TopicDraft, WorkloadDraft, find_setting, is_release_or_defects, report_config,
+    same_key, to_map,
 };
 use super::expect::{ExpectDraft, contradiction};
 use super::model::{Axis, Cluster, CommitStyle, Fault, Topic, Variant, Workload};
@@ -44,7 +45,7 @@ pub(super) fn axes(draft: &Draft) -> Vec<Axis> {
     });
     let mut axes: Vec<Axis> = Vec::new();
     // A release has its own default for `acks`.
-    let has_release = draft.cluster.kafka.is_some() || draft.axes.iter().any(|axis| axis.key == RELEASE_AXIS);
+    let has_release = draft.broker.kafka.is_some() || draft.axes.iter().any(|axis| axis.key == RELEASE_AXIS);
     if needs_acks && !has_release && !draft.axes.iter().any(|axis| axis.key == "acks") {
         axes.push(Axis { name: "acks".to_owned(), values: ["0", "1", "all"].map(str::to_owned).to_vec() });
     }
@@ -61,7 +62,7 @@ pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
                 .add(&axis.name.span, format!("`{name}` is an axis and is also set in {place}"))
                 .help("which one counts would be a guess: remove one of them");
         }
-        let is_for_clients = !axis.is_release_or_defects() && !axis.scopes.contains(&Scope::Broker);
+        let is_for_clients = !is_release_or_defects(&axis.name.value) && !axis.scopes.contains(&Scope::Broker);
         if is_for_clients
             && draft.workloads_are_complete
             && !draft.workloads.iter().any(|workload| axis.scopes.contains(&workload.scope()))
@@ -75,27 +76,23 @@ pub(super) fn check_axes(draft: &Draft, diagnostics: &mut Diagnostics) {
 
 /// Returns the other place that sets the key of an axis, if there is one.
 fn fixed_elsewhere(draft: &Draft, axis: &AxisDraft) -> Option<String> {
-    if axis.is_release_or_defects() {
+    if is_release_or_defects(&axis.name.value) {
         let is_set = match axis.name.value.as_str() {
-            DEFECTS_AXIS => draft.cluster.defects.is_some(),
-            _ => draft.cluster.kafka.is_some(),
+            DEFECTS_AXIS => draft.broker.defects.is_some(),
+            _ => draft.broker.kafka.is_some(),
         };
         return is_set.then(|| "[cluster]".to_owned());
     }
-    let sets = |settings: &[Setting], scope: Scope| {
-        settings.iter().any(|setting| same_key(&setting.key.value, &axis.key, Some(scope)))
-    };
+    let sets = |settings: &[Setting], scope: Scope| find_setting(settings, &axis.key, scope).is_some();
     if axis.scopes.contains(&Scope::Broker) {
-        if sets(&draft.cluster.config, Scope::Broker) {
+        if sets(&draft.broker.config, Scope::Broker) {
             return Some("[cluster.config]".to_owned());
         }
         let topic = draft.topics.iter().find(|topic| sets(&topic.config, Scope::Broker));
         return topic.map(|topic| format!("the config of topic `{}`", topic.name));
     }
-    let by_name = |workload: &&WorkloadDraft| match &workload.kind {
-        Kind::Produce { acks: Some(_), .. } => axis.key == "acks",
-        Kind::Produce { acks: None, .. } | Kind::Consume { .. } => false,
-    };
+    let by_name =
+        |workload: &WorkloadDraft| axis.key == "acks" && matches!(workload.kind, Kind::Produce { acks: Some(_), .. });
     let workload = draft
         .workloads
         .iter()
@@ -161,7 +158,7 @@ fn variant(
     let expected: Vec<&ExpectDraft> = expect.iter().filter(|expect| expect.selector.matches(&point)).collect();
     let variant = Variant {
         point,
-        cluster: cluster(draft, config, defects(draft, pins)),
+        cluster: Cluster { config, defects: defects(draft, pins), ..draft.cluster.clone() },
         topics,
         workloads,
         faults: faults.to_vec(),
@@ -180,7 +177,7 @@ fn variant(
 fn defects(draft: &Draft, pins: &[AxisValue<'_>]) -> Defects {
     let named = match pins.iter().find(|pin| pin.name == DEFECTS_AXIS) {
         Some(pin) => expression::defects(pin.value).expect("checked when it was read"),
-        None => draft.cluster.defects.unwrap_or_default(),
+        None => draft.broker.defects.unwrap_or_default(),
     };
     release(draft, pins).map_or(Defects::NONE, Defects::of).iter().fold(named, Defects::with)
 }
@@ -188,26 +185,7 @@ fn defects(draft: &Draft, pins: &[AxisValue<'_>]) -> Defects {
 fn release(draft: &Draft, pins: &[AxisValue<'_>]) -> Option<Release> {
     match pins.iter().find(|pin| pin.name == RELEASE_AXIS) {
         Some(pin) => Some(expression::release(pin.value).expect("checked when it was read")),
-        None => draft.cluster.kafka,
-    }
-}
-
-fn cluster(draft: &Draft, config: BrokerConfig, defects: Defects) -> Cluster {
-    let cluster = &draft.cluster;
-    Cluster {
-        brokers: cluster.brokers,
-        controllers: cluster.controllers,
-        observers: cluster.observers,
-        is_combined: cluster.is_combined,
-        log_dirs: cluster.log_dirs(),
-        defects,
-        config,
-        link: cluster.link,
-        links: draft.links.clone(),
-        clocks: draft.clocks.clone(),
-        event_cost: cluster.event_cost,
-        racks: cluster.racks.clone(),
-        rack_aware: cluster.rack_aware,
+        None => draft.broker.kafka,
     }
 }
 
@@ -273,18 +251,18 @@ fn apply_pins(pins: &[AxisValue<'_>], scope: Scope, mut set: impl FnMut(&str, &s
 
 fn broker_config(draft: &Draft, pins: &[AxisValue<'_>], diagnostics: &mut Diagnostics) -> BrokerConfig {
     let mut config = release(draft, pins).map_or_else(BrokerConfig::default, BrokerConfig::of_release);
-    apply(&draft.cluster.config, |key, value| config.set(key, value));
+    apply(&draft.broker.config, |key, value| config.set(key, value));
     apply_pins(pins, Scope::Broker, |key, value| config.set(key, value));
     if let Err(error) = config.validate().and_then(|()| check_features(&draft.cluster, &config)) {
-        report_conflict(&error, Scope::Broker, &draft.cluster.config, pins, &draft.cluster.span, diagnostics);
+        report_conflict(&error, Scope::Broker, &draft.broker.config, pins, &draft.broker.span, diagnostics);
     }
     config
 }
 
-fn check_features(cluster: &ClusterDraft, config: &BrokerConfig) -> Result<(), ConfigError> {
+fn check_features(cluster: &Cluster, config: &BrokerConfig) -> Result<(), ConfigError> {
     let (key, message) = if cluster.observers > 0 && config.kraft_version == 0 {
         ("kraft.version", "`observers` need `kraft.version` 1")
-    } else if cluster.log_dirs > 1 && config.metadata_version < faultline_config::MetadataVersion::DIRECTORIES {
+    } else if cluster.log_dirs.len() > 1 && config.metadata_version < faultline_config::MetadataVersion::DIRECTORIES {
         ("metadata.version", "several `log-dirs` need `metadata.version` 3.7-IV2 or later")
     } else {
         return Ok(());
@@ -311,12 +289,10 @@ fn report_conflict(
 
 /// Returns the place of the setting or the axis that gives `key` its value.
 fn origin(key: &str, scope: Scope, settings: &[Setting], pins: &[AxisValue<'_>]) -> Option<Range<usize>> {
-    let set = settings.iter().find(|setting| same_key(&setting.key.value, key, Some(scope)));
-    let pinned = || {
-        let pin = pins.iter().find(|pin| pin.scopes.contains(&scope) && same_key(pin.key, key, Some(scope)))?;
-        pin.span.clone()
-    };
-    set.map(|setting| setting.value.span.clone()).or_else(pinned)
+    if let Some(setting) = find_setting(settings, key, scope) {
+        return Some(setting.value.span.clone());
+    }
+    pins.iter().find(|pin| pin.scopes.contains(&scope) && same_key(pin.key, key, Some(scope)))?.span.clone()
 }
 
 fn topic(topic: &TopicDraft) -> Topic {
@@ -331,12 +307,8 @@ fn topic(topic: &TopicDraft) -> Topic {
 /// Reports producers without keys for a compacted topic, which would reject their records.
 fn check_keys(draft: &Draft, broker: &BrokerConfig, diagnostics: &mut Diagnostics) {
     for workload in &draft.workloads {
-        let is_without_keys = match &workload.kind {
-            Kind::Produce { load, .. } => load.keys.is_none(),
-            Kind::Consume { .. } => false,
-        };
-        let topic = draft.topics.iter().find(|topic| topic.name == workload.topic.value);
-        let Some(topic) = topic.filter(|_| is_without_keys) else { continue };
+        let is_without_keys = matches!(&workload.kind, Kind::Produce { load, .. } if load.keys.is_none());
+        let Some(topic) = draft.topic(&workload.topic.value).filter(|_| is_without_keys) else { continue };
         let mut config = TopicConfig::default();
         apply(&topic.config, |key, value| config.set(key, value));
         if config.effective(broker).log.cleanup_policy.compacts() {
@@ -353,10 +325,20 @@ fn workload(
     diagnostics: &mut Diagnostics,
 ) -> Workload {
     let (name, topic) = (draft.name.clone(), draft.topic.value.clone());
-    let start: Duration = draft.start.value;
+    let start = draft.start.value;
+    let set =
+        |key: &str| draft.sets(key) || pins.iter().any(|pin| pin.key == key && pin.scopes.contains(&draft.scope()));
     match &draft.kind {
         Kind::Produce { load, acks } => {
-            let config = producer_config(draft, acks.as_ref(), release, pins, diagnostics);
+            let defaults = release.map_or_else(ProducerConfig::default, ProducerConfig::of_release);
+            let mut config = ProducerConfig { client_id: name.clone(), ..defaults };
+            apply_pins(pins, Scope::Producer, |key, value| config.set(key, value));
+            apply(&draft.config, |key, value| config.set(key, value));
+            apply(acks.as_slice(), |key, value| config.set(key, value));
+            settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
+            if let Err(error) = config.settle(set) {
+                report_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, diagnostics);
+            }
             Workload::Produce { name, topic, load: load.clone(), start, config }
         }
         Kind::Consume { membership, is_static } => {
@@ -364,7 +346,6 @@ fn workload(
             let mut config = ConsumerConfig { client_id: name.clone(), ..defaults };
             apply_pins(pins, Scope::Consumer, |key, value| config.set(key, value));
             apply(&draft.config, |key, value| config.set(key, value));
-            let set = |key: &str| is_set(key, draft, pins);
             settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
             if let Some(membership) = membership {
                 config.group_id = Some(membership.group.clone());
@@ -378,33 +359,6 @@ fn workload(
             Workload::Consume { name, topic, start, config, membership: membership.clone() }
         }
     }
-}
-
-fn producer_config(
-    draft: &WorkloadDraft,
-    acks: Option<&Setting>,
-    release: Option<Release>,
-    pins: &[AxisValue<'_>],
-    diagnostics: &mut Diagnostics,
-) -> ProducerConfig {
-    let defaults = release.map_or_else(ProducerConfig::default, ProducerConfig::of_release);
-    let mut config = ProducerConfig { client_id: draft.name.clone(), ..defaults };
-    apply_pins(pins, Scope::Producer, |key, value| config.set(key, value));
-    apply(&draft.config, |key, value| config.set(key, value));
-    if let Some(acks) = acks {
-        apply(std::slice::from_ref(acks), |key, value| config.set(key, value));
-    }
-    let set = |key: &str| is_set(key, draft, pins);
-    settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
-    if let Err(error) = config.settle(set) {
-        report_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, diagnostics);
-    }
-    config
-}
-
-fn is_set(key: &str, draft: &WorkloadDraft, pins: &[AxisValue<'_>]) -> bool {
-    let pinned = pins.iter().any(|pin| pin.key == key && pin.scopes.contains(&draft.scope()));
-    pinned || draft.sets(key)
 }
 
 /// Kafka's clients stop backing off exponentially when only the first wait is set

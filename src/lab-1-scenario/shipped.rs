@@ -36,7 +36,7 @@ pub enum Source {
 }
 
 /// A name is neither a path nor a shipped scenario.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub struct UnknownName {
     name: String,
     nearest: Vec<&'static str>,
@@ -165,8 +165,6 @@ impl fmt::Display for UnknownName {
         }
     }
 }
-
-impl std::error::Error for UnknownName {}
 
 #[cfg(test)]
 mod tests {

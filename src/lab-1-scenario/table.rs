@@ -6,10 +6,12 @@ use std::time::Duration;
 use toml_edit::{Item, TableLike, Value};
 
 use super::catalogue::{self, Form};
-use super::diagnostics::{Diagnostic, Diagnostics};
+use super::diagnostics::Diagnostics;
 use super::expression::{self, ParseError};
 use super::quantity;
 use super::vocabulary::names;
+
+type Parse<T> = fn(&str) -> Result<T, ParseError>;
 
 /// A value and its place in the file.
 #[derive(Clone, Debug)]
@@ -32,28 +34,18 @@ impl Text {
         Text { value, span, content_at: None }
     }
 
-    /// Parses the string, and reports a parse error at its place.
-    pub(super) fn read<T>(
-        &self,
-        parse: impl Fn(&str) -> Result<T, ParseError>,
-        diagnostics: &mut Diagnostics,
-    ) -> Option<Spanned<T>> {
-        match parse(&self.value) {
-            Ok(value) => Some(Spanned { value, span: self.span.clone() }),
-            Err(error) => {
-                self.report(error, diagnostics);
-                None
-            }
-        }
-    }
-
-    /// Reports an error at its place inside the string, or at the whole string if there is nothing to underline.
-    pub(super) fn report(&self, error: ParseError, diagnostics: &mut Diagnostics) {
+    /// Parses the string, and reports a parse error at its place, or at the whole string if that is unknown or empty.
+    pub(super) fn read<T>(&self, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<Spanned<T>> {
+        let error = match parse(&self.value) {
+            Ok(value) => return Some(Spanned { value, span: self.span.clone() }),
+            Err(error) => error,
+        };
         let span = match self.content_at {
             Some(start) if !error.at.is_empty() => start + error.at.start..start + error.at.end,
             Some(_) | None => self.span.clone(),
         };
         diagnostics.add(&span, error.message).help_if_any(error.help);
+        None
     }
 }
 
@@ -95,10 +87,7 @@ impl<'a> Section<'a> {
 
     /// Returns the place of the key `name`, or that of the header if the key is absent.
     pub(super) fn span_of(&self, name: &str) -> Range<usize> {
-        match self.table.get(name) {
-            Some(item) => self.key_span(name, item),
-            None => self.span.clone(),
-        }
+        self.table.get(name).map_or_else(|| self.span.clone(), |item| self.key_span(name, item))
     }
 
     fn key_span(&self, name: &str, item: &Item) -> Range<usize> {
@@ -119,45 +108,49 @@ impl<'a> Section<'a> {
         diagnostics.add(&self.span, format!("`{name}` is missing in {}", self.what)).help(format!("write `{example}`"));
     }
 
-    pub(super) fn value(
+    /// Reads a value with `convert`, which returns `None` if the value is not of the `expected` type.
+    pub(super) fn typed<T>(
         &self,
         name: &str,
         expected: &str,
+        convert: impl Fn(&'a Value) -> Option<T>,
         diagnostics: &mut Diagnostics,
-    ) -> Option<(&'a Value, Range<usize>)> {
-        let item = self.table.get(name)?;
-        let span = self.key_span(name, item);
-        match item.as_value() {
-            Some(value) => Some((value, value.span().unwrap_or(span))),
-            None => {
-                diagnostics.add(&span, format!("`{name}` must be {expected}, not a table"));
-                None
-            }
-        }
+    ) -> Option<Spanned<T>> {
+        self.typed_with_help(name, expected, convert, |_| None, diagnostics)
     }
 
-    pub(super) fn wrong_type<'m>(
+    /// Like [`Section::typed`]. `help` gives advice on a value of another type.
+    fn typed_with_help<T>(
         &self,
         name: &str,
         expected: &str,
-        value: &Value,
-        span: &Range<usize>,
-        diagnostics: &'m mut Diagnostics,
-    ) -> &'m mut Diagnostic {
-        diagnostics.add(span, format!("`{name}` must be {expected}, not {}", type_of(value)))
+        convert: impl Fn(&'a Value) -> Option<T>,
+        help: impl Fn(&Value) -> Option<String>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Spanned<T>> {
+        let item = self.table.get(name)?;
+        let span = self.key_span(name, item);
+        let Some(value) = item.as_value() else {
+            diagnostics.add(&span, format!("`{name}` must be {expected}, not a table"));
+            return None;
+        };
+        let (span, converted) = (value.span().unwrap_or(span), convert(value));
+        if converted.is_none() {
+            let message = format!("`{name}` must be {expected}, not {}", type_of(value));
+            diagnostics.add(&span, message).help_if_any(help(value));
+        }
+        Some(Spanned { value: converted?, span })
     }
 
     pub(super) fn text(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Text> {
-        let (value, span) = self.value(name, "a string", diagnostics)?;
-        match value.as_str() {
-            Some(text) => Some(text_at(text, span, self.file)),
-            None => {
-                let text = value.to_string();
-                self.wrong_type(name, "a string", value, &span, diagnostics)
-                    .help(format!("write {name} = \"{}\"", text.trim()));
-                None
-            }
-        }
+        let help = |value: &Value| Some(format!("write {name} = \"{}\"", value.to_string().trim()));
+        let text = self.typed_with_help(name, "a string", Value::as_str, help, diagnostics)?;
+        Some(text_at(text.value, text.span, self.file))
+    }
+
+    /// Reads a string with `parse`.
+    pub(super) fn parsed<T>(&self, name: &str, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<T> {
+        Some(self.text(name, diagnostics)?.read(parse, diagnostics)?.value)
     }
 
     /// Reads an integer within the bounds that the catalogue gives its key.
@@ -175,23 +168,17 @@ impl<'a> Section<'a> {
         bounds: RangeInclusive<i64>,
         diagnostics: &mut Diagnostics,
     ) -> Option<Spanned<i64>> {
-        let (value, span) = self.value(name, "an integer", diagnostics)?;
-        let Some(number) = value.as_integer() else {
-            let found = self.wrong_type(name, "an integer", value, &span, diagnostics);
-            if let Some(number) = value.as_str().and_then(|text| text.trim().parse::<i64>().ok()) {
-                found.help(format!("write {name} = {number}"));
-            }
-            return None;
-        };
-        if !bounds.contains(&number) {
+        let help = |value: &Value| Some(format!("write {name} = {}", value.as_str()?.trim().parse::<i64>().ok()?));
+        let number = self.typed_with_help(name, "an integer", Value::as_integer, help, diagnostics)?;
+        if !bounds.contains(&number.value) {
             let message = match *bounds.end() {
                 i64::MAX => format!("`{name}` must be at least {}", bounds.start()),
                 end => format!("`{name}` must be from {} to {end}", bounds.start()),
             };
-            diagnostics.add(&span, message);
+            diagnostics.add(&number.span, message);
             return None;
         }
-        Some(Spanned { value: number, span })
+        Some(number)
     }
 
     /// Reads one of the words of a table. Returns `Some(None)` if the key is absent.
@@ -214,14 +201,7 @@ impl<'a> Section<'a> {
     }
 
     pub(super) fn boolean(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<bool>> {
-        let (value, span) = self.value(name, "true or false", diagnostics)?;
-        match value.as_bool() {
-            Some(value) => Some(Spanned { value, span }),
-            None => {
-                self.wrong_type(name, "true or false", value, &span, diagnostics);
-                None
-            }
-        }
+        self.typed(name, "true or false", Value::as_bool, diagnostics)
     }
 
     pub(super) fn duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<Duration>> {
@@ -229,30 +209,15 @@ impl<'a> Section<'a> {
     }
 
     /// Reads a string with a unit of time.
-    fn time<T>(
-        &self,
-        name: &str,
-        example: &str,
-        parse: fn(&str) -> Result<T, ParseError>,
-        diagnostics: &mut Diagnostics,
-    ) -> Option<Spanned<T>> {
-        let (value, span) = self.value(name, "a duration", diagnostics)?;
-        let Some(text) = value.as_str() else {
-            let help = format!("write a string with a unit, for example {name} = \"{example}\"");
-            self.wrong_type(name, "a duration", value, &span, diagnostics).help(help);
-            return None;
-        };
-        text_at(text, span, self.file).read(parse, diagnostics)
+    fn time<T>(&self, name: &str, example: &str, parse: Parse<T>, diagnostics: &mut Diagnostics) -> Option<Spanned<T>> {
+        let help = |_: &Value| Some(format!("write a string with a unit, for example {name} = \"{example}\""));
+        let text = self.typed_with_help(name, "a duration", Value::as_str, help, diagnostics)?;
+        text_at(text.value, text.span, self.file).read(parse, diagnostics)
     }
 
     /// Reads a range such as `"2s..6s"`, or one duration for both ends.
     pub(super) fn durations(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Spanned<(Duration, Duration)>> {
-        if self.text_of(name).is_none_or(|text| !text.contains("..")) {
-            return self
-                .duration(name, diagnostics)
-                .map(|one| Spanned { value: (one.value, one.value), span: one.span });
-        }
-        self.text(name, diagnostics)?.read(quantity::durations, diagnostics)
+        self.time(name, "2s", quantity::durations, diagnostics)
     }
 
     /// Like [`Section::durations`], but rejects zero.
@@ -267,10 +232,6 @@ impl<'a> Section<'a> {
             return None;
         }
         Some(durations)
-    }
-
-    fn text_of(&self, name: &str) -> Option<&str> {
-        self.table.get(name)?.as_str()
     }
 
     /// Reads a signed duration as milliseconds.
@@ -316,34 +277,20 @@ impl<'a> Section<'a> {
 
     /// Reads the elements of an array.
     pub(super) fn array(&self, name: &str, expected: &str, diagnostics: &mut Diagnostics) -> Option<Vec<&'a Value>> {
-        let (value, span) = self.value(name, expected, diagnostics)?;
-        match value.as_array() {
-            Some(array) => Some(array.iter().collect()),
-            None => {
-                self.wrong_type(name, expected, value, &span, diagnostics);
-                None
-            }
-        }
+        Some(self.typed(name, expected, Value::as_array, diagnostics)?.value.iter().collect())
     }
 
     /// Reads a table or an inline table.
     pub(super) fn table(&self, name: &str, what: &str, diagnostics: &mut Diagnostics) -> Option<Section<'a>> {
         let item = self.table.get(name)?;
         let span = self.key_span(name, item);
-        match item.as_table_like() {
-            Some(table) => {
-                let span = item.span().map_or(span, |own| first_line(own, self.file));
-                Some(Section::new(table, what, span, self.file))
-            }
-            None => {
-                let is_list = item.is_array_of_tables();
-                let found = diagnostics.add(&span, format!("`{name}` must be a table"));
-                if is_list {
-                    found.help(format!("write [{name}], once"));
-                }
-                None
-            }
-        }
+        let Some(table) = item.as_table_like() else {
+            let help = item.is_array_of_tables().then(|| format!("write [{name}], once"));
+            diagnostics.add(&span, format!("`{name}` must be a table")).help_if_any(help);
+            return None;
+        };
+        let span = item.span().map_or(span, |own| first_line(own, self.file));
+        Some(Section::new(table, what, span, self.file))
     }
 
     /// Reads an array of tables: `[[topic]]`, or `topic = [{ … }]`.

@@ -7,7 +7,7 @@ use faultline_config::Scope;
 use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
 use faultline_protocol::TopicPartition;
 
-use super::{Action, Entry, Names, ReadAction, report};
+use super::{Action, Entry, Names, ReadAction, checked};
 use crate::catalogue::PARTITIONS_MAX;
 use crate::diagnostics::Diagnostics;
 use crate::draft::{replication_factor, settings, to_map};
@@ -181,14 +181,15 @@ fn move_replica(
     diagnostics: &mut Diagnostics,
 ) -> Option<(AdminAction, String)> {
     let cluster = &names.draft.cluster;
-    if cluster.log_dirs == 1 {
+    if cluster.log_dirs.len() == 1 {
         diagnostics.add(&what.span, "the brokers have only one log directory").help("set `log-dirs = 2` in [cluster]");
         return None;
     }
-    let [broker, log_dir] = [("broker", cluster.brokers), ("log-dir", cluster.log_dirs)].map(|(key, max)| {
-        section.require(key, &max.to_string(), diagnostics);
-        section.integer(key, 1..=max.into(), diagnostics).map(|number| number.value as u32)
-    });
+    let [broker, log_dir] =
+        [("broker", cluster.brokers), ("log-dir", cluster.log_dirs.len() as u32)].map(|(key, max)| {
+            section.require(key, &max.to_string(), diagnostics);
+            section.integer(key, 1..=max.into(), diagnostics).map(|number| number.value as u32)
+        });
     let (of, broker, log_dir) = (topic_or_partition(section, what, names, diagnostics)?, broker?, log_dir?);
     let text = format!("{of} to data-{log_dir} of broker {broker}");
     Some((AdminAction::MoveReplica { of, broker, log_dir }, text))
@@ -212,7 +213,7 @@ fn of_node(
             Err((format!("`{what}` is for one {role}, by its number"), Some(format!("for example `{role}(3)`"))))
         }
     };
-    Some((action.map_err(|error| report(error, &text.span, diagnostics)).ok()?, text.value))
+    Some((checked(action, &text.span, diagnostics)?, text.value))
 }
 
 fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(AdminAction, String)> {
@@ -348,26 +349,19 @@ impl AdminAction {
 /// Reads the broker ids of `replicas`, in their order.
 fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Vec<u32>> {
     const EXPECTED: &str = "a list of broker ids";
-    if !section.require("replicas", "[2, 3, 4]", diagnostics) {
-        return None;
-    }
+    section.require("replicas", "[2, 3, 4]", diagnostics);
     let mut replicas = Vec::new();
     for value in section.array("replicas", EXPECTED, diagnostics)? {
         let span = value.span().unwrap_or_else(|| section.span_of("replicas"));
         let id = value.as_integer().and_then(|id| u32::try_from(id).ok());
-        let error = match id {
-            None => ("`replicas` takes broker ids".to_owned(), Some("for example `replicas = [2, 3, 4]`".to_owned())),
-            Some(id) if replicas.contains(&id) => (format!("broker {id} is there twice"), None),
-            Some(id) => match names.broker(id) {
-                Ok(()) => {
-                    replicas.push(id);
-                    continue;
-                }
-                Err(error) => error,
-            },
+        let id = match id {
+            None => {
+                Err(("`replicas` takes broker ids".to_owned(), Some("for example `replicas = [2, 3, 4]`".to_owned())))
+            }
+            Some(id) if replicas.contains(&id) => Err((format!("broker {id} is there twice"), None)),
+            Some(id) => names.broker(id).map(|()| id),
         };
-        report(error, &span, diagnostics);
-        return None;
+        replicas.push(checked(id, &span, diagnostics)?);
     }
     if replicas.is_empty() {
         let found = diagnostics.add(&section.span_of("replicas"), "a partition needs a replica".to_owned());
@@ -384,7 +378,7 @@ fn list(ids: &[u32]) -> String {
 /// Reads the `target` of an action on a whole topic.
 fn topic(section: &Section<'_>, what: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<String> {
     let topic = topic_or_partition(section, what, names, diagnostics)?;
-    if names.draft.topics.iter().any(|known| known.name == topic) {
+    if names.draft.topic(&topic).is_some() {
         return Some(topic);
     }
     let message = format!("`{}` is for a topic, not for one of its partitions", what.value);
@@ -409,9 +403,6 @@ fn topic_or_partition(
     if of.value == "__consumer_offsets" && what.value == "reassign" && names.groups().next().is_some() {
         return Some(of.value);
     }
-    if let Err(error) = names.topic_or_partition(&of.value) {
-        report(error, &of.span, diagnostics);
-        return None;
-    }
+    checked(names.topic_or_partition(&of.value), &of.span, diagnostics)?;
     Some(of.value)
 }

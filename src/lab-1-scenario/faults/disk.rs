@@ -7,7 +7,7 @@ use faultline_world::sim::{DiskFault, DiskScope, Numbers, Survival, Survivors};
 use glob::Pattern;
 
 use super::network::needed_bandwidth;
-use super::{Action, Entry, Names, ReadAction, report, target};
+use super::{Action, Entry, Names, ReadAction, checked, target};
 use crate::diagnostics::Diagnostics;
 use crate::expression::{self, ParseError};
 use crate::model::Target;
@@ -268,10 +268,7 @@ fn bit_rot(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<BitRo
     let segment = section.word("segment", SEGMENTS, diagnostics)?;
     let batch = section.word("batch", BATCHES, diagnostics)?;
     let field = section.word("field", BatchField::NAMES, diagnostics)?;
-    let bit = match section.has("bit") {
-        true => section.whole("bit", diagnostics)?.value.unsigned_abs() as u8,
-        false => 0,
-    };
+    let bit = section.optional(Section::whole, "bit", diagnostics)?.map_or(0, |bit| bit.value.unsigned_abs() as u8);
     let place = match (section.has("byte"), field) {
         (true, Some(_)) => {
             diagnostics.add(&section.span_of("byte"), "bit rot has either a `byte` or a `field` of a batch, not both");
@@ -349,16 +346,13 @@ fn disk_target(
     }
     let read = text.read(disk_or_file, diagnostics)?;
     let (machines, scope) = read.value;
-    if let Err(error) = names.target(&machines) {
-        report(error, &read.span, diagnostics);
-        return None;
-    }
+    checked(names.target(&machines), &read.span, diagnostics)?;
     if matches!(machines, Target::Client(_)) {
         diagnostics.add(&read.span, "a client has no disk");
         return None;
     }
     if let Some(log_dir) = &scope.log_dir {
-        let known = names.draft.cluster.log_dirs();
+        let known = &names.draft.cluster.log_dirs;
         if !known.contains(log_dir) {
             diagnostics
                 .add(&read.span, format!("there is no log directory `{log_dir}`"))

@@ -40,7 +40,7 @@ pub use admin::AdminAction;
 pub use clock::ClockAction;
 use faultline_protocol::TopicPartition;
 pub use network::{Messages, NetworkAction};
-pub(super) use network::{loss, requests};
+pub(super) use network::{between, loss, requests};
 pub use process::ProcessAction;
 pub(super) use process::STOPS;
 
@@ -57,13 +57,9 @@ pub(super) fn read(root: &Section<'_>, draft: &Draft, diagnostics: &mut Diagnost
     let names = |own| Names { draft, faults: sections.len(), own };
     let read: Vec<Option<Fault>> =
         sections.iter().enumerate().map(|(i, section)| fault(section, &names(i + 1), diagnostics)).collect();
-    let spans: Vec<Range<usize>> = sections.iter().map(|section| section.span.clone()).collect();
-    if read.iter().all(Option::is_some) {
-        let faults: Vec<Fault> = read.into_iter().flatten().collect();
-        check_references(&faults, &spans, diagnostics);
-        return faults;
-    }
-    Vec::new()
+    let faults = read.into_iter().collect::<Option<Vec<Fault>>>().unwrap_or_default();
+    check_references(&faults, &sections, diagnostics);
+    faults
 }
 
 /// One value of `do`, with its required keys and its optional keys. Every action also takes [`START_KEYS`].
@@ -159,17 +155,11 @@ impl<'a> Names<'a> {
         Names { draft, faults: 0, own: 0 }
     }
 
-    fn replicas(&self, topic: &str) -> Option<usize> {
-        let topic = self.draft.topics.iter().find(|known| known.name == topic)?;
-        topic.replication_factor.as_ref().map(|factor| factor.value as usize)
-    }
-
     fn partition(&self, text: &str) -> Result<(), BadReference> {
-        if !self.draft.topics_are_complete {
+        if !self.draft.topics_are_complete || self.is_partition(text) {
             return Ok(());
         }
-        let topics = || self.draft.topics.iter().map(|topic| topic.name.as_str());
-        if topics().any(|topic| topic == text) && !self.is_partition(text) {
+        if self.draft.topic(text).is_some() {
             return Err((
                 format!("`{text}` is a topic, here a partition is needed"),
                 Some(format!("write `{text}-0`")),
@@ -180,8 +170,7 @@ impl<'a> Names<'a> {
             return Err((format!("`{text}` is not a partition"), Some(help)));
         };
         let topic = partition.topic.0.as_str();
-        match self.draft.topics.iter().find(|known| known.name == topic) {
-            Some(known) if partition.partition < known.partitions => Ok(()),
+        match self.draft.topic(topic) {
             Some(known) => {
                 let last = known.partitions - 1;
                 let help = if last == 0 {
@@ -192,7 +181,7 @@ impl<'a> Names<'a> {
                 Err((format!("topic `{topic}` has no partition {}", partition.partition), Some(help)))
             }
             None => {
-                let near = faultline_config::nearest(topic, topics());
+                let near = faultline_config::nearest(topic, self.draft.topic_names());
                 let help = near.map(|near| format!("did you mean `{near}-{}`?", partition.partition));
                 Err((format!("unknown topic `{topic}`"), help))
             }
@@ -201,23 +190,18 @@ impl<'a> Names<'a> {
 
     fn is_partition(&self, text: &str) -> bool {
         TopicPartition::parse(text).is_some_and(|partition| {
-            let topic = partition.topic.0.as_str();
-            self.draft.topics.iter().any(|known| known.name == topic && partition.partition < known.partitions)
+            self.draft.topic(partition.topic.0.as_str()).is_some_and(|known| partition.partition < known.partitions)
         })
     }
 
     /// Checks that `text` names a topic or a partition.
     fn topic_or_partition(&self, text: &str) -> Result<(), BadReference> {
-        if !self.draft.topics_are_complete {
-            return Ok(());
-        }
-        let topics = || self.draft.topics.iter().map(|topic| topic.name.as_str());
-        if topics().any(|topic| topic == text) {
+        if !self.draft.topics_are_complete || self.draft.topic(text).is_some() {
             return Ok(());
         }
         match TopicPartition::parse(text) {
             Some(_) => self.partition(text),
-            None => Err((format!("unknown topic `{text}`"), did_you_mean(text, topics()))),
+            None => Err((format!("unknown topic `{text}`"), did_you_mean(text, self.draft.topic_names()))),
         }
     }
 
@@ -315,7 +299,10 @@ impl<'a> Names<'a> {
 
     fn follower(&self, partition: &str, nth: Option<usize>) -> Result<(), BadReference> {
         let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
-        let Some(replicas) = self.replicas(topic) else { return Ok(()) };
+        let Some(factor) = self.draft.topic(topic).and_then(|topic| topic.replication_factor.as_ref()) else {
+            return Ok(());
+        };
+        let replicas = factor.value as usize;
         let followers = replicas - 1;
         if nth.unwrap_or(1) <= followers {
             return Ok(());
@@ -339,13 +326,8 @@ impl<'a> Names<'a> {
                 equals.iter().try_for_each(|id| self.broker(*id))
             }
             Condition::IsrSize { partition, compare: _, value: _ } => self.partition(partition),
-            Condition::Leader { partition, negated: _, broker } if partition == CONTROLLERS => {
-                if *broker == 0 {
-                    Ok(())
-                } else {
-                    self.controller(*broker)
-                }
-            }
+            Condition::Leader { partition, broker: 0, .. } if partition == CONTROLLERS => Ok(()),
+            Condition::Leader { partition, broker, .. } if partition == CONTROLLERS => self.controller(*broker),
             Condition::Leader { partition, negated: _, broker } => {
                 self.partition(partition)?;
                 if *broker == 0 { Ok(()) } else { self.broker(*broker) }
@@ -381,8 +363,13 @@ impl<'a> Names<'a> {
     }
 }
 
-fn report((message, help): BadReference, span: &Range<usize>, diagnostics: &mut Diagnostics) {
-    diagnostics.add(span, message).help_if_any(help);
+/// Returns the value of `result`, or reports the bad reference at `span`.
+pub(super) fn checked<T>(
+    result: Result<T, BadReference>,
+    span: &Range<usize>,
+    diagnostics: &mut Diagnostics,
+) -> Option<T> {
+    result.map_err(|(message, help)| diagnostics.add(span, message).help_if_any(help)).ok()
 }
 
 fn fault(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Fault> {
@@ -480,10 +467,7 @@ fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics)
         (false, true) => {
             let text = section.text("when", diagnostics)?;
             let condition = text.read(expression::condition, diagnostics)?;
-            if let Err(error) = names.condition(&condition.value) {
-                report(error, &condition.span, diagnostics);
-                return None;
-            }
+            checked(names.condition(&condition.value), &condition.span, diagnostics)?;
             if section.has("after") && after.is_none() {
                 return None;
             }
@@ -525,7 +509,7 @@ fn action(
         clock::read(section, what, diagnostics).map(|(action, text)| (Action::Clock(action), text))
     } else if is_of(network::ENTRIES) {
         network::read(section, what, names, diagnostics).map(|(action, text)| (Action::Network(action), text))
-    } else if is_of(admin::ENTRIES) {
+    } else if entry.is_of_admin() {
         return admin::read(section, what, names, diagnostics);
     } else {
         return disk::read(section, what, names, diagnostics);
@@ -560,25 +544,22 @@ fn target(
 
 fn checked_target(text: &Text, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<Spanned<Target>> {
     let target = text.read(expression::target, diagnostics)?;
-    if let Err(error) = names.target(&target.value) {
-        report(error, &target.span, diagnostics);
-        return None;
-    }
+    checked(names.target(&target.value), &target.span, diagnostics)?;
     Some(target)
 }
 
 /// Checks references between faults. The other fault must have a target, and must be able to start first.
-fn check_references(faults: &[Fault], spans: &[Range<usize>], diagnostics: &mut Diagnostics) {
+fn check_references(faults: &[Fault], sections: &[Section<'_>], diagnostics: &mut Diagnostics) {
     for (i, fault) in faults.iter().enumerate() {
         for index in same_as(fault) {
             if faults[index - 1].target.is_none() {
                 let message = format!("fault {index} (`{}`) has no machines to aim at again", faults[index - 1].text.0);
-                diagnostics.add(&spans[i], message);
+                diagnostics.add(&sections[i].span, message);
             }
         }
         if let Some(index) = waits_forever(faults, i + 1) {
             diagnostics
-                .add(&spans[i], format!("this fault never starts: it and fault {index} wait for each other"))
+                .add(&sections[i].span, format!("this fault never starts: it and fault {index} wait for each other"))
                 .help("let one of them start `at` a time or on another condition");
         }
     }
@@ -599,12 +580,8 @@ fn same_as(fault: &Fault) -> Vec<usize> {
 /// The faults (1-based) that must have started before this one can.
 fn waits_for(fault: &Fault) -> Vec<usize> {
     let mut awaited = same_as(fault);
-    match &fault.when {
-        When::Condition(Condition::Fault { index, ended: _ }) => awaited.push(*index),
-        When::Condition(
-            Condition::Count { .. } | Condition::Isr { .. } | Condition::IsrSize { .. } | Condition::Leader { .. },
-        )
-        | When::At(_) => {}
+    if let When::Condition(Condition::Fault { index, .. }) = &fault.when {
+        awaited.push(*index);
     }
     awaited
 }

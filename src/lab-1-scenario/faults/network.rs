@@ -333,14 +333,23 @@ fn links(
     let from = target(section, "from", what, names, diagnostics);
     let to = target(section, "to", what, names, diagnostics);
     let both_ways = section.boolean("both-ways", diagnostics).is_some_and(|both| both.value);
-    let (from, to) = (from?, to?);
+    let links = between(from?, to?, both_ways, diagnostics)?;
+    let text = format!("{} {} {}", links.from, if both_ways { "<->" } else { "->" }, links.to);
+    Some((links, text))
+}
+
+/// Returns the links between two targets, which must not be the same machine.
+pub(crate) fn between(
+    from: Spanned<Target>,
+    to: Spanned<Target>,
+    both_ways: bool,
+    diagnostics: &mut Diagnostics,
+) -> Option<Links> {
     if from.value == to.value && !from.value.may_be_several() {
         diagnostics.add(&to.span, format!("`{}` is at both ends of the link", to.value));
         return None;
     }
-    let arrow = if both_ways { "<->" } else { "->" };
-    let text = format!("{} {arrow} {}", from.value, to.value);
-    Some((Links { from: from.value, to: to.value, both_ways }, text))
+    Some(Links { from: from.value, to: to.value, both_ways })
 }
 
 /// Reads `bandwidth`. Also returns its text in the file.
@@ -386,12 +395,10 @@ fn request(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Stri
     let known = requests();
     let found = known.iter().find(|(name, _)| *name == text.value).cloned();
     if found.is_none() {
-        let found = diagnostics.add(&text.span, format!("Kafka has no request `{}`", text.value));
         let near = did_you_mean(&text.value, known.iter().map(|(name, _)| name.as_str()));
-        found.help(
-            near.as_deref()
-                .unwrap_or("write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`"),
-        );
+        let otherwise = "write its name as in Kafka's protocol, for example `Produce` or `AlterPartition`";
+        let message = format!("Kafka has no request `{}`", text.value);
+        diagnostics.add(&text.span, message).help(near.as_deref().unwrap_or(otherwise));
     }
     found
 }
@@ -415,7 +422,6 @@ fn partition(
     const EXAMPLE: &str = "groups = [[\"leader(orders-0)\"], [\"follower(orders-0)\", \"controller\"]]";
     if !section.has("groups") {
         section.missing("groups", EXAMPLE, diagnostics);
-        return None;
     }
     let lists = section.array("groups", "an array of groups", diagnostics)?;
     let mut groups: Vec<Vec<Spanned<Target>>> = Vec::new();
@@ -496,19 +502,7 @@ fn overlaps(one: &Target, other: &Target, racks: &[String]) -> bool {
         (Target::Rack(rack), Target::Broker(id)) => racks.get(*id as usize - 1) == Some(rack),
         (Target::Isr(all), Target::Leader(of)) => all == of,
         (Target::Follower(all, None), Target::Follower(of, _)) => all == of,
-        (
-            Target::Broker(_)
-            | Target::Leader(_)
-            | Target::Follower(..)
-            | Target::Isr(_)
-            | Target::Controller
-            | Target::ControllerNode(_)
-            | Target::Coordinator(_)
-            | Target::Client(_)
-            | Target::Rack(_)
-            | Target::SameAs(_),
-            _,
-        ) => false,
+        _ => false,
     };
     one == other || within(one, other) || within(other, one)
 }

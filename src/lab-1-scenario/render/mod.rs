@@ -144,21 +144,19 @@ fn expectations(selector: &str, all: &[Expectation]) -> String {
     }
     let mut out = String::new();
     for (nth, table) in tables.iter().enumerate() {
-        let metrics: Vec<String> = table
-            .iter()
-            .map(|Expectation { metric: name, compare, value }| match (compare, metric(name)) {
-                (Comparison::Eq, Some(metric)) if *value > 0 && metric.kind == MetricKind::Millis => {
-                    format!("{name} = {}", quoted(&format!("== {}", metric.format_value(*value))))
-                }
-                (Comparison::Eq, _) => format!("{name} = {value}"),
-                (_, found) => {
-                    let value = found.map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
-                    format!("{name} = {}", quoted(&format!("{compare} {value}")))
-                }
-            })
-            .collect();
+        let metrics: Vec<String> = table.iter().map(|expectation| expected(expectation)).collect();
         let key = format!("{selector}{}", " ".repeat(nth));
         out += &pair(&quoted(&key), &format!("{{ {} }}", metrics.join(", ")));
     }
     out
+}
+
+/// Formats one metric of a table. An exact count is a number, and everything else is a string with its comparison.
+fn expected(Expectation { metric: name, compare, value }: &Expectation) -> String {
+    let is_time = *value > 0 && metric(name).is_some_and(|metric| metric.kind == MetricKind::Millis);
+    if *compare == Comparison::Eq && !is_time {
+        return format!("{name} = {value}");
+    }
+    let value = metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(*value));
+    format!("{name} = {}", quoted(&format!("{compare} {value}")))
 }
