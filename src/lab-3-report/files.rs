@@ -76,8 +76,7 @@ pub fn write_combined(directory: &Path, json: &str, scenarios: &[Row]) -> io::Re
 
 /// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved history.
 fn config_of(report: &RunReport) -> HistoryConfig {
-    let is_bug = |rule: &str| report.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
-    let expected = report.findings.iter().filter(|finding| !is_bug(finding.rule));
+    let expected = report.findings.iter().filter(|finding| !report.is_bug(finding.rule));
     let reasons: serde_json::Map<String, serde_json::Value> =
         expected.map(|finding| (finding.rule.to_owned(), report.ruling_text(finding.rule).into())).collect();
     let mut config = HistoryConfig::default();

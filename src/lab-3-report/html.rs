@@ -192,11 +192,7 @@ fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
         name,
         count: *count,
         judged: judged(name),
-        detail: run
-            .evidence
-            .get(name)
-            .and_then(|cases| cases.first())
-            .map_or_else(String::new, |case| case.to_string()),
+        detail: run.evidence.get(name).and_then(|cases| cases.first()).map(ToString::to_string).unwrap_or_default(),
     });
     let violations = run.violations.iter().map(|violation| FoundRow {
         name: violation.name,

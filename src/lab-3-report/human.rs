@@ -93,10 +93,8 @@ fn write_folders(text: &mut String, scenarios: &[&[RunReport]], look: Look) {
             if unexpected == 0 { "every claim holds".to_owned() } else { format!("{unexpected} not as expected") },
         ]);
     }
-    align(&mut table, 7);
-    for line in table.lines() {
-        let _ = writeln!(text, "{}", line.trim_end());
-    }
+    align(&mut table);
+    table.lines().for_each(|line| _ = writeln!(text, "{}", line.trim_end()));
     text.push('\n');
     let unexpected = scenarios.iter().flat_map(|runs| runs.iter()).filter(|run| run.verdict != Verdict::AsExpected);
     let unexpected: Vec<&RunReport> = unexpected.collect();
@@ -260,7 +258,7 @@ fn table(runs: &[RunReport], left_out: &[&str], label: fn(&str) -> String) -> Ta
         let figures = columns.iter().map(|column| column.cell(run));
         table.add_row(std::iter::once(label(&run.label)).chain(figures).chain([run.headline()]));
     }
-    align(&mut table, header.len());
+    align(&mut table);
     table
 }
 
@@ -297,12 +295,10 @@ fn new_table(header: &[&str]) -> Table {
     table
 }
 
-fn align(table: &mut Table, columns: usize) {
-    for index in 1..columns - 1 {
-        if let Some(column) = table.column_mut(index) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
+/// Aligns the figures, which are in all columns but the first and the last.
+fn align(table: &mut Table) {
+    let figures = table.column_count() - 2;
+    table.column_iter_mut().skip(1).take(figures).for_each(|column| column.set_cell_alignment(CellAlignment::Right));
 }
 
 /// The headline is a row's last cell. Colouring it in the finished text leaves the widths alone.

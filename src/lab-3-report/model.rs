@@ -232,8 +232,12 @@ impl RunReport {
 
     /// Whether Kafka should have kept some of the lost records with these settings.
     pub fn has_lost_by_bug(&self) -> bool {
-        let is_loss = |rule: &str| ["lost-write", "unseen"].contains(&rule);
-        self.findings.iter().any(|finding| is_loss(finding.rule) && finding.ruling.is_bug())
+        self.is_bug("lost-write") || self.is_bug("unseen")
+    }
+
+    /// Whether the judge calls a finding with this name a bug.
+    pub(crate) fn is_bug(&self, rule: &str) -> bool {
+        self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug())
     }
 
     /// Says what happened to the data, and whether that is expected: `33 lost, expected`.
@@ -261,7 +265,6 @@ impl RunReport {
     fn harm(&self) -> Option<String> {
         let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
         let groups = self.groups.unwrap_or_default();
-        let is_bug = |rule| self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug());
         let lost = match (self.has_lost_by_bug(), self.is_unread()) {
             (true, _) => "lost by a bug",
             (false, true) => "unreadable",
@@ -273,8 +276,8 @@ impl RunReport {
         let harm = [
             (self.destroyed(), lost),
             (self.counts.sent_and_missing, "missing, expected"),
-            (groups.skipped, if is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
-            (duplicated, if is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
+            (groups.skipped, if self.is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
+            (duplicated, if self.is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
             // An application knows of a send that failed, so that is the smaller harm.
             (self.counts.failed, "failed"),
             (self.out_of_order, "out of order"),

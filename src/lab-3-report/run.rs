@@ -103,8 +103,37 @@ impl RunReport {
     }
 
     /// The value of a metric of `[expect]`: a count, or a time in milliseconds. An anomaly that was not found is 0.
-    pub fn metric(&self, name: &str) -> u64 {
-        metric_value(name, self)
+    pub fn metric(&self, metric: &str) -> u64 {
+        let counts = &self.counts;
+        let groups = self.groups.unwrap_or_default();
+        match metric {
+            "sent" => counts.sent,
+            "acked" => counts.acked,
+            "failed" => counts.failed,
+            "unknown" => counts.unknown,
+            "read" => counts.read,
+            "lost" => counts.lost,
+            "deleted" => counts.deleted,
+            "compacted" => counts.compacted,
+            "sent-and-missing" | "sent_and_missing" => counts.sent_and_missing,
+            "out-of-order" => self.out_of_order,
+            "under-replicated" => self.under_replicated_ms,
+            "unavailable" => self.unavailable_ms,
+            "aborted" => counts.aborted,
+            "read-delay" => self.read_delay_ms.unwrap_or(0),
+            "read-from-followers" | "read_from_followers" => self.read_from_followers.unwrap_or(0),
+            "processed" => groups.processed,
+            "reprocessed" => groups.reprocessed,
+            "skipped" => groups.skipped,
+            "rebalances" => groups.rebalances,
+            "windows" => groups.windows,
+            "broken-windows" => groups.broken_windows,
+            "unowned" => groups.unowned_ms,
+            name => {
+                let violations = self.violations.iter().find(|violation| violation.name == name);
+                self.anomalies.get(name).copied().or(violations.map(|violation| violation.count)).unwrap_or(0)
+            }
+        }
     }
 
     /// Fills in everything except the verdict and the accounts.
@@ -234,9 +263,9 @@ impl RunReport {
     pub fn number(&self, metric: &str) -> Option<String> {
         let time = metric.strip_suffix("-s").filter(|name| faultline_scenario::metric(name).is_some());
         if let Some(time) = time {
-            return Some(format!("{:.1}", metric_value(time, self) as f64 / 1000.0));
+            return Some(format!("{:.1}", self.metric(time) as f64 / 1000.0));
         }
-        faultline_scenario::metric(metric).map(|_| metric_value(metric, self).to_string())
+        faultline_scenario::metric(metric).map(|_| self.metric(metric).to_string())
     }
 
     /// Whether clients noticed any harm other than lost records.
@@ -281,10 +310,9 @@ impl RunReport {
     /// Bugs that no expectation names.
     pub fn unnamed_bugs(&self) -> impl Iterator<Item = &faultline_judge::Finding> {
         let named = |name: &str| self.expectations.iter().find(|expectation| expectation.metric == name);
-        let is_bug = |name: &str| self.findings.iter().any(|finding| finding.rule == name && finding.ruling.is_bug());
         // `lost-write = "> 0"`: only a loss meets it, and this one is a bug.
         let claims_loss =
-            |name: &&str| named(name).is_some_and(|claim| claim.is_positive) && (is_bug(name) || *name == "lost");
+            |name: &&str| named(name).is_some_and(|claim| claim.is_positive) && (self.is_bug(name) || *name == "lost");
         let names_loss = LOSSES.iter().any(claims_loss);
         let is_named = move |name: &str| named(name).is_some() || (names_loss && FOLLOWS_FROM_LOSS.contains(&name));
         self.findings.iter().filter(move |finding| finding.ruling.is_bug() && !is_named(finding.rule))
@@ -355,7 +383,7 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
 
 fn judge_expectation(expectation: &Expectation, report: &RunReport) -> ExpectationReport {
     let Expectation { metric, compare, value } = expectation;
-    let actual = metric_value(metric, report);
+    let actual = report.metric(metric);
     ExpectationReport {
         metric: metric.clone(),
         expected: format!("{compare} {}", written(metric, *value)),
@@ -368,40 +396,6 @@ fn judge_expectation(expectation: &Expectation, report: &RunReport) -> Expectati
 /// The value of a metric as scenario files write it.
 fn written(name: &str, value: u64) -> String {
     metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
-}
-
-/// Looks up a count, a time in milliseconds, an anomaly or a violation. One that was not found is 0.
-fn metric_value(metric: &str, report: &RunReport) -> u64 {
-    let counts = &report.counts;
-    let groups = report.groups.unwrap_or_default();
-    match metric {
-        "sent" => counts.sent,
-        "acked" => counts.acked,
-        "failed" => counts.failed,
-        "unknown" => counts.unknown,
-        "read" => counts.read,
-        "lost" => counts.lost,
-        "deleted" => counts.deleted,
-        "compacted" => counts.compacted,
-        "sent-and-missing" | "sent_and_missing" => counts.sent_and_missing,
-        "out-of-order" => report.out_of_order,
-        "under-replicated" => report.under_replicated_ms,
-        "unavailable" => report.unavailable_ms,
-        "aborted" => counts.aborted,
-        "read-delay" => report.read_delay_ms.unwrap_or(0),
-        "read-from-followers" | "read_from_followers" => report.read_from_followers.unwrap_or(0),
-        "processed" => groups.processed,
-        "reprocessed" => groups.reprocessed,
-        "skipped" => groups.skipped,
-        "rebalances" => groups.rebalances,
-        "windows" => groups.windows,
-        "broken-windows" => groups.broken_windows,
-        "unowned" => groups.unowned_ms,
-        name => {
-            let violations = report.violations.iter().find(|violation| violation.name == name);
-            report.anomalies.get(name).copied().or(violations.map(|violation| violation.count)).unwrap_or(0)
-        }
-    }
 }
 
 /// The outcome of each value.
@@ -548,10 +542,8 @@ fn final_read_at(trace: &[TraceEvent]) -> Option<Time> {
 }
 
 fn waits_for_acks(variant: &Variant) -> bool {
-    variant.workloads.iter().any(|workload| match workload {
-        Workload::Produce { config, .. } => config.acks != Acks::Zero,
-        Workload::Consume { .. } => false,
-    })
+    let waits = |workload: &Workload| matches!(workload, Workload::Produce { config, .. } if config.acks != Acks::Zero);
+    variant.workloads.iter().any(waits)
 }
 
 fn first_evidence(anomalies: &Anomalies) -> BTreeMap<String, Vec<Evidence>> {
@@ -580,16 +572,12 @@ fn group_violations(violations: &[Violation], started_at: Time) -> Vec<Violation
 }
 
 fn leading_events(outcome: &RunOutcome) -> Vec<String> {
-    match (&outcome.end, outcome.violations.first()) {
-        (_, Some(violation)) => {
-            faultline_trace::leading_up_to(&outcome.trace, violation.at, Some(&violation.partition), LEADING_EVENTS_MAX)
-        }
-        (End::Complete, None) => Vec::new(),
-        (End::Panicked(_) | End::Unfinished(_), None) => {
-            let end = outcome.trace.last().map_or(Time::ZERO, |event| event.at);
-            faultline_trace::leading_up_to(&outcome.trace, end, None, LEADING_EVENTS_MAX)
-        }
-    }
+    let (until, partition) = match outcome.violations.first() {
+        Some(violation) => (violation.at, Some(violation.partition.as_str())),
+        None if outcome.end == End::Complete => return Vec::new(),
+        None => (outcome.trace.last().map_or(Time::ZERO, |event| event.at), None),
+    };
+    faultline_trace::leading_up_to(&outcome.trace, until, partition, LEADING_EVENTS_MAX)
 }
 
 fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {

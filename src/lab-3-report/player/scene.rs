@@ -364,20 +364,19 @@ impl<'a> SceneBuilder<'a> {
                 self.observe(event.at, broker, observation);
                 self.record_last_stable_offset(event.at);
             }
-            TraceKind::Sent { partition, value } => {
-                self.record_if_followed(event.at, partition, *value, Change::Sent(*value))
+            TraceKind::Sent { partition, value } if self.is_followed(partition, *value) => {
+                self.record(event.at, Change::Sent(*value));
             }
-            TraceKind::Acked { partition, value, .. } => {
-                self.record_if_followed(event.at, partition, *value, Change::Acked(*value));
+            TraceKind::Acked { partition, value, .. } if self.is_followed(partition, *value) => {
+                self.record(event.at, Change::Acked(*value));
             }
-            TraceKind::Failed { partition, value, error } => {
-                self.record_if_followed(event.at, partition, *value, Change::Failed(*value, error.clone()));
+            TraceKind::Failed { partition, value, error } if self.is_followed(partition, *value) => {
+                self.record(event.at, Change::Failed(*value, error.clone()));
             }
-            TraceKind::Unknown { partition, value, error } if error == "acks=0" => {
-                self.record_if_followed(event.at, partition, *value, Change::NoAck(*value));
-            }
-            TraceKind::Unknown { partition, value, error } => {
-                self.record_if_followed(event.at, partition, *value, Change::Unknown(*value, error.clone()));
+            TraceKind::Unknown { partition, value, error } if self.is_followed(partition, *value) => {
+                let change =
+                    if error == "acks=0" { Change::NoAck(*value) } else { Change::Unknown(*value, error.clone()) };
+                self.record(event.at, change);
             }
             TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
                 let value = value.map_or(-1, |value| i64::try_from(value).unwrap_or(-1));
@@ -399,38 +398,17 @@ impl<'a> SceneBuilder<'a> {
                 self.record(event.at, Change::Fault(*index, brokers));
             }
             TraceKind::FaultEnded { index, .. } => self.record(event.at, Change::Healed(*index)),
-            TraceKind::Started => {
-                if let Some(broker) = broker {
-                    self.record(event.at, Change::Up(broker));
-                }
+            TraceKind::Started if let Some(broker) = broker => self.record(event.at, Change::Up(broker)),
+            TraceKind::Stopped { power_lost } if let Some(broker) = broker => {
+                self.record(event.at, Change::Down(broker, *power_lost));
+                self.record_log_and_losses(event.at, broker);
             }
-            TraceKind::Stopped { power_lost } => {
-                if let Some(broker) = broker {
-                    self.record(event.at, Change::Down(broker, *power_lost));
-                    self.record_log(event.at, broker);
-                    self.record_losses(event.at);
-                }
-            }
-            TraceKind::BatchSent { .. }
-            | TraceKind::BatchRetried { .. }
-            | TraceKind::PositionReset { .. }
-            | TraceKind::Processed { .. }
-            | TraceKind::Unfinished { .. }
-            | TraceKind::Committed { .. }
-            | TraceKind::Transaction { .. }
-            | TraceKind::ReadFailed { .. }
-            | TraceKind::Process { .. }
-            | TraceKind::Joined { .. }
-            | TraceKind::Violated { .. }
-            | TraceKind::FaultHit { .. }
-            | TraceKind::Phase(_) => {}
+            _ => {}
         }
     }
 
-    fn record_if_followed(&mut self, at: Time, partition: &str, value: u64, change: Change) {
-        if *partition == *self.partition.name && self.wanted.contains(&value) {
-            self.record(at, change);
-        }
+    fn is_followed(&self, partition: &str, value: u64) -> bool {
+        *partition == *self.partition.name && self.wanted.contains(&value)
     }
 
     fn reader(&self, machine: &str) -> Option<usize> {
@@ -446,45 +424,17 @@ impl<'a> SceneBuilder<'a> {
         }
         match (observation, broker) {
             (Observation::Log(partition, event), Some(broker)) if partition == self.partition => {
-                if let LogEvent::Appended { as_leader, batches, sequences, .. } = event {
-                    if *as_leader {
-                        batches.iter().for_each(|batch| self.leader_appended(at, batch));
-                        if let Some(sequences) = sequences {
-                            batches.iter().for_each(|batch| self.add_to_transaction(at, sequences.producer_id, batch));
-                        }
-                    } else {
-                        self.follower_appended(batches);
-                    }
-                    let is_outside =
-                        batches.iter().all(|batch| batch.last_offset < self.from || batch.base_offset >= self.to);
-                    if !is_outside {
-                        self.record_log(at, broker);
-                    }
-                    return;
-                }
-                if let LogEvent::TransactionEnded { offset, producer_id, is_commit } = event {
-                    self.end_transaction(at, broker, *offset, *producer_id, *is_commit);
-                    return;
-                }
-                if let LogEvent::Loaded { high_watermark, .. } = event {
-                    self.high_watermark(at, broker, *high_watermark);
-                }
-                self.record_log(at, broker);
-                if !matches!(event, LogEvent::Flushed { .. }) {
-                    self.record_losses(at);
-                }
+                self.observe_log(at, broker, event);
             }
             (Observation::Replica(partition, event), Some(broker)) if partition == self.partition => match event {
                 ReplicaEvent::HighWatermark { offset, .. } => self.high_watermark(at, broker, *offset),
                 ReplicaEvent::BecameLeader { leader_epoch, .. } => {
                     self.record(at, Change::Leads(broker, *leader_epoch));
-                    self.record_log(at, broker);
-                    self.record_losses(at);
+                    self.record_log_and_losses(at, broker);
                 }
                 ReplicaEvent::BecameFollower { leader, .. } => {
                     self.record(at, Change::Follows(broker, *leader));
-                    self.record_log(at, broker);
-                    self.record_losses(at);
+                    self.record_log_and_losses(at, broker);
                 }
                 ReplicaEvent::IsrView { .. } | ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {}
             },
@@ -511,6 +461,38 @@ impl<'a> SceneBuilder<'a> {
             }
             _ => {}
         }
+    }
+
+    fn observe_log(&mut self, at: Time, broker: BrokerId, event: &LogEvent) {
+        match event {
+            LogEvent::Appended { as_leader, batches, sequences, .. } => {
+                if *as_leader {
+                    batches.iter().for_each(|batch| self.leader_appended(at, batch));
+                    if let Some(sequences) = sequences {
+                        batches.iter().for_each(|batch| self.add_to_transaction(at, sequences.producer_id, batch));
+                    }
+                } else {
+                    self.follower_appended(batches);
+                }
+                if batches.iter().any(|batch| batch.last_offset >= self.from && batch.base_offset < self.to) {
+                    self.record_log(at, broker);
+                }
+            }
+            LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
+                self.end_transaction(at, broker, *offset, *producer_id, *is_commit);
+            }
+            LogEvent::Flushed { .. } => self.record_log(at, broker),
+            LogEvent::Loaded { high_watermark, .. } => {
+                self.high_watermark(at, broker, *high_watermark);
+                self.record_log_and_losses(at, broker);
+            }
+            _ => self.record_log_and_losses(at, broker),
+        }
+    }
+
+    fn record_log_and_losses(&mut self, at: Time, broker: BrokerId) {
+        self.record_log(at, broker);
+        self.record_losses(at);
     }
 
     fn topic_deleted(&mut self, at: Time) {
