@@ -111,7 +111,7 @@ impl WorkloadDraft {
 pub(super) struct Draft {
     pub title: String,
     pub seed: u64,
-    pub duration: Option<Spanned<Duration>>,
+    pub duration: Option<Duration>,
     /// The cluster without its configuration and defects, which each variant makes from `broker`.
     pub cluster: Cluster,
     pub broker: BrokerDraft,
@@ -141,7 +141,7 @@ pub(super) fn read(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Draft {
     root.allow(&TOP.names(), diagnostics);
     let title = title(root.file(), diagnostics);
     let seed = root.whole("seed", diagnostics).map_or(1, |seed| seed.value as u64);
-    let duration = root.positive_duration("duration", diagnostics);
+    let duration = root.positive_duration("duration", diagnostics).map(|duration| duration.value);
     let (cluster, broker) = cluster(root, diagnostics);
     let before = diagnostics.len();
     let axes = axes(root, diagnostics);
@@ -377,8 +377,8 @@ fn workload(
     diagnostics: &mut Diagnostics,
 ) -> Option<WorkloadDraft> {
     let start = section.duration("start", diagnostics).unwrap_or(Spanned { value: Duration::ZERO, span: 0..0 });
-    if let Some(end) = draft.duration.as_ref().filter(|end| start.value >= end.value && !start.span.is_empty()) {
-        diagnostics.add(&start.span, format!("this workload starts after the scenario's end ({:?})", end.value));
+    if let Some(end) = draft.duration.filter(|end| start.value >= *end && !start.span.is_empty()) {
+        diagnostics.add(&start.span, format!("this workload starts after the scenario's end ({end:?})"));
     }
     let config = settings(section, "the workload's config", scope, diagnostics);
     let kind = if scope == Scope::Producer {
@@ -711,15 +711,12 @@ fn axes(root: &Section<'_>, diagnostics: &mut Diagnostics) -> Vec<AxisDraft> {
             diagnostics.add(&entry.value_span(), format!("axis `{}` has no values", entry.key.value));
             continue;
         }
-        let values = array.iter().filter_map(|value| {
-            if is_release_or_defects {
-                kafka_value(&entry.key.value, value, root.file(), diagnostics)
-            } else {
-                axis_value(&entry.key, &key, value, &scopes, diagnostics)
-            }
-        });
+        let read = |value| match is_release_or_defects {
+            true => kafka_value(&entry.key.value, value, root.file(), diagnostics),
+            false => axis_value(&entry.key, &key, value, &scopes, diagnostics),
+        };
+        let values: Vec<_> = array.iter().filter_map(read).collect();
         let mut unique: Vec<Spanned<String>> = Vec::new();
-        let values: Vec<_> = values.collect();
         for value in values {
             if unique.iter().any(|known| known.value == value.value) {
                 let message = format!("axis `{}` has the value {} twice", entry.key.value, value.value);

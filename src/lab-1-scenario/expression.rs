@@ -1,6 +1,7 @@
 //! Parsers for the strings of a scenario: durations, targets, conditions, comparisons and selectors. They are pure
 //! functions, and a [`ParseError`] says what is wrong and where.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -37,10 +38,17 @@ impl ParseError {
         }
     }
 
-    /// Moves the place of the error, for a text that begins `by` bytes into another.
-    pub(super) fn shifted(self, by: usize) -> ParseError {
+    /// Converts an error inside `part`, which is a slice of `text`, into an error inside `text`.
+    pub(super) fn within(self, text: &str, part: &str) -> ParseError {
+        let by = place(text, part).start;
         ParseError { at: self.at.start + by..self.at.end + by, ..self }
     }
+}
+
+/// Returns the place of `part`, which is a slice of `text`.
+fn place(text: &str, part: &str) -> Range<usize> {
+    let start = part.as_ptr() as usize - text.as_ptr() as usize;
+    start..start + part.len()
 }
 
 /// Parses `2s`, `500ms`, `0.2ms`, `250us`, `1m` or `1h` exactly, without floating point.
@@ -73,8 +81,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
 /// Parses a signed duration, such as `-720h` or `5m`, into whole milliseconds.
 pub(super) fn shift_ms(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
-    let skipped = text.len() - rest.len();
-    let duration = duration(rest).map_err(|error| error.shifted(skipped))?;
+    let duration = duration(rest).map_err(|error| error.within(text, rest))?;
     if duration.subsec_nanos() % 1_000_000 != 0 {
         return Err(ParseError::new(0..text.len(), format!("`{text}` is no whole number of milliseconds")));
     }
@@ -106,8 +113,8 @@ pub(super) struct Term<'a> {
     pub at: Range<usize>,
 }
 
-/// Reads one term at the start of `text` (after blanks); returns it with the offset behind it.
-pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), ParseError> {
+/// Reads one term at the start of `text`, after any blanks.
+pub(super) fn term(text: &str) -> Result<Term<'_>, ParseError> {
     let start = text.len() - text.trim_start().len();
     let rest = &text[start..];
     let name_len = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').unwrap_or(rest.len());
@@ -117,7 +124,7 @@ pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), ParseError> {
     }
     let name = &text[name_at.clone()];
     if !text[name_at.end..].starts_with('(') {
-        return Ok((Term { name, at: name_at.clone(), name_at: name_at.clone(), arguments: None }, name_at.end));
+        return Ok(Term { name, at: name_at.clone(), name_at, arguments: None });
     }
     let open = name_at.end;
     let Some(length) = text[open..].find(')') else {
@@ -125,7 +132,7 @@ pub(super) fn term(text: &str) -> Result<(Term<'_>, usize), ParseError> {
     };
     let close = open + length;
     let arguments = text[open + 1..close].split(',').map(str::trim).collect();
-    Ok((Term { name, name_at: name_at.clone(), arguments: Some(arguments), at: name_at.start..close + 1 }, close + 1))
+    Ok(Term { name, name_at, arguments: Some(arguments), at: start..close + 1 })
 }
 
 impl<'a> Term<'a> {
@@ -164,7 +171,7 @@ pub(super) fn target(text: &str) -> Result<Target, ParseError> {
     if let Some(machine) = machine(text.trim()) {
         return Ok(machine);
     }
-    let (term, end) = term(text)?;
+    let term = term(text)?;
     let target = match term.name {
         "broker" => Target::Broker(term.one_number("broker(1)")?),
         "brokers" => term.none().map(|()| Target::Brokers)?,
@@ -181,7 +188,7 @@ pub(super) fn target(text: &str) -> Result<Target, ParseError> {
         "fault" => Target::SameAs(term.one_number("fault(1)")?),
         _ => return Err(term.unknown("target", TARGETS)),
     };
-    nothing_after(text, end)?;
+    nothing_after(text, term.at.end)?;
     Ok(target)
 }
 
@@ -218,7 +225,8 @@ pub(super) fn nothing_after(text: &str, end: usize) -> Result<(), ParseError> {
 
 /// Parses a condition such as `acked(orders) >= 200`, `isr(orders-0) == [1]` or `fault(2).ended`.
 pub(super) fn condition(text: &str) -> Result<Condition, ParseError> {
-    let (term, end) = term(text)?;
+    let term = term(text)?;
+    let end = term.at.end;
     match term.name {
         "sent" => count(Counter::Sent, &term, text, end),
         "acked" => count(Counter::Acked, &term, text, end),
@@ -250,30 +258,20 @@ fn isr(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError>
             .help("to ask for their number, write `isr(orders-0).size < 3`"));
     }
     let list = text[operand..].trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    let ids = list.map(|list| list.split(',').map(|id| id.trim().parse::<u32>()).collect::<Result<Vec<_>, _>>());
-    match ids {
-        Some(Ok(mut equals)) => {
-            equals.sort_unstable();
-            equals.dedup();
-            Ok(Condition::Isr { partition, equals })
-        }
-        Some(Err(_)) | None => {
-            Err(ParseError::new(at, "a list of broker ids is needed here").help(format!("for example `{EXAMPLE}`")))
-        }
-    }
+    let ids = list.and_then(|list| list.split(',').map(|id| id.trim().parse().ok()).collect::<Option<BTreeSet<u32>>>());
+    let Some(ids) = ids else {
+        return Err(ParseError::new(at, "a list of broker ids is needed here").help(format!("for example `{EXAMPLE}`")));
+    };
+    Ok(Condition::Isr { partition, equals: ids.into_iter().collect() })
 }
 
 fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
     const EXAMPLE: &str = "leader(orders-0) != 1";
     let partition = term.one(EXAMPLE)?.to_owned();
     let (compare, operand) = operator(text, end)?;
-    let negated = match compare {
-        Comparison::Eq => false,
-        Comparison::Ne => true,
-        Comparison::Lt | Comparison::Le | Comparison::Gt | Comparison::Ge => {
-            return Err(ParseError::new(end..text.len(), "a leader can only be compared with == and !="));
-        }
-    };
+    if !matches!(compare, Comparison::Eq | Comparison::Ne) {
+        return Err(ParseError::new(end..text.len(), "a leader can only be compared with == and !="));
+    }
     let broker = match text[operand..].trim() {
         "none" => 0,
         id => id.parse().map_err(|_| {
@@ -281,7 +279,7 @@ fn leader(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseErr
                 .help(format!("for example `{EXAMPLE}`"))
         })?,
     };
-    Ok(Condition::Leader { partition, negated, broker })
+    Ok(Condition::Leader { partition, negated: compare == Comparison::Ne, broker })
 }
 
 fn fault(term: &Term<'_>, text: &str, end: usize) -> Result<Condition, ParseError> {
@@ -338,8 +336,8 @@ pub(super) fn comparison(text: &str) -> Result<(Comparison, u64), ParseError> {
 /// Parses an expected time such as `< 5s` into milliseconds.
 pub(super) fn duration_compared(text: &str) -> Result<(Comparison, u64), ParseError> {
     let (compare, operand) = operator(text, 0).map_err(|error| error.help("for example \"< 5s\""))?;
-    let blank = text[operand..].len() - text[operand..].trim_start().len();
-    let read = duration(text[operand..].trim()).map_err(|error| error.shifted(operand + blank))?;
+    let time = text[operand..].trim();
+    let read = duration(time).map_err(|error| error.within(text, time))?;
     Ok((compare, u64::try_from(read.as_millis()).unwrap_or(u64::MAX)))
 }
 
@@ -358,10 +356,7 @@ pub(super) fn defects(text: &str) -> Result<Defects, ParseError> {
         return Ok(Defects::NONE);
     }
     let mut defects = Defects::NONE;
-    let mut start = 0;
-    for part in text.split(defect::SEPARATOR) {
-        let at = start..start + part.len();
-        start = at.end + 1;
+    for (part, at) in text.split(defect::SEPARATOR).map(|part| (part, place(text, part))) {
         let name = part.trim();
         let Some(found) = Defect::named(name) else {
             let error = ParseError::new(at, format!("unknown defect `{name}`"));
@@ -392,16 +387,11 @@ pub(super) fn selector(text: &str) -> Result<Selector, ParseError> {
         return Ok(Selector::default());
     }
     let mut pins = Vec::new();
-    let mut start = 0;
-    for part in text.split(',') {
-        let at = start..start + part.len();
-        start = at.end + 1;
-        let (axis, value) = match part.split_once('=') {
-            Some((axis, value)) if !axis.trim().is_empty() && !value.trim().is_empty() => (axis.trim(), value.trim()),
-            Some(_) | None => {
-                return Err(ParseError::new(at, format!("`{}` does not select variants", part.trim()))
-                    .help("write axis=value, for example \"acks=all,min.insync.replicas=1\", or \"*\" for all"));
-            }
+    for (part, at) in text.split(',').map(|part| (part, place(text, part))) {
+        let pin = part.split_once('=').map(|(axis, value)| (axis.trim(), value.trim()));
+        let Some((axis, value)) = pin.filter(|(axis, value)| !axis.is_empty() && !value.is_empty()) else {
+            return Err(ParseError::new(at, format!("`{}` does not select variants", part.trim()))
+                .help("write axis=value, for example \"acks=all,min.insync.replicas=1\", or \"*\" for all"));
         };
         if pins.iter().any(|(known, _)| known == axis) {
             return Err(ParseError::new(at, format!("`{axis}` is selected twice")));

@@ -70,7 +70,7 @@ pub fn parse(name: &str, file: &str, text: &str) -> Result<Scenario, ScenarioErr
         name: name.to_owned(),
         file: file.to_owned(),
         title: draft.title,
-        duration: draft.duration.map(|duration| duration.value),
+        duration: draft.duration,
         seed: draft.seed,
         matrix: axes,
         variants,

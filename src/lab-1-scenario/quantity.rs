@@ -15,17 +15,12 @@ const SHIFT_MAX: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 /// A clock that loses a million parts per million stands still.
 const DRIFT_PPM_MAX: i64 = 999_999;
 
-/// Converts an error inside `part`, which is a slice of `text`, into an error inside `text`.
-fn shifted(error: ParseError, text: &str, part: &str) -> ParseError {
-    error.shifted(part.as_ptr() as usize - text.as_ptr() as usize)
-}
-
 /// Parses a range such as `0.2ms..0.5ms`, or one duration for both ends.
 pub(super) fn durations(text: &str) -> Result<(Duration, Duration), ParseError> {
     let Some((low, high)) = text.split_once("..") else {
         return duration(text).map(|both| (both, both));
     };
-    let (low, high) = (duration(low)?, duration(high).map_err(|error| shifted(error, text, high))?);
+    let (low, high) = (duration(low)?, duration(high).map_err(|error| error.within(text, high))?);
     if low > high {
         return Err(ParseError::new(0..text.len(), "the shorter duration comes first"));
     }
@@ -38,11 +33,11 @@ pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
         let (min, max) = durations(text)?;
         return Ok(if min == max { Latency::Fixed(min) } else { Latency::Uniform { min, max } });
     }
-    let (term, end) = term(text)?;
+    let term = term(text)?;
     let at = term.at.clone();
     let distribution = match (term.name, term.arguments.as_deref()) {
         ("exponential", Some([min, mean])) => {
-            let read = |part| duration(part).map_err(|error| shifted(error, text, part));
+            let read = |part| duration(part).map_err(|error| error.within(text, part));
             let (min, mean) = (read(min)?, read(mean)?);
             if mean < min {
                 return Err(ParseError::new(at, "the mean of a latency is not below its minimum"));
@@ -54,8 +49,8 @@ pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
             return Err(ParseError::new(at, "`exponential` needs two arguments").help(help));
         }
         ("bimodal", Some([fast, slow, share])) => {
-            let read = |part| durations(part).map_err(|error| shifted(error, text, part));
-            let slow_share = self::share(share).map_err(|error| shifted(error, text, share))?;
+            let read = |part| durations(part).map_err(|error| error.within(text, part));
+            let slow_share = self::share(share).map_err(|error| error.within(text, share))?;
             Latency::Bimodal { fast: read(fast)?, slow: read(slow)?, slow_share }
         }
         ("bimodal", _) => {
@@ -71,7 +66,7 @@ pub(super) fn latency(text: &str) -> Result<Latency, ParseError> {
             ));
         }
     };
-    nothing_after(text, end).map(|()| distribution)
+    nothing_after(text, term.at.end).map(|()| distribution)
 }
 
 /// Splits a number from what follows it.
@@ -122,7 +117,7 @@ fn signed(text: &str) -> (i64, &str) {
 /// Parses a clock offset such as `10m`, `-5s` or `+250ms` into nanoseconds.
 pub(super) fn shift(text: &str) -> Result<i64, ParseError> {
     let (sign, rest) = signed(text);
-    let magnitude = duration(rest).map_err(|error| shifted(error, text, rest))?;
+    let magnitude = duration(rest).map_err(|error| error.within(text, rest))?;
     if magnitude > SHIFT_MAX {
         return Err(
             ParseError::new(0..text.len(), "a clock can be wrong by 20 years at most").help("write up to `175200h`")

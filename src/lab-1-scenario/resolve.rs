@@ -279,11 +279,8 @@ fn report_conflict(
     otherwise: &Range<usize>,
     diagnostics: &mut Diagnostics,
 ) {
-    let span = match error {
-        ConfigError::Conflict { keys, .. } => keys.iter().find_map(|key| origin(key, scope, settings, pins)),
-        ConfigError::Unknown { .. } | ConfigError::NotModelled { .. } | ConfigError::Invalid { .. } => None,
-    };
-    let span = span.unwrap_or_else(|| otherwise.clone());
+    let keys = if let ConfigError::Conflict { keys, .. } = error { keys.as_slice() } else { &[] };
+    let span = keys.iter().find_map(|key| origin(key, scope, settings, pins)).unwrap_or_else(|| otherwise.clone());
     report_config(error, &span, &span, diagnostics);
 }
 

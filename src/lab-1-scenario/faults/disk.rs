@@ -145,15 +145,6 @@ pub fn survival_text(survival: Survival) -> String {
     }
 }
 
-/// Describes the survivors of a power loss for reports. The text is empty if nothing survives.
-pub fn survivors_text(survivors: Survivors) -> String {
-    if survivors == Survivors::NOTHING {
-        return String::new();
-    }
-    let (pages, entries) = (survival_text(survivors.pages), survival_text(survivors.entries));
-    format!(" leaving pages: {pages}, entries: {entries}")
-}
-
 actions! {
     DiskAction:
     /// each fsync takes this much longer
@@ -294,7 +285,9 @@ pub(super) fn survivors(section: &Section<'_>, diagnostics: &mut Diagnostics) ->
     let pages = survival(section, "pages", diagnostics);
     let entries = survival(section, "entries", diagnostics);
     let survivors = Survivors { pages: pages?, entries: entries? };
-    Some((survivors, survivors_text(survivors)))
+    let (pages, entries) = (survival_text(survivors.pages), survival_text(survivors.entries));
+    let text = (survivors != Survivors::NOTHING).then(|| format!(" leaving pages: {pages}, entries: {entries}"));
+    Some((survivors, text.unwrap_or_default()))
 }
 
 /// Reads a word or a list of numbers. Nothing survives if the key is absent.
@@ -351,14 +344,11 @@ fn disk_target(
         diagnostics.add(&read.span, "a client has no disk");
         return None;
     }
-    if let Some(log_dir) = &scope.log_dir {
-        let known = &names.draft.cluster.log_dirs;
-        if !known.contains(log_dir) {
-            diagnostics
-                .add(&read.span, format!("there is no log directory `{log_dir}`"))
-                .help(format!("`log-dirs` of [cluster] makes them: {}", known.join(", ")));
-            return None;
-        }
+    let known = &names.draft.cluster.log_dirs;
+    if let Some(log_dir) = scope.log_dir.as_ref().filter(|log_dir| !known.contains(log_dir)) {
+        let help = format!("`log-dirs` of [cluster] makes them: {}", known.join(", "));
+        diagnostics.add(&read.span, format!("there is no log directory `{log_dir}`")).help(help);
+        return None;
     }
     Some((machines, scope))
 }
@@ -371,21 +361,18 @@ fn disk_or_file(text: &str) -> Result<(Target, DiskScope), ParseError> {
         return Err(ParseError::new(open..text.len(), "the parenthesis is not closed"));
     };
     let inside = &text[open + 1..close];
-    let comma = inside.char_indices().scan(0_i32, |depth, (at, c)| {
-        *depth += i32::from(c == '(') - i32::from(c == ')');
-        Some((at, c, *depth))
-    });
-    let comma = comma.into_iter().find(|&(_, c, depth)| c == ',' && depth == 0).map(|(at, _, _)| at);
-    let (first, second) = match comma {
-        Some(at) => (&inside[..at], Some(inside[at + 1..].trim())),
-        None => (inside, None),
+    let mut depth = 0;
+    let is_outer_comma = |c: char| {
+        depth += i32::from(c == '(') - i32::from(c == ')');
+        c == ',' && depth == 0
     };
+    let (first, second) = inside.split_once(is_outer_comma).map_or((inside, None), |(first, rest)| (first, Some(rest)));
     let machines = match first.trim().parse::<u32>() {
         Ok(id) => Target::Broker(id),
-        Err(_) => expression::target(first).map_err(|error| error.shifted(open + 1))?,
+        Err(_) => expression::target(first).map_err(|error| error.within(text, first))?,
     };
     let rest = open + 1 + first.len()..close;
-    let unquoted = second.map(|second| second.trim_matches(['"', '\'']));
+    let unquoted = second.map(|second| second.trim().trim_matches(['"', '\'']));
     match (text[start..open].trim(), unquoted) {
         ("file", Some(pattern)) if !pattern.is_empty() => match Pattern::new(pattern) {
             Ok(files) => Ok((machines, DiskScope { log_dir: None, files: Some(files) })),

@@ -425,12 +425,9 @@ fn report_unknown_action(section: &Section<'_>, what: &Text, names: &Names<'_>, 
 
 /// Reports keys that belong to other actions, and returns whether there were any.
 fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &mut Diagnostics) -> bool {
-    let mut is_foreign = false;
-    for key in self::keys().into_iter().filter(|key| !START_KEYS.contains(key) && !keys.contains(key)) {
-        if !section.has(key) {
-            continue;
-        }
-        is_foreign = true;
+    let is_foreign = |key: &&str| section.has(key) && !START_KEYS.contains(key) && !keys.contains(key);
+    let foreign: Vec<&str> = self::keys().into_iter().filter(is_foreign).collect();
+    for &key in &foreign {
         let found = diagnostics.add(&section.span_of(key), format!("`{action}` takes no `{key}`"));
         match (key, keys) {
             ("for", _) => found.help("it happens at once and has no end"),
@@ -438,7 +435,7 @@ fn check_keys(section: &Section<'_>, action: &str, keys: &[&str], diagnostics: &
             (_, keys) => found.help(format!("it takes {}", keys.join(", "))),
         };
     }
-    is_foreign
+    !foreign.is_empty()
 }
 
 /// Reads either `at`, or `when` with an optional `after`. Returns the trigger, the delay after it, and the width of the
@@ -479,15 +476,12 @@ fn when(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics)
 
 fn at(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnostics) -> Option<(Duration, Duration)> {
     let at = section.durations("at", diagnostics)?;
-    match &names.draft.duration {
-        Some(end) if at.value.1 >= end.value => {
-            diagnostics
-                .add(&at.span, format!("this fault starts at {:?}, after the scenario's end", at.value.1))
-                .help(format!("`duration` is {:?}", end.value));
-            None
-        }
-        Some(_) | None => Some(at.value),
+    if let Some(end) = names.draft.duration.filter(|end| at.value.1 >= *end) {
+        let message = format!("this fault starts at {:?}, after the scenario's end", at.value.1);
+        diagnostics.add(&at.span, message).help(format!("`duration` is {end:?}"));
+        return None;
     }
+    Some(at.value)
 }
 
 type ReadAction = (Action, Option<Target>, String);
