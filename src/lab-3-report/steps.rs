@@ -1,6 +1,6 @@
 //! Divides a run into steps of equal length. Each step says how producers fared, and which brokers and leaders were missing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_protocol::BrokerId;
@@ -61,18 +61,13 @@ pub fn steps(variant: &Variant, outcome: &RunOutcome, seconds: u64) -> Vec<Step>
     let parts = rates.sent.iter().rposition(|sent| *sent > 0).map_or(0, |last| last + 1);
     let step = |index: usize| {
         let from = outcome.started_at + part * index as u32;
-        let within = |(since, until): &(Time, Time)| {
-            let (since, until) = ((*since).max(from), (*until).min(from + part));
-            if until > since { until.since(since) } else { Duration::ZERO }
-        };
+        let within =
+            |&(since, until): &(Time, Time)| until.clamp(from, from + part).since(since.clamp(from, from + part));
         let sum = |spans: &[(Time, Time)]| spans.iter().map(within).sum::<Duration>().as_millis() as u64;
-        let mut away: Vec<BrokerId> =
-            down.iter().filter(|(_, span)| !within(span).is_zero()).map(|(broker, _)| *broker).collect();
-        away.sort_unstable();
-        away.dedup();
+        let away: BTreeSet<BrokerId> = down.iter().filter(|(_, span)| !within(span).is_zero()).map(|of| of.0).collect();
         Step {
             from_s: seconds * index as u64,
-            down: away,
+            down: away.into_iter().collect(),
             acked_per_s: rates.acked[index] / seconds,
             p99_ms: rates.p99_ms[index],
             retries: retries.iter().filter(|at| (from..from + part).contains(*at)).count() as u64,

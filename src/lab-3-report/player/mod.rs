@@ -111,17 +111,13 @@ impl Story {
             let mut text = format!("{who} {}.", moment.text);
             if moment.decisive {
                 text = format!("{text} {}", explanation.why);
-                story.decisive = story.stops.len();
             }
             match story.stops.last_mut().filter(|stop| stop.at == at) {
-                Some(stop) => {
-                    let said = stop.say.entry("en").or_default();
-                    *said = format!("{said} {text}");
-                    if moment.decisive {
-                        story.decisive -= 1;
-                    }
-                }
+                Some(stop) => stop.say.entry("en").or_default().extend([" ", &text]),
                 None => story.stops.push(Stop { at, say: Texts::from([("en", text)]), ask: None }),
+            }
+            if moment.decisive {
+                story.decisive = story.stops.len() - 1;
             }
         }
         story

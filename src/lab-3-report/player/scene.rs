@@ -223,20 +223,14 @@ fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
 fn wanted(trace: &[TraceEvent], wanted: &TopicPartition, values: &Values, from: Offset, to: Offset) -> BTreeSet<u64> {
     let (mut appended, mut shown) = (Vec::new(), BTreeSet::new());
     for event in trace {
-        let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader: true, .. })) =
+        if let TraceKind::Observed(Observation::Log(partition, LogEvent::Appended { batches, as_leader: true, .. })) =
             &event.what
-        else {
-            continue;
-        };
-        if partition != wanted {
-            continue;
-        }
-        for batch in batches {
-            let Some(held) = values.get(&batch.crc) else { continue };
-            for (value, offset) in held.iter().zip(batch.base_offset.0..) {
-                appended.push(*value);
-                if (from.0..to.0).contains(&offset) {
-                    shown.insert(*value);
+            && partition == wanted
+        {
+            for batch in batches {
+                for (value, offset) in values.get(&batch.crc).into_iter().flatten().zip(batch.base_offset.0..) {
+                    appended.push(*value);
+                    shown.extend((from.0..to.0).contains(&offset).then_some(*value));
                 }
             }
         }
