@@ -42,7 +42,7 @@ mod validate;
 
 use std::io;
 
-pub use cleaner::{CleanError, Cleaned, Dirt, OFFSET_MAP_KEYS, Rewritten};
+pub use cleaner::{CleanError, Cleaned, LogToClean, OFFSET_MAP_KEYS, Rewritten};
 pub use config::{CleanupPolicy, CompactionConfig, LogConfig, Ratio, StoredCompression, TimestampType};
 pub use directory::{LoadedLog, LogDirectory, METADATA_LOG, format, open_metadata_log, owner};
 pub use epoch_cache::EpochCache;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use faultline_judge::check::{Evidence, Spread};
+use faultline_judge::check::{Evidence, Percentiles};
 use faultline_judge::{Finding, Ruling};
 use faultline_trace::breach::Breach;
 use faultline_trace::outcome::GroupFigures;
@@ -174,7 +174,7 @@ pub struct RunReport {
     /// The pauses that add up to `unavailable_ms`.
     pub pauses: Pauses,
     /// `null` if nothing was acknowledged.
-    pub produce_latency_ms: Option<Spread>,
+    pub produce_latency_ms: Option<Percentiles>,
     /// The longest time that a consumer needed to read an acknowledged record, if there are transactions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_delay_ms: Option<u64>,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_judge::check::{self, Spread};
+use faultline_judge::check::{self, Percentiles};
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_trace::TraceKind;
@@ -40,8 +40,8 @@ impl Pauses {
 }
 
 /// The time from the application's send to its acknowledgement, in milliseconds.
-pub fn produce_latency(history: &[HistoryEvent]) -> Option<Spread> {
-    Spread::of(latencies(history).into_iter().map(|(_, took)| took).collect())
+pub fn produce_latency(history: &[HistoryEvent]) -> Option<Percentiles> {
+    Percentiles::of(latencies(history).into_iter().map(|(_, took)| took).collect())
 }
 
 /// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time before
@@ -103,7 +103,7 @@ pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
     latencies(&outcome.history).into_iter().for_each(|(at, latency)| took[place(at)].push(latency));
     for (part, took) in took.into_iter().enumerate() {
         rates.acked[part] = took.len() as u64;
-        rates.p99_ms[part] = Spread::of(took).map_or(0, |spread| spread.p99.round() as u64);
+        rates.p99_ms[part] = Percentiles::of(took).map_or(0, |spread| spread.p99.round() as u64);
     }
     rates
 }

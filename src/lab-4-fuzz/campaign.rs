@@ -35,7 +35,7 @@ pub struct Campaign {
     pub seeds: u64,
     /// The user's scenario. Without one, the cluster, topics and clients are generated too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub own: Option<Own>,
+    pub own: Option<UserScenario>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steering: Option<Steering>,
 }
@@ -49,12 +49,12 @@ pub struct Steering {
 
 /// A user's scenario, for which a campaign generates only the faults. Its expectations must hold.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Own {
+pub struct UserScenario {
     pub file: String,
     pub text: String,
 }
 
-impl Own {
+impl UserScenario {
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         faultline_scenario::parse("own", &self.file, &self.text)
     }

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use faultline_judge::check::{
-    self, ALWAYS_ALLOWED, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Spread,
-    Unseen, allowed, records,
+    self, ALWAYS_ALLOWED, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options,
+    Percentiles, Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
 use faultline_report::{Look, SCHEMA, wrap};
@@ -309,7 +309,7 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     if let Some(spread) = &measured.end_to_end_latency_ms {
         line(&format!("end-to-end latency: {}", spread_text(spread)));
     }
-    let mut stretches: Vec<(&String, &Spread)> = measured.without_successful_send_ms.iter().collect();
+    let mut stretches: Vec<(&String, &Percentiles)> = measured.without_successful_send_ms.iter().collect();
     stretches.sort_by(|a, b| b.1.max.total_cmp(&a.1.max).then(a.0.cmp(b.0)));
     for (key, spread) in stretches.iter().take(KEYS_MAX) {
         line(&format!("without a successful send in {key}: {}", spread_text(spread)));
@@ -327,7 +327,7 @@ fn write_measured(text: &mut String, measured: &Measured, look: Look) {
     }
 }
 
-fn spread_text(spread: &Spread) -> String {
-    let Spread { samples, p50, p90, p99, max } = spread;
+fn spread_text(spread: &Percentiles) -> String {
+    let Percentiles { samples, p50, p90, p99, max } = spread;
     format!("p50 {p50} ms, p90 {p90} ms, p99 {p99} ms, max {max} ms ({samples} samples)")
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use faultline_config::nearest;
-use faultline_fuzz::campaign::{self, Campaign, Found, Own, Part, Steering, Tally};
+use faultline_fuzz::campaign::{self, Campaign, Found, Part, Steering, Tally, UserScenario};
 use faultline_fuzz::coverage::Store;
 use faultline_fuzz::hunt::BLOCK;
 use faultline_fuzz::report::{FailureReport, Report, as_drawn};
@@ -180,10 +180,10 @@ fn steering(path: &Path, profile: Profile, will_be_merged: bool) -> anyhow::Resu
 }
 
 /// Reads the file of `--scenario`.
-fn own_cluster(path: &Path) -> anyhow::Result<Own> {
+fn own_cluster(path: &Path) -> anyhow::Result<UserScenario> {
     let file = path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(|| file.clone())?;
-    let own = Own { file, text };
+    let own = UserScenario { file, text };
     if own.scenario()?.variants.iter().any(|variant| variant.topics.is_empty()) {
         bail!("{}: it has no [[topic]], and faults are aimed at topics", own.file);
     }

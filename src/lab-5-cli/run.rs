@@ -145,7 +145,12 @@ fn tasks(scenarios: &[Scenario], seed: Option<u64>, seeds: u64) -> Vec<Task> {
 }
 
 /// The run with the lowest rank is kept: unexpected before expected, harmful before harmless, and then the lowest seed.
-type Rank = (bool, bool, u64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_expected: bool,
+    is_harmless: bool,
+    seed: u64,
+}
 
 /// The finished runs of one scenario.
 #[derive(Default)]
@@ -186,7 +191,11 @@ impl<'a> Writer<'a> {
 
     fn take(&self, index: usize, report: RunReport, outcome: &RunOutcome) {
         let task = self.tasks[index];
-        let rank = (report.verdict == Verdict::AsExpected, report.is_harmless(), task.seed);
+        let rank = Rank {
+            is_expected: report.verdict == Verdict::AsExpected,
+            is_harmless: report.is_harmless(),
+            seed: task.seed,
+        };
         let is_first = |collected: &Collected| collected.kept.get(&task.variant).is_none_or(|(kept, ..)| rank < *kept);
         // `Kept::of` reads the whole run, so the lock is released for other threads in the meantime.
         let is_wanted = is_first(&lock(&self.collected[task.scenario]));

@@ -175,7 +175,8 @@ const SUITES: &[Suite] = &[
             "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
              --test gallery --test scenarios",
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-controller -p faultline-log -p faultline-cli -p xtask",
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-log \
+             -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
     },

@@ -500,7 +500,7 @@ impl Network {
         let at = now.as_nanos();
         let from = |network: &Network, conn| u64::from(network.end(peer(conn)).machine.0);
         match event {
-            Event::Frame(..) => unreachable!("delivered by whoever calls this"),
+            Event::Frame(..) => unreachable!("the caller delivers frames"),
             Event::Accepted(conn) => self.digest.record(Kind::Accepted, id, [from(self, *conn), at, conn.0]),
             Event::Connected(conn) => {
                 if self.end(*conn).state != EndState::Opening {

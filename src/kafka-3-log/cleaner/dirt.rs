@@ -9,7 +9,7 @@ use crate::segment::Segment;
 
 /// The dirty part of one log (Kafka's `LogToClean`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Dirt {
+pub struct LogToClean {
     /// The log is clean below this offset.
     pub first_dirty: Offset,
     /// The base offset of the first segment that must not be cleaned.
@@ -22,21 +22,22 @@ pub struct Dirt {
     pub checkpoint_was_invalid: bool,
 }
 
-impl Dirt {
+impl LogToClean {
     fn total_bytes(&self) -> u64 {
         self.clean_bytes + self.cleanable_bytes
     }
 
     /// Orders by dirty ratio.
-    pub fn cmp_ratio(&self, other: &Dirt) -> Ordering {
-        let cross = |part: &Dirt, whole: &Dirt| u128::from(part.cleanable_bytes) * u128::from(whole.total_bytes());
+    pub fn cmp_ratio(&self, other: &LogToClean) -> Ordering {
+        let cross =
+            |part: &LogToClean, whole: &LogToClean| u128::from(part.cleanable_bytes) * u128::from(whole.total_bytes());
         cross(self, other).cmp(&cross(other, self))
     }
 }
 
 impl Log {
     /// Finds the dirty part above `checkpoint`, which is the end of the last cleaning.
-    pub fn dirt(&self, checkpoint: Option<Offset>, wall_clock_ms: i64) -> Dirt {
+    pub fn dirt(&self, checkpoint: Option<Offset>, wall_clock_ms: i64) -> LogToClean {
         let checkpoint = checkpoint.unwrap_or(self.log_start);
         let checkpoint_was_invalid = !(self.log_start..=self.log_end).contains(&checkpoint);
         let first_dirty = if checkpoint_was_invalid { self.log_start } else { checkpoint };
@@ -48,7 +49,7 @@ impl Log {
         let mut dirty = self
             .sealed_from(first_dirty.min(first_uncleanable))
             .take_while(|segment| segment.base_offset() < first_uncleanable);
-        Dirt {
+        LogToClean {
             first_dirty,
             first_uncleanable,
             clean_bytes: bytes(&mut clean),
@@ -59,7 +60,7 @@ impl Log {
     }
 
     /// Whether the log should be cleaned now, because it is dirty enough or has been dirty for too long.
-    pub fn is_worth_cleaning(&self, dirt: &Dirt) -> bool {
+    pub fn is_worth_cleaning(&self, dirt: &LogToClean) -> bool {
         let ratio = self.config.compaction.min_cleanable_dirty_ratio;
         dirt.cleanable_bytes > 0 && (dirt.is_overdue || ratio.is_exceeded(dirt.cleanable_bytes, dirt.total_bytes()))
     }

@@ -15,7 +15,7 @@ use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
-pub use dirt::Dirt;
+pub use dirt::LogToClean;
 use faultline_protocol::Offset;
 use faultline_protocol::defect::Defect;
 use faultline_protocol::observe::BatchInfo;
@@ -80,7 +80,7 @@ impl Log {
     /// horizons are set and checked against `wall_clock_ms`. The result is durable.
     ///
     /// As in Kafka, CRCs are not checked, so a corrupted batch gets a valid CRC when it is rewritten.
-    pub fn clean(&mut self, dirt: &Dirt, wall_clock_ms: i64, keys_max: usize) -> Result<Cleaned, CleanError> {
+    pub fn clean(&mut self, dirt: &LogToClean, wall_clock_ms: i64, keys_max: usize) -> Result<Cleaned, CleanError> {
         let map = self.build_offset_map(dirt, keys_max)?;
         let end = map.latest.map_or(dirt.first_dirty, |latest| latest + 1);
         let mut filter = Filter {
@@ -128,7 +128,7 @@ impl Log {
     }
 
     /// Latest offset of each key in the dirty part (`Cleaner.buildOffsetMap`). Stops when the map is full.
-    fn build_offset_map(&self, dirt: &Dirt, keys_max: usize) -> Result<OffsetMap, CleanError> {
+    fn build_offset_map(&self, dirt: &LogToClean, keys_max: usize) -> Result<OffsetMap, CleanError> {
         let mut map = OffsetMap::default();
         let mut transactions = CleanedTransactions::default();
         transactions.expect(self.aborted_transactions(dirt.first_dirty, dirt.first_uncleanable));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::record::Records;
-use crate::{Dirt, batch};
+use crate::{LogToClean, batch};
 
 /// One record; no value: a tombstone.
 #[derive(Clone, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub(super) struct Cleaning {
 }
 
 impl Cleaning {
-    pub fn new(model: &Model, dirt: &Dirt, config: &LogConfig) -> Cleaning {
+    pub fn new(model: &Model, dirt: &LogToClean, config: &LogConfig) -> Cleaning {
         let rows = model.batches.iter().flat_map(|batch| &batch.rows).filter(|row| row.offset < dirt.first_uncleanable);
         Cleaning {
             first_dirty: dirt.first_dirty,
@@ -198,7 +198,7 @@ impl Run {
     }
 
     /// The dirty part of the log, if the topic is compacted.
-    pub(super) fn dirt(&self) -> Option<Dirt> {
+    pub(super) fn dirt(&self) -> Option<LogToClean> {
         let compacts = self.config.cleanup_policy.compacts();
         compacts.then(|| self.log.dirt(self.directory.cleaned_to(&orders()), self.model.wall_clock_ms))
     }

@@ -1,6 +1,6 @@
 //! Compacts a replica's log. The leader and each follower do this independently.
 
-use faultline_log::{CleanError, Dirt, OFFSET_MAP_KEYS, Rewritten};
+use faultline_log::{CleanError, LogToClean, OFFSET_MAP_KEYS, Rewritten};
 use faultline_protocol::Offset;
 use faultline_protocol::observe::LogEvent;
 use faultline_world::Time;
@@ -14,7 +14,7 @@ impl Partition {
         &mut self,
         now: Time,
         env: &Environment,
-        dirt: &Dirt,
+        dirt: &LogToClean,
         wall_clock_ms: i64,
     ) -> Result<Offset, CleanError> {
         let cleaned = self.log.clean(dirt, wall_clock_ms, OFFSET_MAP_KEYS)?;

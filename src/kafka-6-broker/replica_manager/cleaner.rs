@@ -1,7 +1,7 @@
 //! Schedules compaction (`LogCleaner.CleanerThread`, `LogCleanerManager.grabFilthiestCompactedLog`). Every
 //! `log.cleaner.backoff.ms`, the cleaner compacts all logs that need it, dirtiest first. That takes no simulated time.
 
-use faultline_log::{CleanError, Dirt};
+use faultline_log::{CleanError, LogToClean};
 
 use super::ReplicaManager;
 use super::log_dirs::{DirFailure, InDir};
@@ -23,7 +23,7 @@ impl ReplicaManager {
         }
     }
 
-    fn clean_log(&mut self, cx: &Context, wall_clock_ms: i64, key: Key, dirt: &Dirt) -> Result<(), DirFailure> {
+    fn clean_log(&mut self, cx: &Context, wall_clock_ms: i64, key: Key, dirt: &LogToClean) -> Result<(), DirFailure> {
         let hosted = self.partitions.get_mut(&key).expect("it was found among them");
         let (dir, partition) = (hosted.dir, *hosted.partition.topic_partition());
         match hosted.partition.clean(cx.now, &cx.env, dirt, wall_clock_ms) {
@@ -41,8 +41,8 @@ impl ReplicaManager {
     }
 
     /// The dirtiest of the logs that are worth cleaning.
-    fn filthiest_log(&mut self, wall_clock_ms: i64) -> Result<Option<(Key, Dirt)>, DirFailure> {
-        let mut filthiest: Option<(Key, Dirt)> = None;
+    fn filthiest_log(&mut self, wall_clock_ms: i64) -> Result<Option<(Key, LogToClean)>, DirFailure> {
+        let mut filthiest: Option<(Key, LogToClean)> = None;
         for (key, hosted) in &self.partitions {
             let (partition, log) = (hosted.partition.topic_partition(), hosted.partition.log());
             let is_moving = self.background.moves.destination(*key).is_some();

@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 
 /// A time without a successful send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Stretch {
+pub struct Outage {
     /// The time of the first send that had to wait, or of the last success before it.
     pub since: Time,
     /// The time of the next success, or the end of the history.
@@ -23,7 +23,7 @@ pub struct Stretch {
 pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
 
 /// The stretches longer than [`PAUSE_BEYOND`] in which sends were pending and none succeeded, by key.
-pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
+pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Outage>> {
     let mut pauses = without_successful_send(history);
     pauses.values_mut().for_each(|stretches| stretches.retain(|stretch| stretch.tried > PAUSE_BEYOND));
     pauses.retain(|_, stretches| !stretches.is_empty());
@@ -37,7 +37,7 @@ struct Partition<'a> {
     pending_since: Time,
     tried: Duration,
     since: Option<Time>,
-    stretches: Vec<Stretch>,
+    stretches: Vec<Outage>,
 }
 
 impl Partition<'_> {
@@ -53,14 +53,14 @@ impl Partition<'_> {
         let tried = std::mem::take(&mut self.tried);
         let since = self.since.take().unwrap_or(at);
         if !tried.is_zero() {
-            self.stretches.push(Stretch { since, until: at, tried });
+            self.stretches.push(Outage { since, until: at, tried });
         }
     }
 }
 
 /// Key -> the stretches between two successful sends (or the first attempt and the first success, or the last
 /// success and the end). Without invocations nothing is known to be pending.
-pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Stretch>> {
+pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Outage>> {
     let mut partitions: BTreeMap<&str, Partition<'_>> = BTreeMap::new();
     // A transaction lasts as long as its application wants.
     for event in history.iter().filter(|event| event.f != Function::Txn) {

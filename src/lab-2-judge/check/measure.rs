@@ -21,14 +21,14 @@ pub struct Measured {
     /// Jepsen's real-time lag: how long a consumer had been behind when it polled. Each key in a poll's result gives
     /// one sample, and so does the last of a series of empty polls of an assigned key. A consumer that seeks to the
     /// beginning counts once it has caught up.
-    pub realtime_lag_ms: Option<Spread>,
+    pub realtime_lag_ms: Option<Percentiles>,
     /// The worst of them.
     pub worst_realtime_lag: Option<Lag>,
     /// The time from the start of a send to the end of the first ok poll that returned it. Consumers that are still
     /// catching up from the beginning do not count.
-    pub end_to_end_latency_ms: Option<Spread>,
+    pub end_to_end_latency_ms: Option<Percentiles>,
     /// Per key; the time between two successful sends during which a send was pending.
-    pub without_successful_send_ms: BTreeMap<String, Spread>,
+    pub without_successful_send_ms: BTreeMap<String, Percentiles>,
     pub consumed: Consumed,
     pub groups: Vec<GroupFigures>,
 }
@@ -48,7 +48,7 @@ pub struct Fates {
 
 /// The nearest-rank percentiles of a set of samples.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
-pub struct Spread {
+pub struct Percentiles {
     pub samples: u64,
     pub p50: f64,
     pub p90: f64,
@@ -92,19 +92,19 @@ pub fn measure(history: &[HistoryEvent]) -> Measured {
     let worst = lags.iter().enumerate().max_by_key(|(at, lag)| (lag.nanos, std::cmp::Reverse(*at)));
     Measured {
         values: fates(&facts),
-        realtime_lag_ms: Spread::of(lags.iter().map(|lag| lag.nanos).collect()),
+        realtime_lag_ms: Percentiles::of(lags.iter().map(|lag| lag.nanos).collect()),
         worst_realtime_lag: worst.map(|(_, lag)| Lag {
             key: facts.key(lag.key).to_owned(),
             process: lag.process,
             at_ms: millis(lag.at),
             lag_ms: millis(lag.nanos),
         }),
-        end_to_end_latency_ms: Spread::of(latencies),
+        end_to_end_latency_ms: Percentiles::of(latencies),
         without_successful_send_ms: without_successful_send(history)
             .into_iter()
             .filter_map(|(key, stretches)| {
                 let nanos = stretches.iter().map(|stretch| u64::try_from(stretch.tried.as_nanos()).unwrap_or(u64::MAX));
-                Some((key.to_owned(), Spread::of(nanos.collect())?))
+                Some((key.to_owned(), Percentiles::of(nanos.collect())?))
             })
             .collect(),
         consumed: consumed(&facts),
@@ -112,13 +112,13 @@ pub fn measure(history: &[HistoryEvent]) -> Measured {
     }
 }
 
-impl Spread {
+impl Percentiles {
     /// Summarises samples in nanoseconds, which may be unsorted. `None` if there are none.
-    pub fn of(mut nanos: Vec<u64>) -> Option<Spread> {
+    pub fn of(mut nanos: Vec<u64>) -> Option<Percentiles> {
         nanos.sort_unstable();
         let max = *nanos.last()?;
         let percentile = |percent: usize| millis(nanos[(nanos.len() * percent).div_ceil(100).max(1) - 1]);
-        Some(Spread {
+        Some(Percentiles {
             samples: nanos.len() as u64,
             p50: percentile(50),
             p90: percentile(90),
@@ -445,8 +445,8 @@ mod tests {
 
     #[test]
     fn percentiles_are_of_the_nearest_rank() {
-        let spread = Spread::of((1..=200).rev().map(|n| n * 1_000_000).collect()).expect("samples");
+        let spread = Percentiles::of((1..=200).rev().map(|n| n * 1_000_000).collect()).expect("samples");
         assert_eq!((spread.p50, spread.p90, spread.p99, spread.max), (100.0, 180.0, 198.0, 200.0));
-        assert_eq!(Spread::of(Vec::new()), None);
+        assert_eq!(Percentiles::of(Vec::new()), None);
     }
 }

@@ -22,7 +22,7 @@ mod values;
 use std::collections::BTreeMap;
 
 pub use allowed::{ALWAYS_ALLOWED, Allowance, allowed};
-pub use availability::{PAUSE_BEYOND, Stretch, pauses};
+pub use availability::{Outage, PAUSE_BEYOND, pauses};
 pub use context::{Context, acks_name};
 pub use evidence::{
     AbortedRead, Because, CommittedTooFar, Cycle, Dependency, Duplicate, Evidence, InconsistentOffsets, Jump,
@@ -31,7 +31,7 @@ pub use evidence::{
 use faultline_trace::history::HistoryEvent;
 pub use followers::read_from_followers;
 pub use groups::{GroupFigures, SkippedRecord};
-pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Spread, measure};
+pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Percentiles, measure};
 
 /// The names of all anomalies that [`analyze`] looks for.
 pub const ANOMALIES: [&str; 23] = [

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use faultline_judge::Ruling;
-use faultline_judge::check::{self, Stretch};
+use faultline_judge::check::{self, Outage};
 use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
 };
@@ -101,7 +101,7 @@ impl Facts<'_> {
 
     /// The longest pause of each partition: when sends waited and none was acknowledged.
     pub fn explain_unavailability(&self) -> Vec<Explanation> {
-        let explain = |(partition, pauses): (&str, Vec<Stretch>)| {
+        let explain = |(partition, pauses): (&str, Vec<Outage>)| {
             let longest = pauses.iter().max_by_key(|pause| (pause.tried, std::cmp::Reverse(pause.since)))?;
             let trace = self.case.trace;
             let is_acked =

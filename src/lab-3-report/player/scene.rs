@@ -397,7 +397,25 @@ impl<'a> SceneBuilder<'a> {
                 self.record(event.at, Change::Down(broker, *power_lost));
                 self.record_log_and_losses(event.at, broker);
             }
-            _ => {}
+            TraceKind::Sent { .. }
+            | TraceKind::Acked { .. }
+            | TraceKind::Failed { .. }
+            | TraceKind::Unknown { .. }
+            | TraceKind::Started
+            | TraceKind::Stopped { .. }
+            | TraceKind::BatchSent { .. }
+            | TraceKind::BatchRetried { .. }
+            | TraceKind::PositionReset { .. }
+            | TraceKind::Processed { .. }
+            | TraceKind::Unfinished { .. }
+            | TraceKind::Committed { .. }
+            | TraceKind::Transaction { .. }
+            | TraceKind::ReadFailed { .. }
+            | TraceKind::Process { .. }
+            | TraceKind::Joined { .. }
+            | TraceKind::Violated { .. }
+            | TraceKind::FaultHit { .. }
+            | TraceKind::Phase(_) => {}
         }
     }
 

@@ -24,6 +24,7 @@ fn each_incident_is_a_scenario_that_repeats_its_runs() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn a_power_cut_everywhere_loses_what_was_not_flushed() {
     let plan = Plan::of(&Cluster::default()).expect("the shipped cluster is right");
     for settings in ["yours", "safer", "acks-1"] {
@@ -125,6 +126,7 @@ fn the_answer_fits_a_screen_and_names_what_to_change() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn a_defect_of_the_release_is_named_if_it_loses_records() {
     let notes = |kafka| {
         let plan = Plan::of(&Cluster { kafka: Some(kafka), ..Cluster::default() }).expect("it is a release");

@@ -101,7 +101,7 @@ topic = [{ name = "orders", replication-factor = 3 }]
 workload = [{ kind = "produce", topic = "orders", records = 1, acks = "1" }]
 fault = [
     { at = "100ms", do = "pause", target = "broker(1)", for = "100ms" },
-    { when = "fault(1)", after = "200ms", do = "crash", target = "broker(2)", for = "100ms" },
+    { when = "fault(1).started", after = "200ms", do = "crash", target = "broker(2)", for = "100ms" },
     { at = "500ms", do = "pause", target = "broker(3)", for = "100ms" },
     { at = "900ms", do = "power-loss", target = "fault(3)", for = "100ms" },
 ]
