@@ -211,8 +211,18 @@ fn write_more(text: &mut String, more: usize) {
 }
 
 /// Columns that a narrow table drops, in this order.
-const DISPENSABLE: &[&str] =
-    &["under-replicated", "unknown", "p99", "sent", "no owner", "acked", "unavailable", "processed", "read delay"];
+const DISPENSABLE: &[&str] = &[
+    "under-replicated",
+    "unknown",
+    "p99",
+    "sent",
+    "no owner",
+    "acked",
+    "unavailable",
+    "processed",
+    "read delay",
+    "reprocessed",
+];
 
 /// Breaks a label into lines of at most 22 characters, at punctuation if possible.
 fn folded(label: &str) -> String {
@@ -380,8 +390,15 @@ pub fn wrap(text: &mut String, prose: &str, lead: &str, look: Look) {
     let indent = " ".repeat(lead.chars().count());
     let mut line = lead.to_owned();
     let mut is_empty = true;
-    for word in prose.split_whitespace() {
-        if !is_empty && line.chars().count() + 1 + word.chars().count() > look.width.max(40) {
+    let width = look.width.max(40);
+    // A setting that is longer than a line breaks before its value. A path stays whole, so that it can be copied.
+    let is_long = |word: &str| indent.len() + word.chars().count() > width && !word.contains('/');
+    let words = prose.split_whitespace().flat_map(|word| match word.find('=').filter(|_| is_long(word)) {
+        Some(at) => [&word[..=at], &word[at + 1..]],
+        None => [word, ""],
+    });
+    for word in words.filter(|word| !word.is_empty()) {
+        if !is_empty && line.chars().count() + 1 + word.chars().count() > width {
             let _ = writeln!(text, "{line}");
             line.clone_from(&indent);
             is_empty = true;
