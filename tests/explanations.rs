@@ -21,10 +21,13 @@ use faultline_testkit::sweep;
 use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind};
 
-/// Seeds that every variant of every scenario is run under, beside the scenario's own.
-const SEEDS: std::ops::RangeInclusive<u64> = 1..=4;
 /// Names for an acknowledged record that is gone.
 const LOSSES: [&str; 4] = ["lost-write", "unseen", "lost", "compacted"];
+
+/// With `FAULTLINE_LONG=1` the sweeps take more seeds, and ten minutes of processor time. `.ci/long` sets it.
+fn is_long() -> bool {
+    std::env::var_os("FAULTLINE_LONG").is_some()
+}
 
 fn shipped() -> Vec<Scenario> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
@@ -63,7 +66,7 @@ fn assert_one_ruling(
 
 #[test]
 fn all_commands_share_one_ruling_on_what_the_fuzzer_draws() {
-    let seeds = sweep(2, 1_000);
+    let seeds = if is_long() { 1_000 } else { sweep(2, 100) };
     let next = AtomicU64::new(1);
     std::thread::scope(|scope| {
         for _ in 0..2 {
@@ -316,7 +319,8 @@ fn check_remedies(
 #[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
 fn every_lost_record_has_an_explanation_that_the_trace_and_the_other_variants_confirm() {
     let scenarios = looked_at();
-    let work: Vec<(&Scenario, u64)> = scenarios.iter().flat_map(|s| SEEDS.map(move |seed| (s, seed))).collect();
+    let seeds = if is_long() { 4 } else { 1 };
+    let work: Vec<(&Scenario, u64)> = scenarios.iter().flat_map(|s| (1..=seeds).map(move |seed| (s, seed))).collect();
     let (next, confirmed, wrong) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..2 {

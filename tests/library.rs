@@ -47,6 +47,13 @@ fn a_printed_variant_gives_the_same_run_with_any_seed() {
 }
 
 #[test]
+fn a_builder_takes_any_setting_as_toml() {
+    let scenario = shop().toml("acks = 'all'").toml("[cluster.config]\n'min.insync.replicas' = 2").build().unwrap();
+    assert_eq!(scenario.variants(), ["-"]);
+    assert!(scenario.to_string().contains(r#""min.insync.replicas" = 2"#), "{scenario}");
+}
+
+#[test]
 fn the_library_brings_nothing_of_the_command_line() {
     let tree = ["tree", "--offline", "--package", "faultline-sim", "--edges", "normal", "--prefix", "none"];
     let output = Command::new(env!("CARGO")).args(tree).output().unwrap();

@@ -181,6 +181,12 @@ const SUITES: &[Suite] = &[
         ],
     },
     Suite {
+        name: "explanations",
+        about: "the sweeps over explanations, with more seeds",
+        needs: &[],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test explanations"],
+    },
+    Suite {
         name: "schedules",
         about: "the example of a property test",
         needs: &[],
