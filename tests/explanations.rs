@@ -24,7 +24,7 @@ use faultline_trace::{TraceEvent, TraceKind};
 /// Names for an acknowledged record that is gone.
 const LOSSES: [&str; 4] = ["lost-write", "unseen", "lost", "compacted"];
 
-/// With `FAULTLINE_LONG=1` the sweeps take more seeds, and ten minutes of processor time. `.ci/long` sets it.
+/// With `FAULTLINE_LONG=1` the sweeps take all scenarios and more seeds, and many minutes. `.ci/long` sets it.
 fn is_long() -> bool {
     std::env::var_os("FAULTLINE_LONG").is_some()
 }
@@ -106,9 +106,12 @@ fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
     }
 }
 
-/// All shipped scenarios, or two that lose records.
+/// All shipped scenarios in a long sweep, and otherwise some that lose records.
 fn looked_at() -> Vec<Scenario> {
-    shipped().into_iter().filter(|s| sweep(STORIES[..2].contains(&s.name.as_str()), true)).collect()
+    shipped()
+        .into_iter()
+        .filter(|s| is_long() || STORIES[..sweep(2, STORIES.len())].contains(&s.name.as_str()))
+        .collect()
 }
 
 /// What every run of one scenario under one seed must satisfy. Returns how many remedies another variant confirmed.

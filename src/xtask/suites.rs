@@ -182,7 +182,7 @@ const SUITES: &[Suite] = &[
     },
     Suite {
         name: "explanations",
-        about: "the sweeps over explanations, with more seeds",
+        about: "the sweeps over explanations, with all scenarios and more seeds",
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test explanations"],
     },

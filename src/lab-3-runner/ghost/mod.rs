@@ -43,7 +43,7 @@ const REFUSALS_MAX: u32 = 20;
 /// Ghost state of a whole run.
 #[derive(Default)]
 pub struct Ghost {
-    /// The cluster consists of real processes, see [`outside`].
+    /// The cluster consists of real processes, see `outside.rs`.
     pub is_outside: bool,
     /// In the order in which they were heard of.
     pub partitions: IndexMap<TopicPartition, PartitionGhost, FxBuildHasher>,

@@ -123,7 +123,7 @@ impl Ghost {
         self.transactions.note(at, id, event);
     }
 
-    /// Once a transaction is decided, its markers must be written within [`MARKING_MAX`] without a fault. Until then the last
+    /// Once a transaction is decided, its markers must be written within `MARKING_MAX` without a fault. Until then the last
     /// stable offset stands still, and the producer cannot begin another transaction.
     pub fn check_markers(&mut self, at: Time, trace: &[TraceEvent]) {
         // By transactional id: the partitions that need a marker, and since when.

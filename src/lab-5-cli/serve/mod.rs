@@ -65,7 +65,7 @@ pub struct ServeArgs {
     /// group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka comes with.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     config: Vec<(String, String)>,
-    /// Break brokers and controllers as the [[fault]] entries of this file say; `at` counts from the start of the server.
+    /// Break brokers and controllers as the `[[fault]]` entries of this file say; `at` counts from the start of the server.
     /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: all
     /// faults, such as partition, delay, delay-message and drop-message. Disks: disk-full, disk-throttle,
     /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie.
