@@ -80,9 +80,6 @@ def copy_until_failure(name, stop):
     consumer = Consumer({
         **CLIENT, "group.id": "copiers", "enable.auto.commit": False, "session.timeout.ms": 6000,
         "auto.offset.reset": "earliest", "isolation.level": "read_committed",
-        # After a kill, librdkafka has been seen to wait in send_offsets_to_transaction far beyond the call's timeout. The
-        # group must remove such a member well within the five minutes for which the test waits.
-        "max.poll.interval.ms": 120_000,
     })
     consumer.subscribe(["original"])
     try:
@@ -148,8 +145,6 @@ def main(binary, seconds):
             all_copied.set()
             for copier in copiers:
                 copier.join(120)
-            if hanging := sum(copier.is_alive() for copier in copiers):
-                print(f"note: {hanging} of the copiers hang in a call of their client")
             copied, restarts = read("copy"), sum(failures.values())
         finally:
             for program in programs:
