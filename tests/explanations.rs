@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use faultline_config::MetadataVersion;
 use faultline_fuzz::shrink::unexcused;
 use faultline_fuzz::{Profile, campaign};
+use faultline_judge::RunOutcome;
 use faultline_judge::{Ruling, examine};
 use faultline_protocol::BrokerId;
 use faultline_protocol::defect::{Defect, Defects};
@@ -18,7 +19,6 @@ use faultline_report::explain::{self, Case, Explanation, Wanted};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_testkit::sweep;
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind};
 
 /// Names for an acknowledged record that is gone.
@@ -48,7 +48,7 @@ fn assert_one_ruling(
     explanations: &[Explanation],
     place: &str,
 ) {
-    let failure = examine(&scenario.variants[variant], outcome);
+    let failure = examine(outcome);
     let alone = Scenario { variants: vec![scenario.variants[variant].clone()], ..scenario.clone() };
     assert_eq!(unexcused(&alone, outcome), failure, "{place}: fuzz and shrink");
     let bugs = report.findings.iter().filter(|finding| finding.ruling.is_bug());

@@ -103,7 +103,7 @@ fn the_guard_excuses_the_losses_that_shipped_scenarios_claim() {
     for name in names.into_iter().step_by(sweep(3, 1)) {
         let scenario = load(&dir.join(name).with_extension("toml")).expect("shipped scenarios are valid");
         for (index, variant) in scenario.variants.iter().enumerate() {
-            let failure = examine(variant, &run_one(&scenario, index, scenario.seed));
+            let failure = examine(&run_one(&scenario, index, scenario.seed));
             assert_eq!(failure, None, "{name}, variant {}", variant.label());
         }
     }
@@ -116,7 +116,7 @@ fn former_false_alarms_stay_silent() {
     {
         let scenario = load(&file).expect("fixtures are valid");
         let (variant, outcome) = (&scenario.variants[0], run_one(&scenario, 0, scenario.seed));
-        assert_eq!(examine(variant, &outcome), None, "{}", file.display());
+        assert_eq!(examine(&outcome), None, "{}", file.display());
     }
 }
 
@@ -131,7 +131,7 @@ fn unrelated_events_excuse_nothing() {
             "power-loss-after-retry" => &["nonmonotonic-send"],
             _ => &["lost-write", "unseen"],
         };
-        let failure = examine(&scenario.variants[0], &run_one(&scenario, 0, scenario.seed));
+        let failure = examine(&run_one(&scenario, 0, scenario.seed));
         assert!(failure.is_some_and(|failure| rules.iter().any(|rule| failure.broken.contains_key(*rule))), "{name}");
     }
 }
@@ -188,7 +188,7 @@ proptest! {
 
     #[test]
     fn whatever_is_drawn_the_cluster_survives_it(drawn in scenarios(Profile::All)) {
-        let failure = examine(&drawn.variants[0], &run_one(&drawn, 0, drawn.seed));
+        let failure = examine(&run_one(&drawn, 0, drawn.seed));
         prop_assert_eq!(failure, None, "{}", render(&drawn, &[]));
     }
 }

@@ -160,11 +160,20 @@ impl Topic {
     /// Returns the weakest guarantees that the topic has at any moment of a run, because faults may change its
     /// settings.
     pub fn loosest_config(&self, variant: &Variant) -> EffectiveTopicConfig {
+        self.loosest_config_after(&variant.cluster.config, variant.faults.iter().map(|fault| &fault.action))
+    }
+
+    /// The same as [`Topic::loosest_config`] for the time until these actions have been taken.
+    pub fn loosest_config_after<'a>(
+        &self,
+        brokers: &BrokerConfig,
+        actions: impl IntoIterator<Item = &'a Action>,
+    ) -> EffectiveTopicConfig {
         const CHECKED: &str = "checked when the scenario was read";
-        let (mut topic, mut brokers) = (self.clone(), variant.cluster.config.clone());
+        let (mut topic, mut brokers) = (self.clone(), brokers.clone());
         let mut loosest = topic.effective_config(&brokers);
-        for fault in &variant.faults {
-            match &fault.action {
+        for action in actions {
+            match action {
                 Action::Admin(AdminAction::AlterConfig { topic: Some(name), config }) if *name == self.name => {
                     topic.config.extend(config.clone());
                 }

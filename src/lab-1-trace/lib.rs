@@ -1,11 +1,10 @@
-//! The record of a run, as plain data: the trace of all events ([`TraceEvent`]), the clients' [`history`], the
-//! invariant violations ([`breach`]) and the [`outcome`]. [`Replica`] replays a trace to find what one replica held.
+//! The record of a run, as plain data: the trace of all events ([`TraceEvent`]), the clients' [`history`] and
+//! the [`outcome`]. [`Replica`] replays a trace to find what one replica held.
 //!
 //! The runner writes these types. The judge, the reports and the fuzzer read them. This crate states facts only, and
 //! `faultline-judge` decides whether they are allowed. Digests hash trace events with `derive(Hash)`, so reordering
 //! their variants or fields changes every digest.
 
-pub mod breach;
 pub mod history;
 pub mod outcome;
 mod text;

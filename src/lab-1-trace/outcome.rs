@@ -1,16 +1,10 @@
-//! The result of one run. It is plain data that lives outside the runtime, so a run that panics still has a report.
+//! The parts of a run's result that are plain facts. The judge's `RunOutcome` holds them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
-use faultline_protocol::defect::Asked;
 use faultline_world::Time;
 use serde::Serialize;
-
-use super::breach::Breach;
-use crate::TraceEvent;
-use crate::history::HistoryEvent;
 
 /// The name of the consumer that reads all records after the faults have been healed.
 pub const FINAL_READER: &str = "final-reader";
@@ -45,29 +39,6 @@ pub struct FiredFault {
     pub resolved: Vec<String>,
     /// The reason the cluster rejected an administrator's request.
     pub refused: Option<String>,
-}
-
-/// A violation that the invariant checker found.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Violation {
-    /// Name: `log-matching`, `leader-completeness`, `one-leader-per-epoch`, `high-watermark-went-back`, …
-    pub name: &'static str,
-    pub at: Time,
-    pub partition: String,
-    pub breach: Breach,
-}
-
-impl Violation {
-    pub fn new(at: Time, partition: impl Into<String>, breach: Breach) -> Violation {
-        Violation { name: breach.rule(), at, partition: partition.into(), breach }
-    }
-}
-
-/// The group and the members that a violation concerns.
-#[derive(Clone, Debug, PartialEq)]
-pub struct GroupCase {
-    pub group: String,
-    pub members: Vec<String>,
 }
 
 /// The figures of one group, or of all groups together.
@@ -112,33 +83,4 @@ pub enum End {
     Panicked(String),
     /// The run exceeded its limit of simulated time. This says what it was waiting for.
     Unfinished(String),
-}
-
-/// Everything that one run produced.
-#[derive(Clone, Debug)]
-pub struct RunOutcome {
-    pub seed: u64,
-    pub end: End,
-    pub history: Vec<HistoryEvent>,
-    pub trace: Vec<TraceEvent>,
-    pub faults: Vec<FiredFault>,
-    pub violations: Vec<Violation>,
-    /// The totals of all consumer groups, or `None` if there are no groups.
-    pub groups: Option<GroupFigures>,
-    pub digest: u64,
-    /// The start of the workloads, from which a scenario's times count.
-    pub started_at: Time,
-    pub ended_at: Time,
-    pub wall_ms: u64,
-    /// The processor time of the run's thread, if the system reports it.
-    pub cpu: Option<Duration>,
-    /// The defect switches that the run consulted. Enabling any other defect gives the same run
-    /// ([`asked`](faultline_protocol::defect::asked)).
-    pub asked: Asked,
-    /// The final contents of each topic, if the caller requested them.
-    pub contents: Contents,
-    /// Frames delivered by the network.
-    pub messages: u64,
-    /// Events in the trace.
-    pub events: u64,
 }

@@ -49,11 +49,6 @@ pub struct Replica {
     flushed: i64,
     /// It lost power and has not loaded its log since.
     pub power_lost: bool,
-    /// It lost power since the controller last registered its broker. Its leader may still add it to the ISR because of
-    /// earlier fetches, and the controller has no reason to reject that (KIP-903).
-    pub loss_is_unheard: bool,
-    /// It lost power or stopped with an unreliable disk while in the ISR, and has not left the ISR since.
-    pub impaired: bool,
     /// The leader epoch in which it leads or follows, by its own belief.
     pub epoch: Option<LeaderEpoch>,
     pub leads: bool,
@@ -62,15 +57,18 @@ pub struct Replica {
 }
 
 impl Replica {
+    #[inline]
     pub fn log_end(&self) -> Offset {
         Offset(self.log_end)
     }
 
+    #[inline]
     pub fn log_start(&self) -> Offset {
         Offset(self.log_start)
     }
 
     /// All records below this offset were flushed.
+    #[inline]
     pub fn flushed(&self) -> Offset {
         Offset(self.flushed)
     }
@@ -133,6 +131,11 @@ impl Replica {
         }
     }
 
+    /// Sets the log end of a real broker, whose batches are not known.
+    pub fn end_at(&mut self, log_end: Offset) {
+        self.log_end = log_end.0;
+    }
+
     /// Removes all records from `to` on.
     pub fn remove_from(&mut self, to: Offset, gone: Gone) {
         if to < self.log_end() {
@@ -191,7 +194,7 @@ impl Replica {
         // A crash may have undone the restart of the log.
         self.begun_anew_at = self.begun_anew_at.min(log_start.0);
         self.batches = batches.to_vec();
-        self.log_end = log_end.0;
+        (self.log_start, self.log_end) = (log_start.0, log_end.0);
         self.flushed = self.flushed.min(self.log_end);
     }
 }

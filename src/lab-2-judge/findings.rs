@@ -3,13 +3,70 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use faultline_scenario::Variant;
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 use faultline_trace::seconds;
 use serde::{Deserialize, Serialize};
 
-use super::{Judge, Ruling};
 use crate::check::{self, Anomalies};
+use crate::{Allowance, Cause, Class, Judge, RunOutcome};
+
+/// The judge's decision on one case of damage.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ruling {
+    /// The settings allow it, or the operator caused it.
+    Expected(Allowance),
+    /// A known defect of Apache Kafka caused it.
+    KnownDefect(Allowance),
+    /// Nothing allows it. The text names the decision that did it, or is empty where the rule says it all.
+    Bug(String),
+    /// The judge cannot see enough, for example because the partition could not be read to its end.
+    Unknown,
+}
+
+impl Ruling {
+    pub fn of(allowance: Option<Allowance>, site: impl FnOnce() -> String) -> Ruling {
+        match allowance {
+            Some(allowance) if allowance.cause().class() == Class::KnownDefect => Ruling::KnownDefect(allowance),
+            Some(allowance) => Ruling::Expected(allowance),
+            None => Ruling::Bug(site()),
+        }
+    }
+
+    pub fn allowance(&self) -> Option<Allowance> {
+        let (Ruling::Expected(allowance) | Ruling::KnownDefect(allowance)) = self else { return None };
+        Some(*allowance)
+    }
+
+    pub fn cause(&self) -> Option<Cause> {
+        self.allowance().map(Allowance::cause)
+    }
+
+    /// Returns `None` if it is not known.
+    pub fn class(&self) -> Option<Class> {
+        if self.is_bug() { Some(Class::Bug) } else { self.cause().map(Cause::class) }
+    }
+
+    pub fn is_bug(&self) -> bool {
+        matches!(self, Ruling::Bug(_))
+    }
+
+    /// Whether a consumer's position moved because its application or its group wanted that.
+    pub fn is_wanted_move(&self) -> bool {
+        matches!(self.cause(), Some(Cause::Sought | Cause::Rebalanced))
+    }
+
+    /// Whether two rulings say the same, although they may name different events.
+    pub fn is_like(&self, other: &Ruling) -> bool {
+        self == other || (self.cause().is_some() && self.cause() == other.cause())
+    }
+}
+
+impl From<crate::Setting> for Ruling {
+    fn from(setting: crate::Setting) -> Ruling {
+        Ruling::Expected(setting.into())
+    }
+}
 
 /// The cases of one rule that got the same ruling.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -26,15 +83,12 @@ pub struct Finding {
 const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost-latest"];
 
 /// Rules on every violation, in the order of time, and every anomaly, losses first.
-pub fn findings(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) -> Vec<Finding> {
-    if outcome.violations.is_empty() && anomalies.is_empty() {
-        return Vec::new();
-    }
-    let judge = Judge::of(variant, outcome);
+pub fn findings(outcome: &RunOutcome, anomalies: &Anomalies) -> Vec<Finding> {
+    let judge = std::cell::LazyCell::new(|| Judge::of(outcome));
     let mut findings: Vec<Finding> = Vec::new();
     let mut add = |rule: &'static str, ruling: Ruling, first: &dyn Fn() -> String| match findings
         .iter_mut()
-        .find(|known| known.rule == rule && known.ruling == ruling)
+        .find(|known| known.rule == rule && known.ruling.is_like(&ruling))
     {
         Some(known) => known.count += 1,
         None => findings.push(Finding { rule, count: 1, ruling, first: first() }),
@@ -42,9 +96,9 @@ pub fn findings(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) 
     for violation in &outcome.violations {
         let told = || {
             let ms = u64::try_from(violation.at.since(outcome.started_at).as_millis()).unwrap_or(u64::MAX);
-            format!("at {} in {}: {}", seconds(ms), violation.partition, violation.breach)
+            format!("at {} in {}: {}", seconds(ms), violation.subject, violation.breach)
         };
-        add(violation.name, judge.violation(violation), &told);
+        add(violation.rule.name(), violation.ruling.clone(), &told);
     }
     let losses = LOSSES.map(|name| (name, anomalies.evidence(name)));
     let others = anomalies.iter().filter(|(name, _)| !LOSSES.contains(name));
@@ -101,7 +155,7 @@ impl Failure {
     pub fn among(findings: &[Finding]) -> Option<Failure> {
         let mut bugs = findings.iter().filter_map(|finding| match &finding.ruling {
             Ruling::Bug(site) => Some((finding, site)),
-            Ruling::Expected(_) | Ruling::Unknown => None,
+            Ruling::Expected(_) | Ruling::KnownDefect(_) | Ruling::Unknown => None,
         });
         let (first, site) = bugs.next()?;
         let mut failure = Failure::of(first.rule, site.clone(), &first.first);
@@ -113,11 +167,11 @@ impl Failure {
 }
 
 /// How a run fails. `None`: it reached its end, and whatever went wrong is what Kafka may do.
-pub fn examine(variant: &Variant, outcome: &RunOutcome) -> Option<Failure> {
+pub fn examine(outcome: &RunOutcome) -> Option<Failure> {
     match &outcome.end {
         End::Panicked(message) => Some(Failure::of("panicked", place_of(message), message)),
         End::Unfinished(waiting) => Some(Failure::of("unfinished", waiting.clone(), waiting)),
-        End::Complete => Failure::among(&findings(variant, outcome, &check::analyze(&outcome.history))),
+        End::Complete => Failure::among(&findings(outcome, &check::analyze(&outcome.history))),
     }
 }
 

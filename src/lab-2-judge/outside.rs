@@ -3,31 +3,14 @@
 //! it ([`check::allowed`]).
 
 use faultline_scenario::{MetricKind, Variant, metric};
-use faultline_trace::outcome::RunOutcome;
 
-use super::{Finding, Ruling};
+use super::{Finding, Rule, Ruling, RunOutcome};
 use crate::check::{self, Anomalies, Context};
-
-/// Violations that clients notice, or the supervisor at the end of a run.
-const SEEN_BY_CLIENTS: [&str; 12] = [
-    "gave-up-early",
-    "key-moved",
-    "liveness",
-    "offset-rewind",
-    "owned-twice",
-    "sequence-refused",
-    "skipped-record",
-    "stuck-consumer",
-    "stuck-group",
-    "stuck-transaction",
-    "unowned-too-long",
-    "unreadable",
-];
 
 /// Whether the value of a metric can be known without looking into brokers.
 pub fn is_seen_from_outside(name: &str) -> bool {
     match metric(name).map(|metric| metric.kind) {
-        Some(MetricKind::Violation) => SEEN_BY_CLIENTS.contains(&name),
+        Some(MetricKind::Violation) => Rule::named(name).is_some_and(Rule::is_seen_by_clients),
         Some(MetricKind::Count) => !["compacted", "deleted", "read-from-followers"].contains(&name),
         Some(MetricKind::Anomaly | MetricKind::Millis) | None => true,
     }
@@ -44,14 +27,14 @@ pub fn findings_from_outside(
     let expected = |rule: &str| simulated.iter().find(|finding| finding.rule == rule && !finding.ruling.is_bug());
     let ruling = |rule: &str| expected(rule).map_or(Ruling::Bug(String::new()), |finding| finding.ruling.clone());
     let mut findings: Vec<Finding> = Vec::new();
-    for violation in outcome.violations.iter().filter(|violation| is_seen_from_outside(violation.name)) {
-        match findings.iter_mut().find(|finding| finding.rule == violation.name) {
+    for violation in outcome.violations.iter().filter(|violation| is_seen_from_outside(violation.rule.name())) {
+        match findings.iter_mut().find(|finding| finding.rule == violation.rule.name()) {
             Some(known) => known.count += 1,
             None => findings.push(Finding {
-                rule: violation.name,
+                rule: violation.rule.name(),
                 count: 1,
-                ruling: ruling(violation.name),
-                first: format!("{}: {}", violation.partition, violation.breach),
+                ruling: ruling(violation.rule.name()),
+                first: format!("{}: {}", violation.subject, violation.breach),
             }),
         }
     }

@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+use faultline_judge::RunOutcome;
 use faultline_trace::history::{self, HistoryConfig};
-use faultline_trace::outcome::RunOutcome;
 
 use super::html::{Row, html, index, tab};
 use super::model::{Report, RunReport};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{Replica, TraceKind, broker_of, covering};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;

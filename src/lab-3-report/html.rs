@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::seconds;
 use faultline_world::Time;
 use minijinja::{Environment, context};

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use comfy_table::{CellAlignment, LineStyle, Table, presets};
-use faultline_judge::{Cause, Ruling};
+use faultline_judge::Cause;
 use indexmap::{IndexMap, IndexSet};
 
 use super::columns::columns;
@@ -363,7 +363,7 @@ fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look:
     let mut causes: Vec<(Cause, IndexSet<&str>, IndexSet<&str>)> = Vec::new();
     for (label, runs) in variants {
         for finding in runs.iter().flat_map(|run| &run.findings) {
-            let Ruling::Expected(cause) = finding.ruling else { continue };
+            let Some(cause) = finding.ruling.cause() else { continue };
             let at = causes.iter().position(|(known, ..)| *known == cause).unwrap_or_else(|| {
                 causes.push((cause, IndexSet::new(), IndexSet::new()));
                 causes.len() - 1

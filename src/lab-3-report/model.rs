@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use faultline_judge::breach::Breach;
 use faultline_judge::check::{Evidence, Percentiles};
 use faultline_judge::{Finding, Ruling};
-use faultline_trace::breach::Breach;
 use faultline_trace::outcome::GroupFigures;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
@@ -298,7 +298,8 @@ impl RunReport {
     pub fn ruling_text(&self, name: &str) -> String {
         let rulings = self.findings.iter().filter(|finding| finding.rule == name);
         let texts = rulings.map(|finding| match &finding.ruling {
-            Ruling::Expected(cause) => format!("expected with {}: {}", cause.setting(), cause.reason()),
+            Ruling::Expected(why) => format!("expected with {}: {}", why.cause().setting(), why.cause().reason()),
+            Ruling::KnownDefect(why) => format!("a known defect of Kafka: {}", why.cause().reason()),
             Ruling::Bug(site) if site.is_empty() => "a bug".to_owned(),
             Ruling::Bug(site) => format!("a bug ({site})"),
             Ruling::Unknown => "unknown, because its partition could not be read to the end".to_owned(),

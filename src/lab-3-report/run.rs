@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use faultline_config::{Acks, ReplicaSelector};
 use faultline_judge::check::{self, Anomalies, Evidence};
 use faultline_judge::{Keys, Ruling};
+use faultline_judge::{RunOutcome, Violation};
 use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_scenario::{Expectation, Scenario, Variant, Workload, metric};
 use faultline_trace::history::{EventType, MicroOp};
-use faultline_trace::outcome::{ABORTED, End, FINAL_READER, RunOutcome, Violation};
+use faultline_trace::outcome::{ABORTED, End, FINAL_READER};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;
@@ -65,7 +66,7 @@ impl RunReport {
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> RunReport {
         let variant = &scenario.variants[variant];
         let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings(variant, outcome, &anomalies);
+        let findings = faultline_judge::findings(outcome, &anomalies);
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
         report.add_accounts(variant, outcome);
         report.conclude(outcome, &variant.expect);
@@ -293,7 +294,7 @@ impl RunReport {
         let is_claimed = |rule| self.expectations.iter().any(|claim| claim.metric == rule && claim.is_positive);
         let invariants = self.findings.iter().filter(|finding| !check::ANOMALIES.contains(&finding.rule));
         let is_unwanted = |finding: &&faultline_judge::Finding| {
-            finding.ruling != Ruling::Expected(faultline_judge::Cause::ReadUncommitted)
+            finding.ruling.cause() != Some(faultline_judge::Cause::ReadUncommitted)
         };
         let aborted_reads = self.findings.iter().filter(|finding| finding.rule == "aborted-read").filter(is_unwanted);
         invariants
@@ -352,9 +353,9 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
     let (explanation, all) = explain::first_lost(facts)?;
     let partition = &explanation.partition;
     let is_kept = explanation.ruling == Some(Ruling::Unknown);
-    let deleted = match explanation.ruling {
-        Some(Ruling::Expected(faultline_judge::Cause::Expired)) => Some("Deleted"),
-        Some(Ruling::Expected(faultline_judge::Cause::TopicDeleted)) => Some("Deleted with the topic"),
+    let deleted = match explanation.cause() {
+        Some(faultline_judge::Cause::Expired) => Some("Deleted"),
+        Some(faultline_judge::Cause::TopicDeleted) => Some("Deleted with the topic"),
         _ => None,
     };
     let title = match (deleted, is_kept) {
@@ -555,14 +556,15 @@ fn first_evidence(anomalies: &Anomalies) -> BTreeMap<String, Vec<Evidence>> {
 
 fn group_violations(violations: &[Violation], started_at: Time) -> Vec<ViolationReport> {
     let mut groups: Vec<ViolationReport> = Vec::new();
-    for Violation { name, at, partition, breach } in violations {
-        match groups.iter_mut().find(|group| group.name == *name) {
+    for Violation { rule, at, subject, breach, .. } in violations {
+        let name = rule.name();
+        match groups.iter_mut().find(|group| group.name == name) {
             Some(group) => group.count += 1,
             None => groups.push(ViolationReport {
                 name,
                 count: 1,
                 at_ms: at.since(started_at).as_millis() as u64,
-                partition: partition.clone(),
+                partition: subject.to_string(),
                 detail: breach.to_string(),
                 facts: breach.clone(),
             }),
@@ -573,11 +575,11 @@ fn group_violations(violations: &[Violation], started_at: Time) -> Vec<Violation
 
 fn leading_events(outcome: &RunOutcome) -> Vec<String> {
     let (until, partition) = match outcome.violations.first() {
-        Some(violation) => (violation.at, Some(violation.partition.as_str())),
+        Some(violation) => (violation.at, Some(violation.subject.to_string())),
         None if outcome.end == End::Complete => return Vec::new(),
         None => (outcome.trace.last().map_or(Time::ZERO, |event| event.at), None),
     };
-    faultline_trace::leading_up_to(&outcome.trace, until, partition, LEADING_EVENTS_MAX)
+    faultline_trace::leading_up_to(&outcome.trace, until, partition.as_deref(), LEADING_EVENTS_MAX)
 }
 
 fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_judge::check::{self, Percentiles};
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_trace::TraceKind;
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
-use faultline_trace::outcome::RunOutcome;
 use faultline_world::Time;
 use rustc_hash::FxHashMap;
 use serde::Serialize;

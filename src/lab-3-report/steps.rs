@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{BrokerEvent, Observation};
 use faultline_scenario::Variant;
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceKind, broker_of};
 use faultline_world::Time;
 use serde::Serialize;

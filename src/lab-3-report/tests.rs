@@ -1,14 +1,15 @@
 //! The reports of a hand-made run: a leader loses power with records that only it had.
 
+use faultline_judge::breach::Breach;
+use faultline_judge::{RunOutcome, Violation};
 use faultline_protocol::defect::Asked;
 use faultline_protocol::observe::{
     BatchInfo, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::Scenario;
-use faultline_trace::breach::Breach;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
-use faultline_trace::outcome::{End, FiredFault, RunOutcome, Violation};
+use faultline_trace::outcome::{End, FiredFault};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 

@@ -80,7 +80,7 @@ impl Cluster {
         let config = configs.shared.clone();
         let observer = recorder.observer();
         let voters = voters(variant, CONTROLLER_PORT);
-        recorder.state().ghost.quorum.voters = voters.len();
+        recorder.state().cluster.quorum.voters = voters.len();
         let first = &voters[..voters.len() - variant.cluster.observers as usize];
         let initial = (config.kraft_version > 0)
             .then(|| faultline_controller::initial_voters(first, Testbed::rng(sim, "initial-voters")));
@@ -157,7 +157,7 @@ impl Cluster {
     pub fn active_controller(&self, state: &RunState) -> Option<String> {
         match self.controllers.as_slice() {
             [only] => Some(only.clone()),
-            _ => state.ghost.quorum.leader.map(|leader| leader.to_string()),
+            _ => state.cluster.quorum.leader.map(|leader| leader.to_string()),
         }
     }
 

@@ -1,13 +1,11 @@
 //! Runs a scenario on a simulated cluster or on real processes, with workloads, a nemesis and an invariant checker.
 //!
 //! [`run::run_one`] takes a scenario, a variant and a seed, and returns a
-//! [`RunOutcome`](faultline_trace::outcome::RunOutcome).
+//! [`RunOutcome`](faultline_judge::RunOutcome).
 
 mod admin;
 mod cluster;
 mod environment;
-pub mod ghost;
-pub mod groups;
 mod member;
 pub mod nemesis;
 pub mod pool;

@@ -17,10 +17,10 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt;
 use serde_json::Value as Json;
 
-use super::groups::DeliveryGuarantee;
 use super::recorder::{GroupPoll, ProcessId, Recorder, Sent, Write};
 use super::transactions::{End, RESTART_DELAY, Writer};
 use super::workload::{into_value, payload, sample_of, sample_value, trace_resets_and_errors};
+use faultline_judge::state::groups::DeliveryGuarantee;
 
 /// The settings of one member.
 #[derive(Clone, Debug)]
@@ -207,9 +207,9 @@ impl MemberProcess {
         let now = self.world.now();
         self.consumer.subscribe(vec![TopicName(StrBytes::from_string(self.spec.topic.clone()))]);
         let mut state = self.recorder.state();
-        let partitions = state.ghost.partitions_of(&self.spec.topic);
+        let partitions = state.cluster.partitions_of(&self.spec.topic);
         let names: Vec<TopicPartition> = partitions.iter().map(|partition| partition.plain()).collect();
-        state.groups.add_member(self.who(), &names, self.spec.guarantee(), self.spec.keeps_place());
+        state.cluster.groups.add_member(self.who(), &names, self.spec.guarantee(), self.spec.keeps_place());
         state.subscribed(now, self.process, &partitions, &self.spec.membership.group);
     }
 
@@ -328,16 +328,16 @@ impl MemberProcess {
         for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
             let ((partition, first, _), (_, last, _)) = (&of_partition[0], &of_partition[of_partition.len() - 1]);
             batches.push((*partition, first.0..=last.0));
-            state.groups.polled(&self.spec.membership.group, partition, *last + 1);
+            state.cluster.groups.polled(&self.spec.membership.group, partition, *last + 1);
             if self.fresh.remove(&partition.plain()) {
                 let generation = self.consumer.generation();
                 let who = (self.spec.membership.group.as_str(), self.spec.name.as_str());
-                state.groups.began(now, who, generation, partition, *first, &mut state.ghost);
+                state.cluster.began(now, who, generation, partition, *first);
             }
         }
-        state.groups.began_work(self.who(), batches);
+        state.cluster.groups.began_work(self.who(), batches);
         state.trace_violations();
-        if state.groups.has_ended() {
+        if state.cluster.groups.has_ended() {
             self.recorder.notify();
         }
     }
@@ -381,7 +381,7 @@ impl MemberProcess {
             let mut state = self.recorder.state();
             // A record with an output counts as processed only when its transaction is committed.
             if self.writer.is_none() || number.is_none() {
-                state.groups.processed(group, &partition, offset, number);
+                state.cluster.groups.processed(group, &partition, offset, number);
             }
             let what = TraceKind::Processed { partition: partition.name, offset: offset.0, value: number };
             state.push(now, self.spec.name, what);
@@ -393,7 +393,7 @@ impl MemberProcess {
         let is_right = value.as_u64().map(sample_value) == Some(sample);
         self.window.push((partition, offset, is_right));
         if self.window.len() >= size {
-            self.recorder.state().groups.printed(group, &self.window);
+            self.recorder.state().cluster.groups.printed(group, &self.window);
             self.window.clear();
         }
     }
@@ -402,14 +402,14 @@ impl MemberProcess {
     /// the consumer may have begun after the last record, or a partition may end with transaction markers.
     fn note_positions(&self) {
         let mut state = self.recorder.state();
-        if !state.groups.has_ended() {
+        if !state.cluster.groups.has_ended() {
             return;
         }
         let mut is_further = false;
         for partition in self.consumer.assignment() {
             if let Some(position) = self.consumer.position(&partition) {
                 let partition = state.topics.latest(partition);
-                is_further |= state.groups.polled(&self.spec.membership.group, &partition, position);
+                is_further |= state.cluster.groups.polled(&self.spec.membership.group, &partition, position);
             }
         }
         if is_further {
@@ -435,7 +435,7 @@ impl MemberProcess {
             return false;
         }
         let output = self.spec.membership.output.as_deref().expect("a member that writes has a topic to write to");
-        let partitions = self.recorder.state().ghost.partitions_of(output);
+        let partitions = self.recorder.state().cluster.partitions_of(output);
         // Each input partition has one output partition, so a duplicate output lands in the same partition as the
         // first.
         let write = |(from, _, value): &(TopicPartition, Offset, u64)| {
@@ -466,7 +466,7 @@ impl MemberProcess {
     fn note_written(&self) {
         let mut state = self.recorder.state();
         for (partition, offset, number) in &self.unwritten {
-            state.groups.processed(&self.spec.membership.group, partition, *offset, Some(*number));
+            state.cluster.groups.processed(&self.spec.membership.group, partition, *offset, Some(*number));
         }
     }
 
@@ -492,7 +492,7 @@ impl MemberProcess {
             }
             End::Committed => {
                 for (partition, offset) in &next {
-                    state.groups.committed(now, group, partition, *offset);
+                    state.cluster.committed(now, group, partition, *offset);
                     let what = TraceKind::Committed { partition: partition.name, offset: offset.0 };
                     state.push(now, self.spec.name, what);
                 }
@@ -503,7 +503,7 @@ impl MemberProcess {
                 self.is_commit_due = false;
                 for (partition, first, _) in self.unwritten.iter().rev() {
                     self.consumer.seek(&partition.plain(), *first);
-                    state.groups.sought_back(group, partition, *first);
+                    state.cluster.sought((group, &self.spec.name), partition, Some(*first));
                 }
             }
         }
@@ -514,8 +514,8 @@ impl MemberProcess {
     /// Notes that the member has finished its polled records.
     fn finish_work(&self) {
         let mut state = self.recorder.state();
-        state.groups.finished_work(self.who());
-        if state.groups.has_ended() {
+        state.cluster.groups.finished_work(self.who());
+        if state.cluster.groups.has_ended() {
             self.recorder.notify();
         }
     }
@@ -527,13 +527,13 @@ impl MemberProcess {
             let unwritten = self.unwritten.iter().map(|(partition, offset, _)| (partition, *offset));
             let unprocessed = self.batch.iter().map(|work| (&work.partition, work.offset));
             for (partition, offset) in unwritten.chain(unprocessed) {
-                state.groups.dropped_work(&self.spec.membership.group, partition, offset);
+                state.cluster.groups.dropped_work(&self.spec.membership.group, partition, offset);
             }
         }
         self.batch.clear();
         self.is_commit_due = false;
         match self.restart_at {
-            Some(_) => self.recorder.state().groups.began_work(self.who(), Vec::new()),
+            Some(_) => self.recorder.state().cluster.groups.began_work(self.who(), Vec::new()),
             None => self.finish_work(),
         }
     }
@@ -546,13 +546,15 @@ impl MemberProcess {
             match call {
                 ConsumerCall::Pause => self.consumer.pause(&assigned),
                 ConsumerCall::Resume => self.consumer.resume(&assigned),
-                ConsumerCall::Seek(SeekTo::End) => self.consumer.seek_to_end(&assigned),
-                ConsumerCall::Seek(SeekTo::Beginning) => {
-                    self.consumer.seek_to_beginning(&assigned);
+                ConsumerCall::Seek(to) => {
+                    match to {
+                        SeekTo::Beginning => self.consumer.seek_to_beginning(&assigned),
+                        SeekTo::End => self.consumer.seek_to_end(&assigned),
+                    }
                     let mut state = self.recorder.state();
                     for partition in &assigned {
                         let partition = state.topics.latest(*partition);
-                        state.groups.sought_back(&self.spec.membership.group, &partition, Offset::ZERO);
+                        state.cluster.sought(self.who(), &partition, (to == SeekTo::Beginning).then_some(Offset::ZERO));
                     }
                 }
             }
@@ -610,7 +612,7 @@ impl MemberProcess {
                 self.note_written();
             }
         }
-        self.recorder.state().groups.remove_member(now, self.who());
+        self.recorder.state().cluster.member_ended(now, self.who());
         self.recorder.notify();
         self.activity = Activity::Down;
     }
@@ -665,15 +667,15 @@ impl MemberProcess {
             let state = &mut *state;
             if joined >= 0 && (joined != before.0 || joins != self.joins) {
                 let coordinator = self.consumer.coordinator();
-                let reign = coordinator.and_then(|broker| state.ghost.reign(self.who().0, broker));
+                let coordinator = coordinator.and_then(|broker| state.cluster.coordinator_epoch(self.who().0, broker));
                 let membership = self.membership();
                 let asked_at = self.consumer.joined_asked_at();
-                state.groups.joined(self.who(), joined, &membership, reign, asked_at);
+                state.cluster.groups.joined(self.who(), joined, &membership, coordinator, asked_at);
                 if joined != before.0 {
                     state.push(now, self.spec.name, TraceKind::Joined { generation: joined });
                 }
             }
-            state.groups.stored(now, self.who(), stored, &mut state.ghost);
+            state.cluster.assignment_stored(now, self.who(), stored);
             state.trace_violations();
         }
         for rebalance in self.consumer.take_rebalances() {
@@ -687,7 +689,7 @@ impl MemberProcess {
             if is_retried || result.is_err() {
                 let mut state = self.recorder.state();
                 for (partition, offset) in &offsets {
-                    state.groups.maybe_committed(&self.spec.membership.group, partition, *offset);
+                    state.cluster.groups.maybe_committed(&self.spec.membership.group, partition, *offset);
                 }
             }
             if result.is_ok() {
@@ -697,9 +699,9 @@ impl MemberProcess {
                 for (partition, offset) in &offsets {
                     // An automatic commit stores the position, even if no record was polled yet.
                     if self.fresh.remove(&partition.plain()) {
-                        state.groups.began(now, self.who(), generation, partition, *offset, &mut state.ghost);
+                        state.cluster.began(now, self.who(), generation, partition, *offset);
                     }
-                    state.groups.committed(now, &self.spec.membership.group, partition, *offset);
+                    state.cluster.committed(now, &self.spec.membership.group, partition, *offset);
                     let what = TraceKind::Committed { partition: partition.name, offset: offset.0 };
                     state.push(now, self.spec.name, what);
                 }
@@ -713,7 +715,7 @@ impl MemberProcess {
         trace_resets_and_errors(now, self.spec.name, &mut self.consumer, &self.recorder);
         let of_group = self.consumer.take_group_errors();
         if of_group.contains(&GroupError(ErrorCode::GroupMaxSizeReached)) {
-            self.recorder.state().groups.rejected_member(&self.spec.membership.group);
+            self.recorder.state().cluster.groups.rejected_member(&self.spec.membership.group);
         }
         for error in &of_group {
             let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
@@ -729,12 +731,12 @@ impl MemberProcess {
         let mut state = self.recorder.state();
         let partitions = match rebalance {
             RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions) => {
-                state.groups.released(now, self.who(), Some(&partitions));
+                state.cluster.released(now, self.who(), &partitions);
                 partitions
             }
             RebalanceEvent::Assigned { partitions, generation } => {
                 let state = &mut *state;
-                state.groups.owned(now, self.who(), generation, &partitions, &mut state.ghost);
+                state.cluster.owned(now, self.who(), generation, &partitions);
                 state.trace_violations();
                 self.fresh.extend(partitions.iter().cloned());
                 partitions

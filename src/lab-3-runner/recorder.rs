@@ -4,24 +4,21 @@
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use faultline_client::ConsumerRecord;
-use faultline_protocol::observe::{
-    BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent, ResponseEvent,
-};
+use faultline_judge::breach::Breach;
+use faultline_judge::{ClusterState, EventId};
+use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_trace::breach::Breach;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
 use faultline_trace::outcome::{Content, Contents, FiredFault};
-use faultline_trace::{Phase, TraceEvent, TraceKind, is_controller};
+use faultline_trace::{Phase, SUPERVISOR, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use serde_json::Value as Json;
 use tokio::sync::Notify;
 
-use super::ghost::Ghost;
-use super::ghost::waiting::Standstill;
-use super::groups::Groups;
 use super::topics::Topics;
 use super::workload::number_of;
 
@@ -52,10 +49,9 @@ pub struct Tally {
 pub struct RunState {
     pub history: Vec<HistoryEvent>,
     pub trace: Vec<TraceEvent>,
-    pub ghost: Ghost,
-    /// The number of the ghost's violations that are already in the trace.
+    pub cluster: ClusterState,
+    /// The number of violations that are already in the trace.
     traced_violations: usize,
-    pub groups: Groups,
     pub topics: Topics,
     pub faults: Vec<FiredFault>,
     pub tallies: BTreeMap<TopicPartition, Tally>,
@@ -75,11 +71,10 @@ pub struct RunState {
     pub keys_stay: bool,
     /// The partition of each topic and record key.
     key_places: BTreeMap<(String, String), i32>,
-    /// The batches that expired in a producer, with the times of their first send and of their expiry.
-    pub timed_out: Vec<(TopicPartition, Time, Time)>,
     /// The positions of consumers without a group.
     pub positions: BTreeMap<(Name, TopicPartition), Offset>,
-    pub standstills: Vec<Standstill>,
+    /// The longest time for which its own settings may keep such a consumer from a committed record, if that is known.
+    pub own_waits: BTreeMap<Name, Duration>,
     /// Administrative requests that have completed, by machine.
     pub admin_done: BTreeMap<String, Result<(), String>>,
     processes: i64,
@@ -124,29 +119,24 @@ impl Recorder {
         let recorder = self.clone();
         Rc::new(move |at, machine, mut observation| {
             let mut state = recorder.state();
-            if matches!(observation, Observation::Controller(_)) && state.ghost.quorum.is_repeating(machine) {
+            if matches!(observation, Observation::Controller(_)) && state.cluster.quorum.is_repeating(machine) {
                 return;
             }
             state.topics.name(machine, &mut observation);
             if matches!(observation, Observation::Log(_, LogEvent::OfTopic { .. })) {
                 return;
             }
-            let matters = match &observation {
-                // These events occur for every record.
-                Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
-                    *as_leader && !state.ignores_progress
-                }
-                Observation::Log(_, LogEvent::Appended { .. })
-                | Observation::Response(_, ResponseEvent::Acknowledged { .. }) => false,
-                other => state.note_change(at, other),
-            };
-            state.ghost.observe(at, machine, &observation);
+            let matters = state.may_be_awaited(&observation);
             let is_detail =
                 matches!(observation, Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. }));
-            if !is_detail {
-                state.trace.push(TraceEvent { at, machine, what: TraceKind::Observed(observation) });
+            let what = TraceKind::Observed(observation);
+            if is_detail {
+                let last = EventId(state.trace.len().saturating_sub(1));
+                state.cluster.apply(last, &TraceEvent { at, machine, what });
+                state.trace_violations();
+            } else {
+                state.push(at, machine, what);
             }
-            state.trace_violations();
             drop(state);
             if matters {
                 recorder.notify();
@@ -217,87 +207,56 @@ impl Sent {
 }
 
 impl RunState {
-    /// `min_insync_replicas` has the minimum that the leaders of each topic must enforce. Memory is reserved for the
-    /// events of `records` records, because a vector that doubles copies everything each time.
-    pub fn new(min_insync_replicas: BTreeMap<String, usize>, records: usize) -> RunState {
+    /// Memory is reserved for the events of `records` records, because a vector that doubles copies everything.
+    pub fn new(cluster: ClusterState, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
-        let mut state = RunState {
+        RunState {
             history: Vec::with_capacity(records * HISTORY_PER_RECORD + OTHER_EVENTS),
             trace: Vec::with_capacity(records * TRACE_PER_RECORD + OTHER_EVENTS),
+            cluster,
             ..RunState::default()
-        };
-        state.ghost.min_insync_replicas = min_insync_replicas;
-        state
-    }
-
-    pub fn push(&mut self, at: Time, machine: impl Into<Name>, what: TraceKind) {
-        let machine = machine.into();
-        let may_concern_controller =
-            |targets: &[String]| targets.is_empty() || targets.iter().any(|target| is_controller(target));
-        match &what {
-            TraceKind::FaultStarted { targets, .. } if may_concern_controller(targets) => {
-                self.ghost.waiting.controller_fault(at, true);
-            }
-            TraceKind::FaultEnded { targets, .. } if may_concern_controller(targets) => {
-                self.ghost.waiting.controller_fault(at, false);
-            }
-            _ => {}
         }
-        self.trace.push(TraceEvent { at, machine, what });
     }
 
-    /// Passes an observation on to the groups. Returns whether the supervisor may be waiting for it.
-    #[inline(never)]
-    fn note_change(&mut self, at: Time, observation: &Observation) -> bool {
+    /// Adds an event to the trace, and applies it to the state of the cluster.
+    pub fn push(&mut self, at: Time, machine: impl Into<Name>, what: TraceKind) {
+        let id = EventId(self.trace.len());
+        self.cluster.apply(id, self.trace.push_mut(TraceEvent { at, machine: machine.into(), what }));
+        self.trace_violations();
+    }
+
+    /// Whether the supervisor may be waiting for an observation.
+    fn may_be_awaited(&self, observation: &Observation) -> bool {
         match observation {
-            Observation::Controller(event) => {
-                match event {
-                    ControllerEvent::PartitionChanged { partition, .. } if !self.ghost.knows(partition) => {
-                        self.groups.created(at, &partition.plain());
-                    }
-                    ControllerEvent::PartitionDeleted { partition, .. } => {
-                        self.groups.partition_deleted(at, &partition.plain());
-                    }
-                    _ => {}
-                }
-                true
-            }
-            Observation::Group(group, event) => {
-                match event {
-                    GroupEvent::Deleted => self.groups.deleted(at, group),
-                    GroupEvent::OffsetExpired { partition, offset, .. } => {
-                        self.groups.expired(group, partition, *offset);
-                    }
-                    GroupEvent::UnawaitedSync
-                    | GroupEvent::RefusedJoin
-                    | GroupEvent::ExpiredEarly
-                    | GroupEvent::AssignmentAwaitsClock
-                    | GroupEvent::Downgraded { .. }
-                    | GroupEvent::Unclaimed { .. } => {}
-                }
-                false
+            Observation::Controller(_) => true,
+            Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader, .. }) => {
+                *as_leader && !self.ignores_progress
             }
             Observation::Replica(_, event) => matches!(event, ReplicaEvent::BecameLeader { .. }),
             Observation::Broker(event) => !matches!(event, BrokerEvent::Registered { .. }),
             Observation::Quorum(event) => !matches!(event, QuorumEvent::Committed { .. }),
-            Observation::Log(..) | Observation::Response(..) | Observation::Transaction(..) => false,
+            Observation::Log(..)
+            | Observation::Response(..)
+            | Observation::Group(..)
+            | Observation::Transaction(..) => false,
         }
     }
 
     /// Puts the violations that are not in the trace yet into it.
     #[inline]
     pub fn trace_violations(&mut self) {
-        if self.traced_violations < self.ghost.violations.len() {
+        if self.traced_violations < self.cluster.violations.len() {
             self.trace_new_violations();
         }
     }
 
     #[cold]
     fn trace_new_violations(&mut self) {
-        while let Some(violation) = self.ghost.violations.get(self.traced_violations) {
-            let (name, partition) = (violation.name.to_owned(), violation.partition.clone());
+        while let Some(violation) = self.cluster.violations.get(self.traced_violations) {
+            let (name, partition) = (violation.rule.to_string(), violation.subject.to_string());
             let detail = violation.breach.to_string();
-            self.push(violation.at, "lab", TraceKind::Violated { name, partition, detail });
+            let what = TraceKind::Violated { name, partition, detail };
+            self.trace.push(TraceEvent { at: violation.at, machine: SUPERVISOR.into(), what });
             self.traced_violations += 1;
         }
     }
@@ -310,9 +269,9 @@ impl RunState {
         f: Function,
         value: Option<Value>,
     ) -> &mut HistoryEvent {
-        let index = self.history.len() as u64;
+        let (index, after_event) = (self.history.len() as u64, self.trace.len().saturating_sub(1));
         let event = HistoryEvent::new(process.number, kind, f, value);
-        self.history.push(HistoryEvent { index, time: at.as_nanos(), ..event });
+        self.history.push(HistoryEvent { index, time: at.as_nanos(), after_event, ..event });
         self.history.last_mut().expect("just pushed")
     }
 
@@ -323,7 +282,7 @@ impl RunState {
             let known = *self.key_places.entry(place).or_insert(partition.partition);
             if known != partition.partition {
                 let breach = Breach::KeyMoved { producer: machine, key: record_key.clone(), before: known };
-                self.ghost.violate(at, partition, breach);
+                self.cluster.violate(at, *partition, breach);
             }
         }
     }

@@ -5,21 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
-#[cfg(feature = "programs")]
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use faultline_config::{ConsumerConfig, OffsetReset, Partitioner, ProducerConfig};
+use faultline_judge::ClusterState;
+use faultline_judge::RunOutcome;
+use faultline_judge::breach::Breach;
+use faultline_judge::state::Partition;
 use faultline_log::batch::{self, HEADER_BYTES, Header};
-use faultline_protocol::observe::{Observation, ResponseEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition, defect};
 use faultline_scenario::{
-    Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Topic, Variant, Workload,
+    Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Variant, Workload,
 };
-use faultline_trace::breach::Breach;
-use faultline_trace::outcome::{Contents, End, FINAL_READER, RunOutcome};
-use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_trace::outcome::{Contents, End, FINAL_READER};
+use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use faultline_world::sim::{SimDisk, Simulation};
@@ -28,8 +29,6 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{AdminRequest, Cluster, new_topic};
 use super::environment::sim_config;
-use super::ghost::Ghost;
-use super::ghost::waiting::{Disturbers, calm_within};
 use super::member::{MemberProcess, MemberSpec};
 use super::nemesis::{Injector as _, Nemesis};
 #[cfg(feature = "programs")]
@@ -78,7 +77,7 @@ pub(super) fn run_in_thread(
     run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, RunFigures) + Send + 'static,
 ) -> RunOutcome {
     let (variant, duration) = (scenario.variants[variant].clone(), scenario.duration);
-    let ((result, state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
+    let ((result, mut state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
         let inside = recorder.clone();
         let result = panic::catch_unwind(AssertUnwindSafe(|| run(&variant, duration, inside)));
@@ -90,12 +89,13 @@ pub(super) fn run_in_thread(
         seed,
         end,
         events: state.trace.len() as u64,
-        groups: state.groups.figures(&state.history),
+        groups: state.cluster.groups.figures(&state.history),
         history: state.history,
         contents: state.contents.unwrap_or_default(),
         trace: state.trace,
         faults: state.faults,
-        violations: state.ghost.violations,
+        violations: std::mem::take(&mut state.cluster.violations),
+        state: Arc::new(state.cluster),
         digest: figures.digest,
         started_at: figures.started_at,
         ended_at: figures.ended_at,
@@ -125,21 +125,9 @@ fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
 
 /// The state of a run before it begins.
 pub(super) fn blank_state(variant: &Variant) -> RunState {
-    let mut state = RunState::new(min_insync_replicas(variant), records_of(variant));
-    let minutes = variant.cluster.config.groups.offsets_retention_minutes;
-    state.groups.offsets_retention = Duration::from_secs(60 * u64::from(minutes));
-    let moves_clocks = variant.faults.iter().any(|fault| fault.action.is_of_clocks());
-    state.ghost.moves_clocks = moves_clocks || !variant.cluster.clocks.is_empty();
-    state.ghost.transactions.expiration = variant.cluster.config.producer_id_expiration;
-    for workload in &variant.workloads {
-        if let Workload::Produce { config, .. } = workload {
-            let shortest = state.ghost.transactions.timeouts.entry(config.transactional_id.clone());
-            let shortest = shortest.or_insert(config.transaction_timeout);
-            *shortest = config.transaction_timeout.min(*shortest);
-        }
-    }
-    state.ghost.waiting.session_timeout = variant.cluster.config.broker_session_timeout;
-    state.ghost.waiting.lag_time_max = variant.cluster.config.replica_lag_time_max;
+    let mut state = RunState::new(ClusterState::new(variant), records_of(variant));
+    let waits = |workload: &Workload| Some((Name::of(workload.name()), own_waits(variant, workload)?));
+    state.own_waits = variant.workloads.iter().filter_map(waits).collect();
     let goes_by_key = |workload: &Workload| match workload {
         Workload::Produce { config, .. } => config.partitioner == Partitioner::Default,
         Workload::Consume { .. } => true,
@@ -151,12 +139,6 @@ pub(super) fn blank_state(variant: &Variant) -> RunState {
         _ => false,
     };
     state.keys_stay = variant.workloads.iter().all(goes_by_key) && !variant.faults.iter().any(adds_partitions);
-    for topic in &variant.topics {
-        let flush_messages = topic.loosest_config(variant).log.flush_messages;
-        if flush_messages < i64::MAX.unsigned_abs() {
-            state.ghost.flush_messages.insert(topic.name.clone(), flush_messages);
-        }
-    }
     state
 }
 
@@ -192,20 +174,6 @@ fn records_of(variant: &Variant) -> usize {
         Workload::Consume { .. } => 0,
     };
     variant.workloads.iter().map(of_workload).fold(0, usize::saturating_add)
-}
-
-/// The smallest `min.insync.replicas` that each topic ever has.
-fn min_insync_replicas(variant: &Variant) -> BTreeMap<String, usize> {
-    const KEY: &str = "min.insync.replicas";
-    let restarted = variant.faults.iter().filter_map(|fault| {
-        if let Action::Process(ProcessAction::Restart { config }) = &fault.action { config.get(KEY) } else { None }
-    });
-    let restarted: Vec<usize> = restarted.filter_map(|value| value.parse().ok()).collect();
-    let of_topic = |topic: &Topic| {
-        let loosest = usize::try_from(topic.loosest_config(variant).min_insync_replicas).unwrap_or(1);
-        if topic.config.contains_key(KEY) { loosest } else { restarted.iter().copied().fold(loosest, usize::min) }
-    };
-    variant.topics.iter().map(|topic| (topic.name.clone(), of_topic(topic))).collect()
 }
 
 /// The figures of a run that only the supervisor knows.
@@ -332,8 +300,8 @@ impl Supervisor {
     async fn boot(&self) -> Result<(), String> {
         let deadline = self.testbed.now() + PHASE_MAX;
         let brokers = self.cluster.brokers as usize;
-        let active = |state: &RunState| state.ghost.active.values().filter(|active| **active).count();
-        self.wait("every broker to be unfenced at the start", deadline, |s| active(s) == brokers).await?;
+        self.wait("every broker to be unfenced at the start", deadline, |s| s.cluster.unfenced_brokers() == brokers)
+            .await?;
         let topics = self.variant.topics.iter().map(|topic| new_topic(topic, &*self.testbed));
         let admin =
             self.cluster.administer(AdminRequest::CreateTopics(topics.chain(self.testbed.internal_topics()).collect()));
@@ -343,7 +311,8 @@ impl Supervisor {
         }
         let partitions = self.partitions();
         self.wait("a leader for every partition at the start", deadline, |s| {
-            partitions.iter().all(|p| s.ghost.is_led(p)) && self.testbed.has_loaded_topics()
+            partitions.iter().all(|p| s.cluster.partitions.get(p).is_some_and(Partition::is_led))
+                && self.testbed.has_loaded_topics()
         })
         .await
     }
@@ -477,7 +446,7 @@ impl Supervisor {
         {
             let mut state = self.recorder.state();
             state.stop_sending = true;
-            state.groups.end(ended_at);
+            state.cluster.groups.end(ended_at);
         }
         nemesis.heal_everything();
         while !nemesis.has_restarted_all() && self.testbed.now() < deadline {
@@ -487,32 +456,35 @@ impl Supervisor {
         nemesis.note_refusals();
         let ended =
             self.wait("the workloads to end after everything was healed", deadline, |s| s.busy.is_empty()).await;
-        // The ghost may not have seen the last records yet, and would treat their partitions as whole.
+        // The state may not have the last records yet, and would treat their partitions as whole.
         self.testbed.poll();
         let partitions = self.partitions();
         if !self.replicas_catch_up(&partitions).await {
             let now = self.testbed.now();
             let mut state = self.recorder.state();
-            for partition in partitions.iter().filter(|p| !state.ghost.is_whole(p)).cloned().collect::<Vec<_>>() {
-                let breach = state.ghost.why_not_whole(&partition);
-                state.ghost.violate(now, partition, breach);
+            for id in &partitions {
+                let partition = state.cluster.partitions.get(id).filter(|partition| !partition.is_whole());
+                partition
+                    .map(Partition::why_not_whole)
+                    .into_iter()
+                    .for_each(|why| state.cluster.violate(now, *id, why));
             }
             state.trace_violations();
         } else if ended.is_err() && self.variant.has_transactions() {
             let mut state = self.recorder.state();
             let log = TopicPartition::new(faultline_protocol::coordinators::TRANSACTION_TOPIC, 0);
             for producer in state.busy.clone() {
-                state.ghost.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
+                state.cluster.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
             }
         } else {
             // Only a transaction with a partition that has no leader may stay open, and that partition is a finding
             // already.
             ended?;
         }
-        let has_followers = |state: &RunState| state.ghost.quorum.is_whole();
+        let has_followers = |state: &RunState| state.cluster.quorum.is_whole();
         if self.wait("every controller to follow", self.testbed.now() + PHASE_MAX, has_followers).await.is_err() {
             let mut state = self.recorder.state();
-            state.ghost.note_stuck_controllers(self.testbed.now());
+            state.cluster.note_stuck_controllers(self.testbed.now());
             state.trace_violations();
         }
         self.settle_groups().await;
@@ -525,10 +497,15 @@ impl Supervisor {
     /// throttle can exceed any fixed timeout.
     async fn replicas_catch_up(&self, partitions: &[TopicPartition]) -> bool {
         const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-        let whole = |state: &RunState| partitions.iter().all(|p| state.ghost.is_whole(p));
+        let whole = |state: &RunState| {
+            partitions.iter().all(|p| state.cluster.partitions.get(p).is_some_and(Partition::is_whole))
+        };
         let (mut timeout, mut lag_before) = (PHASE_MAX - STALL_TIMEOUT, i64::MAX);
         while self.wait("every replica to be in sync", self.testbed.now() + timeout, whole).await.is_err() {
-            let lag = partitions.iter().map(|partition| self.recorder.state().ghost.lag(partition)).sum();
+            let lag = partitions
+                .iter()
+                .filter_map(|id| self.recorder.state().cluster.partitions.get(id).map(Partition::lag))
+                .sum();
             if lag >= lag_before {
                 return false;
             }
@@ -551,7 +528,7 @@ impl Supervisor {
                 .iter()
                 .filter(|((reader, of), _)| is_meant(reader) && state.topics.latest(of.plain()) == *of);
             let is_behind = |partition: &TopicPartition, position: Offset| {
-                position < state.ghost.readable_end(partition) && !state.ghost.has_nothing_from(partition, position)
+                position < state.cluster.readable_end(partition) && !state.cluster.has_nothing_from(partition, position)
             };
             let behind = positions.filter(|((_, partition), position)| is_behind(partition, **position));
             behind
@@ -576,22 +553,18 @@ impl Supervisor {
         let now = self.testbed.now();
         let mut state = self.recorder.state();
         for (partition, breach) in behind(&state) {
-            state.ghost.violate(now, partition, breach);
+            state.cluster.violate(now, partition, breach);
         }
         state.trace_violations();
     }
 
-    /// Markers and consumers that waited too long are violations. Records that members still work on are not skipped.
+    /// Markers that are still missing are violations. Records that members still work on are not skipped.
     fn note_unfinished(&self) {
         let now = self.testbed.now();
         let state = &mut *self.recorder.state();
-        state.ghost.check_markers(now, &state.trace);
-        for stood in &state.standstills {
-            let breach = own_waits(&self.variant, stood.consumer).and_then(|waits| stood.check(&state.trace, waits));
-            breach.into_iter().for_each(|breach| state.ghost.violate(now, stood.partition, breach));
-        }
+        state.cluster.check_markers(now);
         state.trace_violations();
-        for (member, (partition, offsets)) in state.groups.unfinished() {
+        for (member, (partition, offsets)) in state.cluster.groups.unfinished() {
             let (from, to) = (*offsets.start(), *offsets.end());
             state.push(now, member, TraceKind::Unfinished { partition: partition.name, from, to });
         }
@@ -607,12 +580,12 @@ impl Supervisor {
         let now = self.testbed.now();
         for broker in 1..=self.cluster.brokers {
             let machine = format!("broker-{broker}");
-            if self.recorder.state().ghost.with_failed_dirs.contains(&machine) {
+            if self.recorder.state().cluster.with_failed_dirs().contains(&machine) {
                 continue;
             }
             for (partition, offset) in corrupt_batches(&sim.disk(&machine)) {
                 let breach = Breach::CorruptCopy { broker: BrokerId(broker as i32), offset };
-                self.recorder.state().ghost.violate(now, partition, breach);
+                self.recorder.state().cluster.violate(now, partition, breach);
             }
         }
         self.recorder.state().trace_violations();
@@ -620,7 +593,7 @@ impl Supervisor {
 
     /// Waits until every group is stable and has read to the end. A group that fails to do so causes a violation.
     async fn settle_groups(&self) {
-        let settled = |state: &RunState| state.groups.unsettled().is_empty();
+        let settled = |state: &RunState| state.cluster.groups.are_settled();
         // A member waits for a whole rebalance timeout if its JoinGroup went to a machine without power.
         let longest = self.variant.workloads.iter().filter_map(|workload| match workload {
             Workload::Consume { config, membership: Some(_), .. } => Some(config.max_poll_interval),
@@ -631,36 +604,26 @@ impl Supervisor {
         let is_caught_up = !is_settled || self.groups_read_to_the_end().await;
         // A restarted member polls its uncommitted records again. If this wait times out, missing output shows in the
         // final read, and unfinished records do not count as skipped.
-        let has_read = |state: &RunState| settled(state) && state.groups.behind(&state.ghost).is_empty();
-        let is_done = |state: &RunState| state.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state));
+        let has_read = |state: &RunState| settled(state) && state.cluster.groups.behind(&state.cluster).is_empty();
+        let is_done =
+            |state: &RunState| state.cluster.groups.are_idle() && (!is_settled || !is_caught_up || has_read(state));
         let _ = self.wait("members to finish their work", self.testbed.now() + timeout, is_done).await;
         let now = self.testbed.now();
         let mut state = self.recorder.state();
-        if !is_settled {
-            for (partition, breach) in state.groups.unsettled() {
-                state.ghost.violate_in_group(now, &partition, breach);
-            }
-        }
-        if !is_caught_up {
-            for (partition, _, breach) in state.groups.behind(&state.ghost) {
-                if breach.group().is_some_and(|case| state.groups.reaches_end(&case.group)) {
-                    state.ghost.violate_in_group(now, &partition, breach);
-                }
-            }
-        }
-        let RunState { groups, history, trace, ghost, timed_out, .. } = &mut *state;
-        groups.judge(now, history, ghost);
-        groups.judge_waiting(now, trace, ghost);
-        judge_sends(now, timed_out, trace, ghost);
-        ghost.check_resignations(&self.variant, trace);
+        let RunState { history, trace, cluster, .. } = &mut *state;
+        cluster.check_groups(now, is_settled, is_caught_up);
+        cluster.check_skips(trace, history);
+        cluster.check_resignations(&self.variant, trace);
         state.trace_violations();
     }
 
     /// Waits for the groups as long as they advance. A group that commits each record over a slow link can exceed any
     /// fixed timeout.
     async fn groups_read_to_the_end(&self) -> bool {
-        let left = |state: &RunState| state.groups.behind(&state.ghost).iter().map(|(_, left, ..)| left).sum::<u64>();
-        let mut committed = self.recorder.state().groups.committed_sum();
+        let left = |state: &RunState| {
+            state.cluster.groups.behind(&state.cluster).iter().map(|(_, left, ..)| left).sum::<u64>()
+        };
+        let mut committed = self.recorder.state().cluster.groups.committed_sum();
         loop {
             let before = left(&self.recorder.state());
             let all_read = |state: &RunState| left(state) == 0;
@@ -668,16 +631,16 @@ impl Supervisor {
                 return true;
             }
             let state = self.recorder.state();
-            if left(&state) >= before && state.groups.committed_sum() <= committed {
+            if left(&state) >= before && state.cluster.groups.committed_sum() <= committed {
                 return false;
             }
-            committed = committed.max(state.groups.committed_sum());
+            committed = committed.max(state.cluster.groups.committed_sum());
         }
     }
 
     /// Reads every partition from its beginning. A partition that cannot be read to its end is a violation.
     async fn final_read(&self) {
-        // The reader may get the ends of the partitions from the ghost.
+        // The reader may get the ends of the partitions from the state of the cluster.
         self.testbed.poll();
         let partitions: Vec<TopicPartition> = self.partitions().into_iter().map(TopicPartition::plain).collect();
         let has_transactions = self.variant.has_transactions();
@@ -692,7 +655,7 @@ impl Supervisor {
             let mut state = self.recorder.state();
             for partition in state.unread.clone().unwrap_or_default() {
                 let partition = state.topics.latest(partition);
-                state.ghost.violate(now, partition, Breach::Unreadable { seconds: PHASE_MAX.as_secs() });
+                state.cluster.violate(now, partition, Breach::Unreadable { seconds: PHASE_MAX.as_secs() });
             }
             state.trace_violations();
         }
@@ -701,14 +664,13 @@ impl Supervisor {
     /// The current partitions of the scenario's topics.
     fn partitions(&self) -> Vec<TopicPartition> {
         let state = self.recorder.state();
-        self.variant.topics.iter().flat_map(|topic| state.ghost.partitions_of(&topic.name)).collect()
+        self.variant.topics.iter().flat_map(|topic| state.cluster.partitions_of(&topic.name)).collect()
     }
 }
 
 /// The longest time for which a consumer's own settings may keep it from a committed record. Returns `None` if it may
 /// also wait for a transaction, a follower, the brokers' new addresses, or a lossy or slow link.
-fn own_waits(variant: &Variant, consumer: Name) -> Option<Duration> {
-    let workload = variant.workloads.iter().find(|workload| **workload.name() == *consumer)?;
+fn own_waits(variant: &Variant, workload: &Workload) -> Option<Duration> {
     let Workload::Consume { config, .. } = workload else { return None };
     let has_moved = variant.faults.iter().any(|fault| fault.action == Action::Process(ProcessAction::ChangeAddress));
     let awaits_transactions = workload.reads_committed().is_some() && variant.has_transactions();
@@ -718,24 +680,6 @@ fn own_waits(variant: &Variant, consumer: Name) -> Option<Duration> {
         || link.bandwidth.is_some()
         || links.iter().any(|of| of.loss.is_some() || of.bandwidth.is_some());
     (!is_poor && !has_moved && !awaits_transactions && config.client_rack.is_empty()).then_some(waits)
-}
-
-/// Reports batches that expired although their partition was free of faults for long enough to accept them.
-fn judge_sends(at: Time, timed_out: &[(TopicPartition, Time, Time)], trace: &[TraceEvent], ghost: &mut Ghost) {
-    const CALM_MAX: Duration = Duration::from_secs(30);
-    for (partition, from, to) in timed_out {
-        let calm = calm_within(trace, (*from, *to), Disturbers::All);
-        // An overloaded partition always lets some records expire.
-        let took_others = |event: &TraceEvent| match &event.what {
-            TraceKind::Observed(Observation::Response(of, ResponseEvent::Acknowledged { .. })) => {
-                of == partition && (*from..*to).contains(&event.at)
-            }
-            _ => false,
-        };
-        if calm > CALM_MAX && !trace.iter().any(took_others) {
-            ghost.violate(at, partition, Breach::SendStuck { seconds: calm.as_secs() });
-        }
-    }
 }
 
 /// The first batch of each log whose CRC is wrong.

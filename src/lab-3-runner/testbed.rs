@@ -72,7 +72,7 @@ pub trait Testbed {
         Vec::new()
     }
 
-    /// Brings the ghost up to date. It sees real processes only at intervals, and a simulation at every event.
+    /// Brings the state of the cluster up to date. It sees real processes only at intervals, and a simulation at every event.
     fn poll(&self) {}
 
     /// Whether the brokers have had the time to load the first topics.

@@ -211,7 +211,7 @@ impl Writer {
         for attempt in self.producer.take_attempts() {
             let mut state = self.recorder.state();
             // A member writes values in any order, so their order says nothing about sequence numbers.
-            let what = trace_of(attempt, false, value_of, &mut state);
+            let what = trace_of(attempt, value_of);
             state.push(now, self.name, what);
         }
         let was_sent = std::mem::replace(&mut self.is_commit_sent, self.producer.may_have_committed());
@@ -261,7 +261,7 @@ impl Writer {
     /// Polls a topic as a part of the open transaction. `new` makes the consumer for the first poll.
     fn poll(&mut self, now: Time, topic: &str, new: impl FnOnce() -> Consumer, net: &mut Endpoint) {
         let Reader { consumer, polls } = self.reader.get_or_insert_with(|| {
-            let (mut consumer, partitions) = (new(), self.recorder.state().ghost.partitions_of(topic));
+            let (mut consumer, partitions) = (new(), self.recorder.state().cluster.partitions_of(topic));
             consumer.assign(partitions, net);
             Reader { consumer, polls: Vec::new() }
         });
@@ -347,7 +347,7 @@ impl TransactionalProcess {
 
     /// The records of the next transaction, spread round-robin over the partitions.
     fn next_writes(&self, now: Time) -> Vec<Write> {
-        let partitions = self.recorder.state().ghost.partitions_of(self.spec.topic.as_str());
+        let partitions = self.recorder.state().cluster.partitions_of(self.spec.topic.as_str());
         let left = self.spec.load.records - self.sent;
         let write = |number: u64| {
             // All records of a key go to one partition.

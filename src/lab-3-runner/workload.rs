@@ -10,10 +10,11 @@ use faultline_client::{
     RecordHeader, RecordId,
 };
 use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
+use faultline_judge::breach::Breach;
+use faultline_judge::state::Standstill;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_scenario::{ProduceLoad, Rate, ValueFormat};
 use faultline_trace::TraceKind;
-use faultline_trace::breach::Breach;
 use faultline_trace::outcome::{EXITED, FINAL_READER};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
@@ -25,7 +26,6 @@ use serde_json::Value as Json;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::ghost::waiting::Standstill;
 use super::recorder::{ProcessId, Recorder, RunState, Sent};
 use super::topics::Topics;
 
@@ -161,12 +161,13 @@ impl ProduceSpec {
                     Breach::GaveUpEarly { producer, records, ms, error: error.to_string() }
                 }
                 ClientError::Timeout => {
-                    state.timed_out.push((*partition, *first_sent, now));
+                    let RunState { cluster, trace, .. } = &mut *state;
+                    cluster.send_timed_out(now, *partition, *first_sent, trace);
                     continue;
                 }
                 _ => continue,
             };
-            state.ghost.violate(now, partition, breach);
+            state.cluster.violate(now, *partition, breach);
         }
     }
 }
@@ -304,7 +305,7 @@ impl ProduceProcess {
                 follow_topic(now, machine, &mut attempt, &mut self.outstanding, &mut state);
             }
             let value_of = |id| self.outstanding.get(id).map(|(sent, ..)| sent.value);
-            let what = trace_of(attempt, self.spec.config.enable_idempotence, value_of, &mut state);
+            let what = trace_of(attempt, value_of);
             state.push(now, machine, what);
         }
         let mut is_awaited = false;
@@ -395,18 +396,10 @@ fn follow_topic(now: Time, machine: Name, attempt: &mut Attempt, outstanding: &m
 
 /// Converts an attempt into a trace event, with values in place of record ids. A record that failed while its batch was
 /// in flight is left out.
-pub(super) fn trace_of(
-    attempt: Attempt,
-    is_idempotent: bool,
-    value_of: impl Fn(RecordId) -> Option<u64>,
-    state: &mut RunState,
-) -> TraceKind {
+pub(super) fn trace_of(attempt: Attempt, value_of: impl Fn(RecordId) -> Option<u64>) -> TraceKind {
     match attempt {
         Attempt::Sent { partition, crc, ids, number, broker, restated, topic_id: _, maybe_appended: _ } => {
             let values: SmallVec<[u64; 2]> = ids.iter().copied().filter_map(value_of).collect();
-            if let Some(first) = values.first().filter(|_| is_idempotent) {
-                state.ghost.batch_sent(&partition, crc, *first);
-            }
             TraceKind::BatchSent { partition: partition.name, crc, values, attempt: number, broker, restated }
         }
         Attempt::Failed { partition, crc, number, error } => {
@@ -548,8 +541,8 @@ impl ConsumeProcess {
         let end = |partition: &TopicPartition| {
             let state = recorder.state();
             // On real processes, all replicas have a record a moment before their leader knows it.
-            (has_transactions || state.ghost.is_outside)
-                .then(|| state.ghost.readable_end(&state.topics.latest(*partition)))
+            (has_transactions || state.cluster.is_outside)
+                .then(|| state.cluster.readable_end(&state.topics.latest(*partition)))
         };
         let until = partitions.iter().map(|p| (*p, end(p))).collect();
         let reader = ConsumeProcess::new(world, Name::of(FINAL_READER), partitions, config, bootstrap, recorder);
@@ -600,7 +593,7 @@ impl ConsumeProcess {
                 .extract_if(.., |partition, end| {
                     let position = consumer.position(partition);
                     let latest = state.topics.latest(*partition);
-                    let is_read = |end, at| at >= end || state.ghost.has_nothing_from(&latest, at);
+                    let is_read = |end, at| at >= end || state.cluster.has_nothing_from(&latest, at);
                     end.zip(position).is_some_and(|(end, at)| is_read(end, at))
                 })
                 .map(|(partition, _)| partition)
@@ -625,16 +618,19 @@ impl ConsumeProcess {
             if let Some(next) = position.filter(|next| positions.is_none_or(|(before, _)| before != *next))
                 && let Some((position, from)) = positions.replace((next, now))
                 && now.since(from) > Standstill::SHORTEST
+                && let Some(&waits) = state.own_waits.get(&self.name)
             {
-                state.standstills.push(Standstill { consumer: self.name, partition: key.1, position, from, to: now });
+                let standstill = Standstill { consumer: self.name, partition: key.1, position, from, to: now };
+                let RunState { cluster, trace, .. } = &mut *state;
+                cluster.stood_still(standstill, waits, trace);
             }
             match position {
                 Some(position) => state.positions.insert(key, position),
-                None if state.groups.has_ended() => None,
+                None if state.cluster.groups.has_ended() => None,
                 None => state.positions.remove(&key),
             };
         }
-        if state.groups.has_ended() {
+        if state.cluster.groups.has_ended() {
             self.recorder.notify();
         }
     }
@@ -667,7 +663,7 @@ impl Process for ConsumeProcess {
         let from_beginning = self.until.is_some();
         self.consumer.assign(self.partitions.clone(), net);
         if from_beginning {
-            if self.recorder.state().ghost.is_outside {
+            if self.recorder.state().cluster.is_outside {
                 // The reset that follows is the only sign of deleted records.
                 for partition in &self.partitions {
                     self.consumer.seek(partition, Offset::ZERO);

@@ -233,7 +233,7 @@ fn with_defects(mut scenario: Scenario, defects: Defects) -> Scenario {
 /// Runs one seed and judges it.
 pub fn try_seed(profile: Profile, defects: Defects, seed: u64) -> Option<Failure> {
     let scenario = scenario(profile, defects, seed);
-    examine(&scenario.variants[0], &run_one(&scenario, 0, seed))
+    examine(&run_one(&scenario, 0, seed))
 }
 
 /// One run to do.

@@ -5,7 +5,7 @@
 //! count, and neither do failures that also occur without the defect. Few seeds reach a defect that is hard to find, so
 //! each of them gets variations ([`generate::variation`]). The fewer seeds there are, the more variations each gets.
 //!
-//! [`RunOutcome::asked`]: faultline_trace::outcome::RunOutcome::asked
+//! [`RunOutcome::asked`]: faultline_judge::RunOutcome::asked
 
 use std::time::Duration;
 

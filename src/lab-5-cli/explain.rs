@@ -1,11 +1,11 @@
 //! `faultline explain`: why a record was lost, duplicated, reordered or wrongly read.
 
 use anyhow::{Context as _, bail};
+use faultline_judge::RunOutcome;
 use faultline_report::SCHEMA;
 use faultline_report::explain::{self, Case, Explanation, Wanted};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped};
-use faultline_trace::outcome::RunOutcome;
 use indexmap::IndexMap;
 use serde::Serialize;
 

@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
+use faultline_judge::RunOutcome;
 use faultline_report::{Detail, Report, RunReport, Verdict, human};
 use faultline_runner::real::{Software, missing, play};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, render};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{Phase, seconds};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::{Deserialize, Serialize};
@@ -438,8 +438,8 @@ fn markdown(done: &[&Done], name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use faultline_trace::breach::Breach;
-    use faultline_trace::outcome::Violation;
+    use faultline_judge::Violation;
+    use faultline_judge::breach::Breach;
 
     use super::*;
 

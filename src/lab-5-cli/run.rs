@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Context as _;
 use faultline_fuzz::shard::{Block, Plan};
+use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
 use faultline_report::{Detail, Report, Row, RunReport, Verdict, human, junit};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, render};
-use faultline_trace::outcome::RunOutcome;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

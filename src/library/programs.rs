@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use faultline_fuzz::shrink::{fewest_faults, unexpected_in};
 use faultline_fuzz::{reparsed, single};
+use faultline_judge::RunOutcome;
 use faultline_judge::{Failure, Signature};
 use faultline_report::{Detail, Look, RunReport, human};
 use faultline_runner::pool::{self, lock};
@@ -14,7 +15,7 @@ use faultline_runner::programs::Programs;
 use faultline_runner::run::run_with;
 use faultline_scenario::{Scenario, Workload, render};
 pub use faultline_trace::outcome::Content as Record;
-use faultline_trace::outcome::{Contents, RunOutcome};
+use faultline_trace::outcome::Contents;
 
 use crate::Run;
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use faultline_judge::RunOutcome;
 use faultline_report::{Detail, Look, Report, RunReport, Verdict, files, human};
 use faultline_scenario::METRICS;
-use faultline_trace::outcome::RunOutcome;
 
 use crate::Scenario;
 

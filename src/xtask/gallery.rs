@@ -7,11 +7,11 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
+use faultline_judge::RunOutcome;
 use faultline_report::player::picture;
 use faultline_report::{RunReport, Verdict, markdown, tab};
 use faultline_runner::run::run_one;
 use faultline_scenario::Shipped;
-use faultline_trace::outcome::RunOutcome;
 
 /// Draw reports/gallery again.
 #[derive(Args, Debug)]

@@ -1,8 +1,8 @@
 //! Wall clocks: brokers hold the timestamps of records against their own clock (`message.timestamp.*.max.ms`), so that
 //! refusals say when the producer's was wrong, and by how much.
 
+use faultline_judge::RunOutcome;
 use faultline_trace::TraceKind;
-use faultline_trace::outcome::RunOutcome;
 
 use crate::{run, run_with, slowest_ms};
 

@@ -1,7 +1,7 @@
 //! Disks: a run with the fault and one without it differ as the reference says.
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{LogEvent, Observation};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::Time;
 

@@ -4,11 +4,12 @@
 mod clocks;
 mod disks;
 
+use faultline_judge::RunOutcome;
 use faultline_report::RunReport;
 use faultline_runner::run::run_one;
 use faultline_scenario::parse;
 use faultline_trace::TraceKind;
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 use faultline_world::Time;
 
 /// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these faults. Without idempotence,

@@ -131,6 +131,9 @@ pub struct HistoryEvent {
     /// Committed positions of the group that the operation made or saw: key -> offset of the next record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<BTreeMap<Name, i64>>,
+    /// The index of the last event in the trace before this one. A saved history has no trace, and so no index.
+    #[serde(skip)]
+    pub after_event: usize,
 }
 
 impl HistoryEvent {
@@ -154,6 +157,7 @@ impl HistoryEvent {
             rebalance_log: None,
             group: None,
             committed: None,
+            after_event: 0,
         }
     }
 

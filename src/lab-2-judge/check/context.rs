@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::RunOutcome;
 use faultline_config::{Acks, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_scenario::{Action, AdminAction, Variant, Workload};
 use faultline_trace::history::{EventType, Function, HistoryConfig, HistoryEvent, MicroOp};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind, machine_of};
 
 /// A retention below this limit may take effect during a run.

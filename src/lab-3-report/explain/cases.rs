@@ -66,7 +66,7 @@ pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
     let found = facts.losses();
     let is_deleted = |found: &Found| {
         let ruling = facts.case.judge.lost(&found.record.partition, found.offset, &found.record.value);
-        matches!(ruling, Ruling::Expected(Cause::Expired | Cause::Compacted | Cause::TopicDeleted))
+        matches!(ruling.cause(), Some(Cause::Expired | Cause::Compacted | Cause::TopicDeleted))
     };
     let first = found.iter().find(|found| !is_deleted(found)).or(found.first())?;
     let explanation = facts.name_defects(vec![facts.explain_record(first.kind, &first.record, None)?]).remove(0);
@@ -84,7 +84,7 @@ pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
 pub fn deleted(facts: &Facts<'_>) -> u64 {
     let is_deleted = |found: &&Found| {
         let ruling = facts.case.judge.lost(&found.record.partition, found.offset, &found.record.value);
-        found.kind != "sent-and-missing" && matches!(ruling, Ruling::Expected(Cause::Expired | Cause::TopicDeleted))
+        found.kind != "sent-and-missing" && matches!(ruling.cause(), Some(Cause::Expired | Cause::TopicDeleted))
     };
     facts.losses().iter().filter(is_deleted).count() as u64
 }
@@ -159,8 +159,8 @@ impl Facts<'_> {
         all.extend(self.explain_clients());
         all.extend(self.explain_unavailability());
         // A record whose key has a later value is not lost. So it comes last, after those that were deleted on purpose.
-        let is_compacted = |explanation: &Explanation| explanation.ruling == Some(Ruling::Expected(Cause::Compacted));
-        all.sort_by_key(|one| (is_compacted(one), one.ruling == Some(Ruling::Expected(Cause::Expired))));
+        let is_compacted = |explanation: &Explanation| explanation.cause() == Some(Cause::Compacted);
+        all.sort_by_key(|one| (is_compacted(one), one.cause() == Some(Cause::Expired)));
         for explanation in all.iter_mut().filter(|one| is_compacted(one) && LOSSES.contains(&one.kind.as_str())) {
             explanation.kind = "compacted".to_owned();
         }
@@ -388,7 +388,8 @@ fn is_same_fate(a: &Explanation, b: &Explanation) -> bool {
         |e: &Explanation| e.holders.as_ref().and(e.timeline.iter().find(|m: &&Moment| m.decisive)).map(|m| m.event);
     let is_same_kind = a.kind == b.kind || [a, b].iter().all(|e| LOSSES.contains(&e.kind.as_str()));
     is_same_kind
-        && (&a.partition, &a.decision, &a.ruling) == (&b.partition, &b.decision, &b.ruling)
+        && (&a.partition, &a.decision) == (&b.partition, &b.decision)
+        && a.ruling.as_ref().zip(b.ruling.as_ref()).map_or(a.ruling == b.ruling, |(a, b)| a.is_like(b))
         && event(a) == event(b)
         && settings(a) == settings(b)
 }

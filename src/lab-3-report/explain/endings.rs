@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use faultline_judge::Ruling;
+use faultline_judge::Violation;
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::{Action, Messages};
 use faultline_trace::TraceKind;
-use faultline_trace::outcome::Violation;
 use faultline_world::sim::Direction;
 
 use super::loss::{NamedRecord, Ranked};
@@ -33,8 +33,8 @@ impl Facts<'_> {
         if self.case.transactional_ids.is_empty() {
             return None;
         }
-        let partition = TopicPartition::parse(&violation.partition)?;
-        match violation.name {
+        let partition = TopicPartition::parse(&violation.subject.to_string())?;
+        match violation.rule.name() {
             "stuck-consumer" | "unreadable" => self.hanging(&partition, at),
             "stuck-transaction" => {
                 let all = self.all_transactions();
@@ -47,7 +47,7 @@ impl Facts<'_> {
                 self.unmarked(longest, &partition, at)
             }
             "producer-forgotten" => self.forgotten(&partition, at),
-            "skipped-record" => self.aborted_input(&violation.partition, violation.breach.offset()?),
+            "skipped-record" => self.aborted_input(&violation.subject.to_string(), violation.breach.offset()?),
             _ => None,
         }
     }

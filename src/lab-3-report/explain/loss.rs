@@ -1,11 +1,11 @@
 //! The life and end of one record that is gone (or is not): who sent it, where it was appended, who held it when,
 //! what decided on it.
 
+use faultline_judge::Violation;
 use faultline_judge::{Cause, Ruling};
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition, topic_of};
 use faultline_scenario::{Action, DiskAction};
-use faultline_trace::outcome::Violation;
 use faultline_trace::{TraceKind, broker_of, machine_of};
 use serde_json::Value as Json;
 
@@ -16,7 +16,7 @@ use super::records::{Append, Sending};
 use super::remedies::{self, Promise};
 use super::replay::Stored;
 use super::settings::TopicSettings;
-use super::{Explanation, Facts, Moment, ruled, trouble};
+use super::{Explanation, Facts, Moment, ruled};
 
 /// Events of a time line, at most.
 pub const MOMENTS_MAX: usize = 20;
@@ -103,8 +103,8 @@ impl<'a> Facts<'a> {
     fn ruling_on_loss(&self, record: &NamedRecord, sending: &Sending, acks: &str) -> Ruling {
         match (sending.is_acknowledged, acks) {
             (true, _) => self.case.judge.lost(&record.partition, sending.offset, &record.value),
-            (false, "0") => Ruling::Expected(Cause::NothingPromised),
-            (false, _) => Ruling::Expected(Cause::NotAcknowledged),
+            (false, "0") => faultline_judge::Setting::NothingPromised.into(),
+            (false, _) => faultline_judge::Setting::NotAcknowledged.into(),
         }
     }
 
@@ -126,7 +126,7 @@ impl<'a> Facts<'a> {
         let is_kept = matches!(life.fate, Fate::Kept);
         let mut unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
             // The batch is still there, because compaction kept other records of it.
-            Some(ruling @ Ruling::Expected(Cause::Compacted)) => Unread {
+            Some(ruling) if ruling.cause() == Some(Cause::Compacted) => Unread {
                 summary: GONE,
                 cause: None,
                 decision: "compaction, which removed the record from its batch".to_owned(),
@@ -257,12 +257,12 @@ impl<'a> Facts<'a> {
             (None, "the final read, which did not get so far".to_owned(), "its partition could not be read to its end")
         };
         let mut why = format!("The record is not lost, but {obstacle}.");
-        let is_it = |violation: &&Violation| violation.partition == *partition.name;
+        let is_it = |violation: &&Violation| violation.subject.to_string() == *partition.name;
         let mut violations = self.case.violations.iter().filter(is_it);
         // A bug in this partition comes before whatever else may have made it unreadable.
-        let bug = violations.clone().find(|violation| self.case.judge.violation(violation).is_bug());
-        if let Some(violation) = bug.or_else(|| violations.find(|violation| violation.name == "unreadable")) {
-            why = format!("{why} {}", ruled(&self.case.judge.violation(violation), trouble::rule(violation.name)));
+        let bug = violations.clone().find(|violation| violation.ruling.is_bug());
+        if let Some(violation) = bug.or_else(|| violations.find(|violation| violation.rule.name() == "unreadable")) {
+            why = format!("{why} {}", ruled(&violation.ruling, violation.rule.sentence()));
         }
         Unread { summary: "The last leader has it. Nobody read it back.", cause, decision, why }
     }
@@ -482,7 +482,7 @@ impl<'a> Facts<'a> {
         let rule = "the producer got an acknowledgement for a record that no leader appended";
         let why = ruling.as_ref().map_or_else(String::new, |ruling| ruled(ruling, rule));
         let remedies = match ruling {
-            Some(Ruling::Expected(Cause::NothingPromised)) => vec![remedies::with_acks()],
+            Some(ref ruling) if ruling.cause() == Some(Cause::NothingPromised) => vec![remedies::with_acks()],
             _ => Vec::new(),
         };
         let producer = &self.case.trace[sending.sent].machine;

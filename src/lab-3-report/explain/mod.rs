@@ -27,10 +27,10 @@ use std::collections::BTreeMap;
 pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
 pub use clients::out_of_order;
 use faultline_judge::check::{self, Anomalies};
-use faultline_judge::{Judge, Ruling};
+use faultline_judge::{Cause, Judge, Ruling};
+use faultline_judge::{RunOutcome, Violation};
 use faultline_scenario::{Action, Variant, Workload};
 use faultline_trace::history::HistoryEvent;
-use faultline_trace::outcome::{RunOutcome, Violation};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 pub use prose::{count, human};
@@ -68,7 +68,7 @@ impl<'a> Case<'a> {
             actions: variant.faults.iter().map(|fault| fault.action.clone()).collect(),
             transactional_ids: of_clients(variant, Workload::transactional_id),
             committed_readers: of_clients(variant, |client| client.reads_committed().map(str::to_owned)),
-            judge: Judge::of(variant, outcome),
+            judge: Judge::of(outcome),
         }
     }
 }
@@ -167,6 +167,11 @@ impl Explanation {
         self.ruling.as_ref().is_some_and(Ruling::is_bug)
     }
 
+    /// The cause that allows it, if there is one.
+    pub fn cause(&self) -> Option<Cause> {
+        self.ruling.as_ref()?.cause()
+    }
+
     /// The event that sealed the fate, by its number in the trace (1-based).
     pub fn decisive_event(&self) -> Option<usize> {
         self.timeline.iter().find(|moment| moment.decisive).map(|moment| moment.event)
@@ -208,7 +213,8 @@ impl<'a> Facts<'a> {
 fn ruled(ruling: &Ruling, rule: &str) -> String {
     match ruling {
         Ruling::Bug(_) => format!("A bug: {rule}."),
-        Ruling::Expected(cause) => format!("Expected with {}: {}.", cause.setting(), cause.reason()),
+        Ruling::Expected(why) => format!("Expected with {}: {}.", why.cause().setting(), why.cause().reason()),
+        Ruling::KnownDefect(why) => format!("A known defect of Kafka: {}.", why.cause().reason()),
         Ruling::Unknown => {
             "What became of it is not known, because its partition could not be read to the end.".to_owned()
         }

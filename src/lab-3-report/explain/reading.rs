@@ -61,7 +61,7 @@ impl Facts<'_> {
         }
         if explanation.decision.is_empty() {
             explanation.decision = match &explanation.ruling {
-                Some(Ruling::Expected(_)) => format!("{reader}, whose position moved"),
+                Some(Ruling::Expected(_) | Ruling::KnownDefect(_)) => format!("{reader}, whose position moved"),
                 _ => format!("{reader}, which moved from one record to the other without a reason in the trace"),
             };
         }

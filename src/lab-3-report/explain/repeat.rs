@@ -42,11 +42,11 @@ impl Facts<'_> {
         let error = failure.map_or("a response that never came", |(_, error)| error);
         let (first_broker, second_broker) = (&self.case.trace[first.at].machine, &self.case.trace[second.at].machine);
         let remedies = match ruling {
-            Ruling::Expected(Cause::RetryAppendedTwice) => {
+            _ if ruling.cause() == Some(Cause::RetryAppendedTwice) => {
                 let why = "producer id, epoch and sequence tell the leader that it has the batch already (KIP-98)";
                 vec![set("enable.idempotence", "true", why)]
             }
-            Ruling::Expected(Cause::ProducerForgotten) => {
+            _ if ruling.cause() == Some(Cause::ProducerForgotten) => {
                 let why =
                     "the leader would still have known the producer: the default is far above any delivery.timeout.ms";
                 vec![set("producer.id.expiration.ms", PRODUCER_ID_EXPIRATION_MS, why)]
@@ -110,7 +110,7 @@ impl Facts<'_> {
         let error = failure.map_or("a response that never came", |(_, error)| error);
         let producer = &self.case.trace[a_sending.sent].machine;
         let mut remedies = Vec::new();
-        if ruling == Ruling::Expected(Cause::RetryOvertaken) {
+        if ruling.cause() == Some(Cause::RetryOvertaken) {
             let in_order = "the leader takes batches only in the order of their sequences (KIP-98)";
             let one_by_one = "nothing else is sent to a partition while one of its batches waits for a retry";
             remedies.push(set("enable.idempotence", "true", in_order));
@@ -196,7 +196,7 @@ impl Facts<'_> {
             true => "read_committed consumers receive only records of committed transactions (KIP-98)",
             false => "a send has failed only if no attempt of it is in any log; otherwise its outcome is unknown",
         };
-        let is_late = ruling == Ruling::Expected(Cause::EndedByLateRequest);
+        let is_late = ruling.cause() == Some(Cause::EndedByLateRequest);
         let ending = is_late.then(|| self.committed_by_late_request(producer, append.at)).flatten();
         let explanation = Explanation {
             kind: "aborted-read".to_owned(),

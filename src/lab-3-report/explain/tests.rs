@@ -1,13 +1,13 @@
 //! Hand-made runs for what no shipped scenario does: broken rules, wrong reads, and where an explanation ends.
 
 use faultline_judge::Cause;
+use faultline_judge::breach::Breach;
 use faultline_protocol::defect::Asked;
 use faultline_protocol::observe::{
     BatchInfo, GroupEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ResetReason, TopicPartition};
 use faultline_scenario::Scenario;
-use faultline_trace::breach::Breach;
 use faultline_trace::history::{EventType, Function, MicroOp, Value};
 use faultline_trace::outcome::End;
 

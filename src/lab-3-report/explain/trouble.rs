@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use faultline_judge::Ruling;
+use faultline_judge::Violation;
 use faultline_judge::check::{self, Outage};
 use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
 };
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, TopicPartition};
 use faultline_scenario::{Action, ProcessAction};
-use faultline_trace::outcome::Violation;
 use faultline_trace::{Phase, TraceKind, broker_of, machine_of};
 use serde_json::Value as Json;
 
@@ -36,9 +36,11 @@ impl Facts<'_> {
         let events = self.case.trace.iter().enumerate();
         let places = events.filter(|(_, event)| matches!(event.what, TraceKind::Violated { .. })).map(|(at, _)| at);
         for (at, violation) in places.zip(self.case.violations) {
-            let ruling = self.case.judge.violation(violation);
+            let ruling = violation.ruling.clone();
             let is_known = |e: &&mut Explanation| {
-                e.kind == violation.name && e.partition == violation.partition && e.is_bug() == ruling.is_bug()
+                e.kind == violation.rule.name()
+                    && e.partition == violation.subject.to_string()
+                    && e.is_bug() == ruling.is_bug()
             };
             match explanations.iter_mut().find(is_known) {
                 Some(known) => known.same_fate.records += 1,
@@ -50,13 +52,14 @@ impl Facts<'_> {
 
     fn explain_violation(&self, at: usize, violation: &Violation, ruling: Ruling) -> Explanation {
         let trace = self.case.trace;
-        let Violation { name, partition, breach, .. } = violation;
+        let Violation { rule, subject, breach, .. } = violation;
+        let (name, partition) = (&rule.name(), &subject.to_string());
         let group = breach.group();
         let told = Explanation {
             kind: (*name).to_owned(),
             partition: partition.to_owned(),
             summary: format!("At {}: {breach}.", seconds(self.moment(at, String::new()).ns)),
-            why: ruled(&ruling, rule(name)),
+            why: ruled(&ruling, rule.sentence()),
             ruling: Some(ruling),
             is_violation: true,
             same_fate: SameFate { records: 1, offsets: Vec::new() },
@@ -539,110 +542,5 @@ fn who(machine: &str) -> String {
         "controller" => "the controller".to_owned(),
         faultline_trace::SUPERVISOR => "the test".to_owned(),
         other => other.to_owned(),
-    }
-}
-
-/// The rule behind the name of a violation.
-pub(super) fn rule(name: &str) -> &'static str {
-    match name {
-        "log-matching" => "log matching (replicas agree, record and epoch, below their high watermarks)",
-        "leader-completeness" => "leader completeness (a leader holds everything below the true high watermark)",
-        "candidate-completeness" => {
-            "candidate completeness (every member of the ISR, who may be elected, holds everything below the high watermark)"
-        }
-        "one-leader-per-epoch" => "a leader epoch has one leader",
-        "leader-epoch-went-back" => "leader epochs never go back",
-        "metadata-lost" => "what is committed to the metadata log stays, and is the same on every controller (KIP-595)",
-        "metadata-minority" => "metadata is committed once most controllers have it on disk (KIP-595)",
-        "high-watermark-went-back" => "the high watermark of a leader never goes back",
-        "producer-sequence" => {
-            "the committed batches of an idempotent producer follow on one another: no gap and no repeat in its sequences, \
-             in an epoch records in the order of their sends, and a leader knows its latest ones again"
-        }
-        "sequence-order" => {
-            "within an epoch, the records of an idempotent producer stand in the order of their sends (KIP-98)"
-        }
-        "sequence-refused" => "an idempotent producer never sends a sequence that its leader has to refuse (KIP-360)",
-        "sequence-stuck" => "a producer whose sequences are refused bumps its epoch and starts again (KIP-360)",
-        "gave-up-early" => "a producer retries until delivery.timeout.ms is over (KIP-91)",
-        "not-resigned" => "an active controller resigns when a majority has stopped fetching from it (KAFKA-15489)",
-        "not-fenced" => "the controller fences a broker that it has not heard of for broker.session.timeout.ms",
-        "isr-shrunk-early" => "a follower stays in the ISR for replica.lag.time.max.ms after it was last caught up",
-        "endless-truncation" => "a follower finds where its log diverged after a few truncations (KIP-279)",
-        "session-ended-early" => "a member stays in its group for a whole session timeout after each heartbeat",
-        "unclean-in-elr" => {
-            "a broker that did not shut down cleanly is not eligible to lead, because it may have lost records (KIP-966)"
-        }
-        "fetch-not-woken" => "a leader responds to a waiting follower as soon as it has enough records (DelayedFetch)",
-        "marker-not-awaited" => {
-            "a transaction is completed only when its marker is committed in every partition (KIP-98)"
-        }
-        "timed-out-early" => "a coordinator lets a transaction stay open for transaction.timeout.ms (KIP-98)",
-        "laggard-in-isr" => "a follower that is behind for longer than replica.lag.time.max.ms leaves the ISR",
-        "referred-outside-isr" => "a leader sends consumers to in-sync replicas only (KIP-392)",
-        "compacted-uncommitted" => "compaction stays below the high watermark (LogCleanerManager.cleanableOffsets)",
-        "false-clean-start" => "only an orderly shutdown spares a log its recovery (.kafka_cleanshutdown)",
-        "log-start-went-back" => "a log begins where it did when its broker shut down",
-        "unflushed" => "a log is flushed once flush.messages records wait for it (UnifiedLog.append)",
-        "key-moved" => "the records of a key go to one partition as long as their number stays (BuiltInPartitioner)",
-        "send-stuck" => "a partition takes records when no fault is in force",
-        "fenced-leader" => {
-            "the controller replaces a leader as it fences it (ReplicationControlManager.handleBrokerFenced)"
-        }
-        "fenced-in-isr" => {
-            "the controller takes a broker out of every ISR as it fences it, unless it is the last member"
-        }
-        "no-election" => "the controller elects a leader as soon as a member of the ISR is unfenced",
-        "unowned-too-long" => "a rebalance ends when the rebalance timeout is over, whoever is missing",
-        "corrupt-copy" => {
-            "recovery cuts off what a power loss has torn, and followers check the CRC of what they copy, so a sound disk \
-             holds no corrupt batch"
-        }
-        "unawaited-sync" => {
-            "until the rebalance timeout is over a coordinator waits for the SyncGroup of every member, and for no longer"
-        }
-        "refused-join" => {
-            "FENCED_MEMBER_EPOCH tells a member to join with epoch 0, and is no response to that (KIP-848)"
-        }
-        "expired-in-rebalance" => {
-            "what the members of a group that rebalances will subscribe to is not known: no offset of it expires (KAFKA-13636)"
-        }
-        "stuck-transaction" => "a producer gets its id, and every partition gets the marker of a decided transaction",
-        "producer-forgotten" => {
-            "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)"
-        }
-        "tombstone-too-early" => {
-            "a tombstone stays for delete.retention.ms from the first compaction on that has kept it (KIP-534)"
-        }
-        "liveness" => "a cluster in which every fault has ended gets all replicas back in sync",
-        "unreadable" => "a cluster in which every fault has ended can be read to the end",
-        "strong-isr" => "no member of the ISR has another record in the place of a committed one",
-        "quorum-superset" => "a leader waits for every replica that the controller has in the ISR (KIP-497)",
-        "committed-under-min-isr" => "the high watermark advances only while min.insync.replicas are in sync (KIP-966)",
-        "partition-epoch-went-back" => "every change of a partition gets a new partition epoch",
-        "broker-epoch-went-back" => "broker epochs never go back (KIP-380)",
-        "acknowledged-incomplete" => "with acks=all, a leader acknowledges only records that every in-sync replica has",
-        "served-uncommitted" => "consumers get only records below the high watermark",
-        "latest-offset-went-back" => "the end offset that clients see never goes back (KIP-207)",
-        "owned-twice" => "a partition has one owner in a group at a time",
-        "offset-rewind" => "a member continues at the offset that its group has committed",
-        "skipped-record" => "a group that commits after processing skips no record",
-        "stuck-group" => "after all faults have ended, every partition of a group gets exactly one owner",
-        "stuck-consumer" => "while no fault is in force, consumers read to the end",
-        _ => "an invariant that the observer checks at every event",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use faultline_scenario::{METRICS, MetricKind};
-
-    use super::rule;
-
-    #[test]
-    fn every_violation_has_a_sentence_for_its_rule() {
-        for metric in METRICS.iter().filter(|metric| metric.kind == MetricKind::Violation) {
-            assert_ne!(rule(metric.name), rule(""), "{}", metric.name);
-        }
     }
 }

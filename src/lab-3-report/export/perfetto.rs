@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::TopicPartition;
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{Line, TraceEvent, TraceKind};
 use serde_json::{Value, json};
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use faultline_judge::RunOutcome;
 use faultline_trace::history::{EventType, MicroOp};
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;

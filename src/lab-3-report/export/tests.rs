@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
+use faultline_judge::RunOutcome;
 use faultline_runner::run::run_one;
-use faultline_trace::outcome::RunOutcome;
 
 use super::*;
 

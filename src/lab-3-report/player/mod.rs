@@ -9,7 +9,7 @@ mod terms;
 
 use std::collections::BTreeMap;
 
-use faultline_trace::outcome::RunOutcome;
+use faultline_judge::RunOutcome;
 use faultline_world::Time;
 pub use picture::picture;
 pub use scene::{Change, Focus, Reader, Removal, Scene};

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, ReplicaEvent, TransactionEvent, TruncationReason,
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range};
 use faultline_world::Time;
 use faultline_world::name::Name;

@@ -45,7 +45,7 @@ impl Nemesis {
                     for partition in logs {
                         let mut state = self.cluster.recorder.state();
                         let partition = state.topics.hosted(Name::of(machine), partition);
-                        state.ghost.log_is_gone(machine, &partition);
+                        state.cluster.log_is_gone(machine, &partition);
                     }
                     self.note_disk_hits();
                     let over = sim.replace_disk(machine, on.log_dir.as_deref());

@@ -133,7 +133,7 @@ impl Nemesis {
         self.resolve(&Target::Machines).iter().for_each(|machine| self.cluster.testbed.resume(machine));
         // A process that still shuts down in an orderly way is booted when that is done.
         self.restarts.append(&mut self.shutting_down);
-        let with_failed_dirs = std::mem::take(&mut self.cluster.recorder.state().ghost.with_failed_dirs);
+        let with_failed_dirs = self.cluster.recorder.state().cluster.with_failed_dirs();
         with_failed_dirs.iter().for_each(|machine| self.stop(machine, None, now));
         for machine in self.cluster.server_machines() {
             if !self.restarts.contains(&machine) && !self.is_in_broker(&machine) {
@@ -195,9 +195,7 @@ impl Nemesis {
             Some(survivors) => self.cluster.testbed.power_off_leaving(machine, survivors),
         }
         let power_lost = power_loss.is_some();
-        let mut state = self.cluster.recorder.state();
-        state.ghost.stopped(now, machine);
-        state.push(now, machine, TraceKind::Stopped { power_lost });
+        self.cluster.recorder.state().push(now, machine, TraceKind::Stopped { power_lost });
     }
 
     fn boot(&mut self, machine: &str) {
@@ -216,7 +214,7 @@ impl Nemesis {
 
     fn partitions_of(&self, of: &str) -> Vec<TopicPartition> {
         let state = self.cluster.recorder.state();
-        let mut partitions = state.ghost.partitions_of(of);
+        let mut partitions = state.cluster.partitions_of(of);
         if partitions.is_empty() {
             partitions.extend(TopicPartition::parse(of));
         }
@@ -308,7 +306,7 @@ impl ClusterView for Nemesis {
 
     fn with_roles<T>(&self, partition: &str, read: impl FnOnce(Roles<'_>) -> T) -> Option<T> {
         let state = self.cluster.recorder.state();
-        let known = state.ghost.partition(partition)?;
+        let known = state.cluster.existing(&TopicPartition::parse(partition)?)?;
         let leader = Some(known.leader).filter(|leader| *leader != BrokerId::NONE);
         Some(read(Roles { leader, replicas: &known.replicas, isr: &known.isr }))
     }
@@ -319,8 +317,8 @@ impl ClusterView for Nemesis {
             Counter::Sent => state.tally(of).sent,
             Counter::Acked => state.tally(of).acked,
             Counter::Committed => {
-                let partitions = state.ghost.partitions.iter().filter(|(partition, _)| partition.is_of(of));
-                partitions.map(|(_, known)| u64::try_from(known.true_high_watermark.0).unwrap_or(0)).sum()
+                let partitions = state.cluster.partitions.iter().filter(|(partition, _)| partition.is_of(of));
+                partitions.map(|(_, known)| u64::try_from(known.high_watermark.0).unwrap_or(0)).sum()
             }
         }
     }

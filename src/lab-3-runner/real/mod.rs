@@ -30,10 +30,11 @@ use std::time::Duration;
 
 use faultline_broker::creatable_topic;
 use faultline_client::NewTopic;
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_scenario::{Scenario, Topic, Variant};
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::real::{RealEndpoint, RealWorld};
@@ -73,7 +74,7 @@ pub fn play(
     on_phase: impl Fn(Phase) + Send + 'static,
 ) -> RunOutcome {
     let mut state = blank_state(&scenario.variants[variant]);
-    state.ghost.is_outside = true;
+    state.cluster.is_outside = true;
     let (seed, placement) = (simulated.seed, placement(simulated));
     let (software, directory) = (software.clone(), directory.to_owned());
     run_in_thread(state, scenario, variant, seed, move |variant, duration, recorder| {
@@ -242,13 +243,13 @@ impl Processes {
         let (observer, machine) = (self.recorder.observer(), active.unwrap_or_else(|| Name::of("controller")));
         watch.changes().into_iter().for_each(|event| observer(now, machine, Observation::Controller(event)));
         let mut state = self.recorder.state();
-        state.ghost.quorum.leader = active;
+        state.cluster.quorum.leader = active;
         let is_watched =
             |partition: &&TopicPartition| self.topics.iter().any(|topic| *topic == partition.topic.0.as_str());
-        let partitions: Vec<TopicPartition> = state.ghost.partitions.keys().filter(is_watched).copied().collect();
+        let partitions: Vec<TopicPartition> = state.cluster.partitions.keys().filter(is_watched).copied().collect();
         let servers = self.servers.borrow();
         for partition in &partitions {
-            watch.note_ends(partition, &mut state.ghost, |broker| servers.data_of(broker));
+            watch.note_ends(partition, &mut state.cluster, |broker| servers.data_of(broker));
         }
         drop(state);
         self.recorder.notify();

@@ -14,7 +14,7 @@ use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_server::metadata::{ForeignRecord, ImageChanges, MetadataImage, MetadataRecord, decode_foreign_records};
 use serde::Deserialize;
 
-use super::super::ghost::Ghost;
+use faultline_judge::ClusterState;
 
 /// Reads the metadata log of every controller.
 pub struct Watch {
@@ -92,15 +92,15 @@ impl Watch {
         Some(&active.machine)
     }
 
-    /// Tells the ghost the leader's log end offset, and the lowest one in the ISR. `data_of` returns the log
+    /// Reports the leader's log end offset, and the lowest one in the ISR. `data_of` returns the log
     /// directories of a broker.
     pub fn note_ends<D: Iterator<Item = PathBuf>>(
         &mut self,
         partition: &TopicPartition,
-        ghost: &mut Ghost,
+        state: &mut ClusterState,
         data_of: impl Fn(BrokerId) -> D,
     ) {
-        let Some(known) = ghost.partitions.get(partition) else { return };
+        let Some(known) = state.partitions.get(partition) else { return };
         let (leader, isr) = (known.leader, known.isr.clone());
         let name = partition.plain().to_string();
         let mut end_of = |broker| {
@@ -110,7 +110,7 @@ impl Watch {
         let Some(log_end) = end_of(leader) else { return };
         let in_sync: Option<Vec<Offset>> = isr.into_iter().map(end_of).collect();
         if let Some(committed) = in_sync.and_then(|ends| ends.into_iter().min()) {
-            ghost.note_ends(partition, log_end, committed);
+            state.note_ends(partition, log_end, committed);
         }
     }
 }

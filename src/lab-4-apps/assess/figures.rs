@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use faultline_judge::RunOutcome;
 use faultline_report::{Pauses, RunReport, Share, median};
 use faultline_scenario::Scenario;
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 use serde::{Deserialize, Serialize};
 
 /// Fewer runs say too little about pauses and latencies.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{ControllerEvent, Observation, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_scenario::{CONTROLLERS, Condition, Counter, When};
-use faultline_trace::outcome::RunOutcome;
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::Time;
 

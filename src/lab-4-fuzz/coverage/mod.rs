@@ -10,9 +10,9 @@ mod situations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_scenario::Variant;
-use faultline_trace::outcome::RunOutcome;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

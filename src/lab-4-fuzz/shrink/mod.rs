@@ -16,11 +16,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use faultline_config::BrokerConfig;
+use faultline_judge::RunOutcome;
 use faultline_judge::{Failure, Signature, examine};
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Fault, Scenario, Variant};
-use faultline_trace::outcome::{FiredFault, RunOutcome};
+use faultline_trace::outcome::FiredFault;
 use schedule::without;
 pub use strategy::FewestFaults;
 
@@ -51,8 +52,8 @@ impl Default for Budget {
 pub type Oracle<'a> = &'a dyn Fn(&Scenario, &RunOutcome) -> Option<Failure>;
 
 /// The fuzzer's oracle, which fails a run for any finding that has no allowed cause.
-pub fn unexcused(scenario: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
-    examine(&scenario.variants[0], outcome)
+pub fn unexcused(_: &Scenario, outcome: &RunOutcome) -> Option<Failure> {
+    examine(outcome)
 }
 
 /// The oracle that fails a run whose verdict is unexpected. The signature is the first wrong metric.

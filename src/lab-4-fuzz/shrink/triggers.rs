@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_scenario::{Comparison, Condition, Counter, Fault, When};
 use faultline_trace::TraceKind;
-use faultline_trace::outcome::RunOutcome;
 use faultline_world::Time;
 
 use super::Search;

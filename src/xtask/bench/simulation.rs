@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use faultline_judge::RunOutcome;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, parse};
-use faultline_trace::outcome::{End, RunOutcome};
+use faultline_trace::outcome::End;
 
 use super::{Ledger, Row};
 use crate::stopwatch;

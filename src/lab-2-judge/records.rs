@@ -1,0 +1,365 @@
+//! An index of a trace by record: who sent each value, where leaders appended it, and where clients saw it.
+//!
+//! The rules on anomalies need it, so it is built only for a run that has some. It holds no state of the cluster. That,
+//! and the precedents of everything except single records, come from the [`ClusterState`] of the run.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+
+use faultline_config::Acks;
+use faultline_protocol::observe::{BatchInfo, LogEvent, Observation};
+use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::{TraceEvent, TraceKind, broker_of};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::{FxHashMap, FxHashSet};
+use smallvec::SmallVec;
+
+use crate::ledger::{Ledger, Moment};
+use crate::state::Partition;
+use crate::{Cause, ClusterState, EventId, RunOutcome, Subject};
+
+/// Rules on the anomalies of one run, each as of the event that made it a fact.
+pub struct Judge<'a> {
+    pub(crate) state: &'a ClusterState,
+    pub(crate) history: &'a [HistoryEvent],
+    /// The precedents that concern one record or one client only: retries, aborts and rebalances.
+    pub(crate) ledger: Ledger,
+    /// The client behind each process of the history.
+    pub(crate) clients: BTreeMap<i64, Name>,
+    logs: FxHashMap<Name, Log<'a>>,
+}
+
+/// The records of one partition.
+pub(crate) struct Log<'a> {
+    pub id: TopicPartition,
+    /// `None` if no broker or controller has reported anything about it.
+    pub partition: Option<&'a Partition>,
+    pub records: FxHashMap<u64, Record<'a>>,
+    /// The appends by leaders, ordered by base offset and then by event.
+    pub appends: Vec<Append>,
+    longest_batch: i64,
+    /// The CRCs that producers have sent. A broker that recompresses or stamps a batch stores another one.
+    sent: FxHashSet<u32>,
+    /// The markers of each producer id, ordered by offset.
+    pub markers: BTreeMap<i64, Vec<Marker>>,
+    /// The offsets at which clients have seen values, in order.
+    pub seen: Vec<(Offset, u64)>,
+    commits: Vec<(EventId, Name, Offset)>,
+    /// For each key, the committed copies of its records. See `history::lost_write`.
+    pub successors: OnceCell<FxHashMap<Name, Vec<(Offset, EventId)>>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Record<'a> {
+    /// Members of a group may write a value again, so there can be several.
+    pub sends: SmallVec<[Send; 1]>,
+    pub attempts: SmallVec<[Attempt; 1]>,
+    /// The offset that its producer was told last, and when.
+    pub acknowledged: Option<(Offset, EventId)>,
+    /// The offset at which its application believes it to be, after a send or a transaction that succeeded.
+    pub promised: Option<Offset>,
+    pub key: Option<&'a str>,
+    pub is_tombstone: bool,
+}
+
+/// An application has handed a record to its producer.
+#[derive(Clone, Copy)]
+pub(crate) struct Send {
+    pub client: Name,
+    pub event: EventId,
+    pub at: Time,
+    /// The send of the client's last record that had been acknowledged by then.
+    pub settled: EventId,
+}
+
+/// A producer has sent a record to a broker, as record number `index` of a batch.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Attempt {
+    pub crc: u32,
+    pub index: u32,
+    broker: BrokerId,
+}
+
+/// A leader has appended a batch.
+pub(crate) struct Append {
+    pub batch: BatchInfo,
+    pub event: EventId,
+    pub broker: BrokerId,
+    pub producer_id: Option<i64>,
+    is_marker: bool,
+}
+
+/// A leader has appended the marker that ends a transaction.
+pub(crate) struct Marker {
+    pub batch: BatchInfo,
+    pub event: EventId,
+    pub is_commit: bool,
+}
+
+impl<'a> Judge<'a> {
+    pub fn of(outcome: &'a RunOutcome) -> Judge<'a> {
+        Judge::new(&outcome.state, &outcome.trace, &outcome.history)
+    }
+
+    pub(crate) fn new(state: &'a ClusterState, trace: &[TraceEvent], history: &'a [HistoryEvent]) -> Judge<'a> {
+        let mut judge =
+            Judge { state, history, ledger: Ledger::default(), clients: BTreeMap::new(), logs: FxHashMap::default() };
+        let mut settled = BTreeMap::new();
+        for (index, event) in trace.iter().enumerate() {
+            judge.index_event(Moment { event: EventId(index), at: event.at }, event, &mut settled);
+        }
+        history.iter().for_each(|operation| judge.index_operation(operation));
+        #[allow(clippy::iter_over_hash_type, reason = "each log is sorted by itself")]
+        for log in judge.logs.values_mut() {
+            log.appends.sort_by_key(|append| append.batch.base_offset);
+            log.markers.values_mut().for_each(|markers| markers.sort_by_key(|marker| marker.batch.base_offset));
+            log.seen.sort_unstable();
+            log.seen.dedup();
+        }
+        judge
+    }
+
+    pub(crate) fn log(&self, partition: &str) -> Option<&Log<'a>> {
+        self.logs.get(partition)
+    }
+
+    /// The last event before an operation of the history completed.
+    pub(crate) fn date_of(&self, operation: u64) -> EventId {
+        self.history.get(operation as usize).map_or(EventId::FIRST, |operation| EventId(operation.after_event))
+    }
+
+    fn log_mut(&mut self, name: Name) -> Option<&mut Log<'a>> {
+        if !self.logs.contains_key(&name) {
+            let id = TopicPartition::parse(&name)?;
+            self.logs.insert(name, Log::new(id, self.state.known(id)));
+        }
+        self.logs.get_mut(&name)
+    }
+
+    /// `settled` has the send of each client's last acknowledged record.
+    fn index_event(&mut self, now: Moment, event: &TraceEvent, settled: &mut BTreeMap<Name, EventId>) -> Option<()> {
+        let (client, settings) = (event.machine, &self.state.settings);
+        let may_repeat = || settings.is(client, |of| !of.is_idempotent && of.acks != Some(Acks::Zero));
+        match &event.what {
+            TraceKind::Sent { partition, value } => {
+                let send = Send {
+                    client,
+                    event: now.event,
+                    at: now.at,
+                    settled: settled.get(&client).copied().unwrap_or_default(),
+                };
+                self.log_mut(*partition)?.records.entry(*value).or_default().sends.push(send);
+            }
+            TraceKind::Acked { partition, value, .. } => {
+                settled.insert(client, self.log(partition)?.records.get(value)?.sends.last()?.event);
+            }
+            TraceKind::BatchSent { partition, crc, values, broker, .. } => {
+                let log = self.log_mut(*partition)?;
+                let id = log.id;
+                log.sent.insert(*crc);
+                for (index, value) in (0..).zip(values) {
+                    let attempt = Attempt { crc: *crc, index, broker: *broker };
+                    let record = self.logs.get_mut(partition)?.records.entry(*value).or_default();
+                    if record.attempted(attempt, now, client) && may_repeat() {
+                        self.ledger.begin(now, Subject::Record(id, *value), Cause::RetryAppendedTwice);
+                    }
+                }
+            }
+            TraceKind::Unknown { partition, value, .. } if may_repeat() => {
+                let record = Subject::Record(self.log_mut(*partition)?.id, *value);
+                self.ledger.begin(now, record, Cause::RetryOvertaken);
+            }
+            TraceKind::Committed { partition, offset } => {
+                self.log_mut(*partition)?.commits.push((now.event, client, Offset(*offset)))
+            }
+            TraceKind::Process { process } => drop(self.clients.insert(*process, client)),
+            TraceKind::Observed(Observation::Log(id, change)) => self.index_change(now, client, *id, change)?,
+            _ => {}
+        }
+        Some(())
+    }
+
+    fn index_change(&mut self, now: Moment, machine: Name, id: TopicPartition, change: &LogEvent) -> Option<()> {
+        match *change {
+            LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
+                let (log, broker) = (self.log_mut(id.name)?, broker_of(&machine)?);
+                batches
+                    .iter()
+                    .for_each(|batch| log.appended(*batch, now.event, broker, sequences.map(|of| of.producer_id)));
+            }
+            // A leader that failed during an append has not reported it.
+            LogEvent::Loaded { ref batches, .. } => {
+                let (log, last) = (self.log_mut(id.name)?, batches.last()?);
+                let is_same = |known: &Append| {
+                    (known.batch.last_offset, known.batch.leader_epoch) == (last.last_offset, last.leader_epoch)
+                };
+                if !log.appends.iter().rev().any(is_same) {
+                    log.appended(*last, now.event, broker_of(&machine)?, None);
+                }
+            }
+            LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
+                let log = self.log_mut(id.name)?;
+                let marker = log.appends.iter_mut().rfind(|append| append.batch.base_offset == offset)?;
+                marker.is_marker = true;
+                log.markers.entry(producer_id).or_default().push(Marker {
+                    batch: marker.batch,
+                    event: now.event,
+                    is_commit,
+                });
+                if !is_commit {
+                    self.ledger
+                        .note(now, Subject::Transactions(id, producer_id), Cause::Aborted)
+                        .over(offset..offset + 1);
+                }
+            }
+            _ => {}
+        }
+        Some(())
+    }
+
+    fn index_operation(&mut self, operation: &'a HistoryEvent) {
+        let now = Moment { event: EventId(operation.after_event), at: Time::from_nanos(operation.time) };
+        for op in operation.ops() {
+            match op {
+                MicroOp::Send { key, value, offset, record_key, tombstone } => {
+                    let Some((value, log)) = value.as_u64().zip(self.log_mut(*key)) else { continue };
+                    let record = log.records.entry(value).or_default();
+                    (record.key, record.is_tombstone) = (record_key.as_deref(), *tombstone);
+                    if let Some(offset) = offset.map(Offset) {
+                        record.acknowledged = Some((offset, now.event));
+                        record.promised = (operation.kind == EventType::Ok).then_some(offset).or(record.promised);
+                        log.seen.push((offset, value));
+                    }
+                }
+                MicroOp::Poll { records } => {
+                    for (key, records) in records {
+                        let seen =
+                            records.iter().filter_map(|(offset, value)| Some((Offset((*offset)?), value.as_u64()?)));
+                        self.log_mut(*key).into_iter().for_each(|log| log.seen.extend(seen.clone()));
+                    }
+                }
+            }
+        }
+        // Members own partitions by name, whichever topic has that name.
+        let moved = operation.rebalance_log.iter().flatten().flat_map(|rebalance| &rebalance.keys);
+        for (id, client) in moved.filter_map(|key| TopicPartition::parse(key).zip(self.clients.get(&operation.process)))
+        {
+            self.ledger.note(now, Subject::Position(id.plain(), *client), Cause::Rebalanced);
+        }
+    }
+}
+
+impl Record<'_> {
+    /// Notes an attempt, and returns whether the record was sent to a broker before.
+    fn attempted(&mut self, attempt: Attempt, now: Moment, client: Name) -> bool {
+        // A record whose topic was recreated goes to the new partition without another send.
+        if self.sends.is_empty() {
+            self.sends.push(Send { client, event: now.event, at: Time::ZERO, settled: EventId::FIRST });
+        }
+        // The trace of a retry leaves out the records that have failed meanwhile, so only the first has true indexes.
+        let first = self.attempts.iter().find(|known| known.crc == attempt.crc);
+        let attempt = Attempt { index: first.map_or(attempt.index, |first| first.index), ..attempt };
+        let is_retry = !self.attempts.is_empty();
+        if !self.attempts.contains(&attempt) {
+            self.attempts.push(attempt);
+        }
+        is_retry
+    }
+}
+
+impl<'a> Log<'a> {
+    fn new(id: TopicPartition, partition: Option<&'a Partition>) -> Log<'a> {
+        let (records, sent, markers, successors) = Default::default();
+        let (appends, seen, commits) = Default::default();
+        Log { id, partition, records, appends, longest_batch: 0, sent, markers, seen, commits, successors }
+    }
+
+    fn appended(&mut self, batch: BatchInfo, event: EventId, broker: BrokerId, producer_id: Option<i64>) {
+        self.longest_batch = self.longest_batch.max(batch.last_offset - batch.base_offset);
+        self.appends.push(Append { batch, event, broker, producer_id, is_marker: false });
+    }
+
+    /// The appends that cover an offset, the latest first.
+    pub fn appends_at(&self, offset: Offset) -> SmallVec<[&Append; 2]> {
+        let below = &self.appends[..self.appends.partition_point(|append| append.batch.base_offset <= offset)];
+        let near = below.iter().rev().take_while(|append| offset - append.batch.base_offset <= self.longest_batch);
+        let mut found: SmallVec<[&Append; 2]> =
+            near.filter(|append| offset <= append.batch.last_offset && !append.is_marker).collect();
+        found.sort_by_key(|append| std::cmp::Reverse(append.event));
+        found
+    }
+
+    /// The appends that may have put a value at an offset, the latest first. Usually there is one.
+    pub fn copies(&self, value: u64, offset: Offset) -> SmallVec<[&Append; 2]> {
+        let (mut copies, Some(record)) = (self.appends_at(offset), self.records.get(&value)) else {
+            return SmallVec::new();
+        };
+        let acknowledged = record.acknowledged.filter(|(at, _)| *at == offset).map_or(EventId::END, |(_, event)| event);
+        let sent = record.sends.first().map_or(EventId::FIRST, |send| send.event);
+        copies.retain(|append| {
+            let is_changed = self.is_changed(append);
+            let is_it = |attempt: &Attempt| {
+                let is_its_batch =
+                    if is_changed { attempt.broker == append.broker } else { attempt.crc == append.batch.crc };
+                is_its_batch && offset - append.batch.base_offset == i64::from(attempt.index)
+            };
+            // The attempts of a user's program are not known.
+            sent <= append.event && (record.attempts.iter().any(is_it) || (is_changed && record.attempts.is_empty()))
+        });
+        // The client cannot have heard of a later append, and so it means an earlier one if there is any.
+        copies.sort_by_key(|append| append.event > acknowledged);
+        copies
+    }
+
+    /// Every copy of every record, in no order. A changed batch is known only where a client has seen its records.
+    pub fn all_copies(&self) -> Vec<(u64, Offset, &Append)> {
+        let mut by_crc: FxHashMap<u32, SmallVec<[&Append; 1]>> = FxHashMap::default();
+        self.appends.iter().for_each(|append| by_crc.entry(append.batch.crc).or_default().push(append));
+        let attempts =
+            self.records.iter().flat_map(|(value, record)| record.attempts.iter().map(|attempt| (*value, attempt)));
+        let sent = attempts.flat_map(|(value, attempt)| {
+            let appends = by_crc.get(&attempt.crc).into_iter().flatten();
+            appends.map(move |append| (value, append.batch.base_offset + i64::from(attempt.index), *append))
+        });
+        let seen = self
+            .seen
+            .iter()
+            .filter_map(|(offset, value)| Some((*value, *offset, *self.copies(*value, *offset).first()?)));
+        sent.chain(seen).collect()
+    }
+
+    /// The append of the first marker behind a batch of a transaction.
+    pub fn end_of_transaction(&self, append: &Append) -> EventId {
+        let markers = append.producer_id.and_then(|producer| self.markers.get(&producer)).into_iter().flatten();
+        let mut later =
+            markers.filter(|marker| marker.event > append.event && marker.batch.base_offset > append.batch.base_offset);
+        later
+            .find(|marker| self.partition.is_some_and(|of| of.was_ever_committed(&marker.batch)))
+            .map_or(append.event, |marker| marker.event)
+    }
+
+    /// Whether no producer has sent a batch with this CRC.
+    fn is_changed(&self, append: &Append) -> bool {
+        !self.sent.contains(&append.batch.crc)
+    }
+
+    /// The offsets and values that clients have seen in [from, to).
+    pub fn seen_in(&self, from: Offset, to: Offset) -> &[(Offset, u64)] {
+        let rest = &self.seen[self.seen.partition_point(|(offset, _)| *offset < from)..];
+        &rest[..rest.partition_point(|(offset, _)| *offset < to)]
+    }
+
+    /// The last value whose producer was told that it is at this offset.
+    pub fn acknowledged_at(&self, offset: Offset) -> Option<u64> {
+        let acknowledgement = |value: &u64| self.records.get(value)?.acknowledged.filter(|(at, _)| *at == offset);
+        self.seen_in(offset, offset + 1).iter().map(|(_, value)| *value).max_by_key(acknowledgement)
+    }
+
+    /// The commit of one of `members` since which their group has been past an offset.
+    pub fn first_commit_beyond(&self, offset: Offset, members: &[Name]) -> EventId {
+        let own = self.commits.iter().rev().filter(|(_, member, _)| members.contains(member));
+        own.take_while(|(.., committed)| *committed > offset).last().map_or(EventId::END, |(event, ..)| *event)
+    }
+}

@@ -1,0 +1,13 @@
+//! A fenced broker may stay in an ISR only while that partition has no leader.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "fenced-in-isr",
+    "the controller takes a broker out of every ISR as it fences it, unless it is the last member",
+);
+
+pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
+    let broker = *partition.isr.iter().find(|member| !state.brokers.get(**member).is_unfenced)?;
+    (partition.leader != BrokerId::NONE).then(|| Breach::FencedInIsr { broker, isr: partition.isr.clone() })
+}

@@ -1,0 +1,13 @@
+//! A fenced broker must not lead any partition.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "fenced-leader",
+    "the controller replaces a leader as it fences it (ReplicationControlManager.handleBrokerFenced)",
+);
+
+pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
+    let broker = Some(partition.leader).filter(|leader| *leader != BrokerId::NONE)?;
+    (!state.brokers.get(broker).is_unfenced).then_some(Breach::FencedLeader { broker })
+}

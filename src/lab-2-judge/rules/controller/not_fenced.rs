@@ -1,0 +1,19 @@
+//! A dead broker must be fenced. The time counts only while no fault may disturb the controller.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "not-fenced",
+    "the controller fences a broker that it has not heard of for broker.session.timeout.ms",
+);
+
+#[inline]
+pub fn is_overdue(dead_for: Duration, session_timeout: Duration) -> bool {
+    dead_for > session_timeout * 2 + SLACK
+}
+
+pub fn check(state: &ClusterState, broker: BrokerId) -> Option<Breach> {
+    let dead_for = state.now.at.since(*state.brokers.dead_since.get(&broker)?);
+    is_overdue(dead_for, state.settings.session_timeout)
+        .then_some(Breach::NotFenced { broker, seconds: dead_for.as_secs() })
+}

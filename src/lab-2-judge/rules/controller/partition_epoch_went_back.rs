@@ -1,0 +1,12 @@
+//! The partition epoch fences outdated requests, so it must grow with every change.
+
+use crate::rules::prelude::*;
+use faultline_protocol::PartitionEpoch;
+
+pub const RULE: Definition =
+    Definition::new("partition-epoch-went-back", "every change of a partition gets a new partition epoch");
+
+pub fn check(partition: &Partition, epoch: PartitionEpoch) -> Option<Breach> {
+    let before = partition.partition_epoch;
+    (epoch <= before).then_some(Breach::PartitionEpochWentBack { before, epoch })
+}

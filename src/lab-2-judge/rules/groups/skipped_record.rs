@@ -1,0 +1,47 @@
+//! A group that commits after processing, and begins at the earliest offset, must process every acknowledged record
+//! below its commit. Each record is judged as of the commit that passed it.
+
+use std::cell::LazyCell;
+
+use faultline_trace::TraceEvent;
+use faultline_trace::history::HistoryEvent;
+
+use crate::rules::history::poll_order::Skip;
+use crate::rules::prelude::*;
+use crate::state::groups::Skipped;
+
+pub const RULE: Definition =
+    Definition::new("skipped-record", "a group that commits after processing skips no record").seen_by_clients();
+
+/// Returns at most one breach for each group and partition. Its first record is the first with the gravest ruling.
+pub fn check(
+    state: &ClusterState,
+    trace: &[TraceEvent],
+    history: &[HistoryEvent],
+) -> Vec<(TopicPartition, Breach, Ruling)> {
+    let skipped = state.groups.skipped(history);
+    let judge = LazyCell::new(|| Judge::new(state, trace, history));
+    let of_partition = |Skipped { group, partition, committed, offsets }| {
+        let members: Vec<Name> = state.settings.members(Name::of(&group)).map(|(name, _)| name).collect();
+        let log = judge.log(&partition.name)?;
+        let rule_on = |offset: Offset| {
+            let skip = Skip {
+                log,
+                consumers: &members,
+                since: EventId::FIRST,
+                date: log.first_commit_beyond(offset, &members),
+            };
+            (offset, log.acknowledged_at(offset).and_then(|value| skip.allowance(&judge, value, offset)))
+        };
+        let is_removed = |allowance: &Option<Allowance>| allowance.is_some_and(|of| REMOVED.contains(&of.cause()));
+        let records: Vec<_> =
+            offsets.into_iter().map(rule_on).filter(|(_, allowance)| !is_removed(allowance)).collect();
+        let (offset, allowance) = *records.iter().find(|(_, allowance)| allowance.is_none()).or(records.first())?;
+        let breach = Breach::Skipped { group, committed, records: records.len(), offset };
+        Some((partition, breach, Ruling::of(allowance, String::new)))
+    };
+    skipped.into_iter().filter_map(of_partition).collect()
+}
+
+/// Nobody could process these records, so they do not count as skipped.
+const REMOVED: [Cause; 3] = [Cause::Expired, Cause::Compacted, Cause::TopicDeleted];

@@ -1,0 +1,77 @@
+//! After all faults have ended, consumers and groups must read to the end. Before that, a consumer without a group must
+//! not wait long for a committed record while no fault is in force.
+
+use faultline_protocol::observe::{Observation, ReplicaEvent};
+use faultline_trace::{TraceEvent, TraceKind};
+
+use super::stuck_group::why_no_progress;
+use crate::ledger::Precedent;
+use crate::rules::prelude::*;
+use crate::rules::producers::send_stuck::why_stale;
+use crate::rules::replication::unreadable::why_not_readable;
+use crate::rules::transactions::stuck_transaction::why_open;
+use crate::state::Standstill;
+
+pub const RULE: Definition = Definition::new("stuck-consumer", "while no fault is in force, consumers read to the end")
+    .allowed_by(allowance)
+    .seen_by_clients();
+
+/// A member whose transaction is rejected tries again within this time.
+const RETRIED_WITHIN: Duration = Duration::from_secs(30);
+
+/// `waits` is the longest time for which the consumer's own settings may keep it from a committed record.
+pub fn check(state: &ClusterState, standstill: &Standstill, waits: Duration, trace: &[TraceEvent]) -> Option<Breach> {
+    let Standstill { consumer, partition, position, from, to } = *standstill;
+    let committed_at = trace.iter().fold(None, |since: Option<Time>, event| match event.what {
+        TraceKind::Observed(Observation::Replica(of, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }))
+            if of == partition =>
+        {
+            (position < offset).then(|| since.unwrap_or(event.at))
+        }
+        _ => since,
+    });
+    let calm = state.faults.calm(from.max(committed_at?), to, Disturbers::ServersAnd(consumer));
+    (calm > Standstill::SHORTEST + waits).then_some(Breach::ConsumerStalled {
+        consumer,
+        position,
+        seconds: calm.as_secs(),
+    })
+}
+
+fn allowance(case: &Case) -> Option<Allowance> {
+    let partition = case.partition()?;
+    let (of_reader, position) = match case.breach {
+        Breach::GroupBehind { group, position, .. } => (why_group_waits(case, Name::of(group)), position),
+        Breach::ConsumerBehind { consumer, position } | Breach::ConsumerStalled { consumer, position, .. } => {
+            (case.misconfiguration(*consumer), position)
+        }
+        _ => return None,
+    };
+    // A consumer stays at a corrupt batch, also after the leader has changed.
+    let corrupt = case
+        .precedent(case.subject, &[Cause::UntrustedDisk])
+        .since(EventId::FIRST)
+        .overlapping(Offset::ZERO..*position + 1);
+    case.deletion()
+        .or_else(|| why_stale(case, partition))
+        .or_else(|| why_not_readable(case, partition))
+        .or_else(|| corrupt.find())
+        .or(of_reader)
+}
+
+fn why_group_waits(case: &Case, group: Name) -> Option<Allowance> {
+    let state = case.state;
+    // Members get no position while an open transaction has offsets of their group (KIP-447).
+    let pending = || why_open(case, state.coordinator_log(OFFSETS_TOPIC, &group)?, &[Cause::BeganInFuture]);
+    let is_recent = |refusal: &Precedent| state.now.at.since(refusal.began.at) < RETRIED_WITHIN;
+    let aborts_forever = |(name, member): (Name, &Client)| {
+        let refused = |cause| {
+            let mut outputs = state.of_topic(member.output.as_deref()?);
+            outputs
+                .find_map(|output| state.precedent(output.id.into(), &[cause]).since(EventId::FIRST).find_by(is_recent))
+        };
+        let failed_commit = state.precedent(Subject::Client(name), &[Cause::SequenceNotReset]).find();
+        refused(Cause::SequenceNotReset).and(failed_commit).or_else(|| refused(Cause::BatchTooLarge))
+    };
+    why_no_progress(case, group).or_else(pending).or_else(|| state.settings.members(group).find_map(aborts_forever))
+}

@@ -1,0 +1,40 @@
+//! The runner waits for every group to become stable, and reports the partitions that keep it from that.
+
+use crate::rules::prelude::*;
+use crate::rules::replication::liveness::why_no_coordinator;
+use crate::rules::transactions::stuck_transaction::why_stuck;
+
+pub const RULE: Definition =
+    Definition::new("stuck-group", "after all faults have ended, every partition of a group gets exactly one owner")
+        .allowed_by(allowance)
+        .seen_by_clients();
+
+/// Brokers, and clients through them, hear of a new partition at most this long after its first leader.
+const HEARD_WITHIN: Duration = Duration::from_secs(2);
+
+pub fn allowance(case: &Case) -> Option<Allowance> {
+    let (group, id) = (Name::of(&case.breach.group()?.group), case.subject.partition()?);
+    why_no_progress(case, group)
+        .or_else(|| case.precedent(Subject::Assignment(id.plain(), group), &[Cause::HandoverForgotten]).find())
+        .or_else(|| why_unnoticed(case, case.partition()?, group))
+        .or_else(|| case.precedent(Subject::Group(group), &[Cause::RebalanceForgotten]).find())
+}
+
+/// Why a group may make no progress. A member that writes in transactions also needs those to end.
+pub fn why_no_progress(case: &Case, group: Name) -> Option<Allowance> {
+    why_no_coordinator(case, OFFSETS_TOPIC, &group)
+        .or_else(|| case.precedent(Subject::Group(group), &[Cause::CoordinatorClockBehind]).find())
+        .or_else(|| case.state.settings.members(group).find_map(|(_, member)| why_stuck(case, member)))
+}
+
+/// Why nobody may own a partition that its topic got later. A static member that knew the topic without it has
+/// returned since, perhaps as the group's leader.
+fn why_unnoticed(case: &Case, partition: &Partition, group: Name) -> Option<Allowance> {
+    let state = case.state;
+    let created = partition.created.filter(|created| state.workloads_began <= Some(created.at))?;
+    let heard = partition.takeovers.first().map_or(created.at, |first| first.at) + HEARD_WITHIN;
+    let knew_less = |member: &Name| state.groups.first_started.get(member).is_some_and(|started| *started < heard);
+    let returned =
+        |member| state.precedent(Subject::Client(member), &[Cause::ReturningLeader]).since(created.event).find();
+    state.settings.members(group).map(|(member, _)| member).filter(knew_less).find_map(returned)
+}

@@ -1,0 +1,64 @@
+//! A value must be in a log only once (`duplicate`). The damage is done when a leader appends the second copy.
+
+use faultline_scenario::CommitStyle;
+
+use super::aborted_read::wrong_outcome;
+use super::lost_write::{aborted, in_different_logs, never_appended};
+use crate::check::Duplicate;
+use crate::records::{Append, Log};
+use crate::rules::prelude::*;
+use crate::rules::producers::producer_sequence::forgetting;
+
+/// Each pair of copies needs an allowance of its own.
+pub fn allowance(judge: &Judge, Duplicate { key, value, offsets, .. }: &Duplicate) -> Option<Allowance> {
+    let (log, value) = judge.find(key, value)?;
+    let of_pair = |(one, other): (Offset, Offset)| {
+        let (ones, others) = (log.copies(value, one), log.copies(value, other));
+        let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
+        in_different_logs(judge, log, (value, one), (value, other))
+            .or_else(|| pairs.find_map(|(first, second)| repeated(judge, log, value, first, second)))
+            .or_else(|| never_appended(judge, log, value, one).or_else(|| never_appended(judge, log, value, other)))
+    };
+    let pairs = offsets
+        .iter()
+        .enumerate()
+        .flat_map(|(at, one)| offsets[at + 1..].iter().map(|other| (Offset(*one), Offset(*other))));
+    pairs.map(of_pair).collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|allowance| allowance.cause().class())
+}
+
+/// Why one log may have both copies.
+fn repeated(judge: &Judge, log: &Log, value: u64, first: &Append, second: &Append) -> Option<Allowance> {
+    let (state, record, date) = (judge.state, Subject::Record(log.id, value), first.event.max(second.event));
+    let forgotten = || {
+        let producer = Subject::ProducerState(log.id, second.broker, first.producer_id?);
+        forgetting(state, producer, first.batch.base_offset, first.event..date)
+    };
+    judge
+        .ledger
+        .search(date, record, &[Cause::RetryAppendedTwice])
+        .find()
+        .or_else(|| state.ledger.search(date, record, &[Cause::NewProducerEpoch]).find())
+        .or_else(forgotten)
+        .or_else(|| written_again(judge, log, value, first, second))
+}
+
+/// Why an application may have written a value in two transactions that were both committed.
+fn written_again(judge: &Judge, log: &Log, value: u64, first: &Append, second: &Append) -> Option<Allowance> {
+    let (state, sends) = (judge.state, &log.records.get(&value)?.sends);
+    let (began, date) = (sends.first()?.event, first.event.max(second.event));
+    // The second copy becomes visible when its transaction ends.
+    let ended = log.end_of_transaction(second).max(date);
+    let of_group = || {
+        let member = state.settings.clients.get(&sends.get(1)?.client)?;
+        let (group, search) =
+            (member.group?, |subject, cause| state.ledger.search(date, subject, cause).since(began).find());
+        let mut inputs = state.groups.subscribed(&group);
+        search(Subject::Group(group), &[Cause::OffsetsExpired])
+            .or((member.commit != Some(CommitStyle::Transaction)).then(|| Setting::OffsetsOutsideTransaction.into()))
+            // Both owners are members, so the coordinator fences neither (KIP-447).
+            .or_else(|| inputs.find_map(|input| search(Subject::Assignment(input, group), &[Cause::NotLetGo])))
+    };
+    of_group()
+        .or_else(|| wrong_outcome(judge, log, value, ended).filter(|_| sends.len() > 1))
+        .or_else(|| aborted(judge, log, value, first, ended).or_else(|| aborted(judge, log, value, second, ended)))
+}

@@ -1,0 +1,213 @@
+//! An acknowledged record must stay readable (`lost-write`, `unseen`, `lost-latest`).
+//!
+//! A record is lost at the takeover since which the leaders have lacked it. Only a loss of its offset at that
+//! takeover allows this, or a deletion before it. Whatever happens to the offset later concerns another record.
+
+use faultline_config::Acks;
+use rustc_hash::FxHashMap;
+use serde_json::Value as Json;
+
+use super::aborted_read::wrong_outcome;
+use crate::Rule;
+use crate::ledger::Precedent;
+use crate::records::{Append, Log};
+use crate::rules::prelude::*;
+use crate::state::partition::{Takeover, holds};
+
+impl Judge<'_> {
+    /// Rules on an acknowledged record that nobody finds any more, or that somebody read at `offset` before.
+    pub fn lost(&self, key: &str, offset: Option<i64>, value: &Json) -> Ruling {
+        let Some(((log, value), offset)) = self.find(key, value).zip(offset.map(Offset)) else {
+            return Ruling::Bug("no offset".to_owned());
+        };
+        let (copy, leader) =
+            (log.copies(value, offset).first().copied(), log.partition.and_then(|of| of.replica(of.leader)));
+        let is_held = copy.zip(leader).is_some_and(|(copy, leader)| holds(&leader.log.batches, &copy.batch));
+        let is_committed = copy.zip(log.partition).is_some_and(|(copy, partition)| partition.is_committed(&copy.batch));
+        // The reason why its partition is stuck is a finding of its own.
+        if self.is_broken(log, Rule::Unreadable) || (is_held && !is_committed && self.is_broken(log, Rule::Liveness)) {
+            return Ruling::Unknown;
+        }
+        Ruling::of(invisible(self, log, value, offset, EventId::END), || site(log, copy, leader))
+    }
+
+    /// Whether a marker has aborted the committed record at this offset.
+    pub fn is_aborted(&self, key: &str, offset: Offset) -> bool {
+        let Some((log, partition)) = self.log(key).and_then(|log| Some((log, log.partition?))) else { return false };
+        let mut committed = log.appends_at(offset).into_iter().filter(|append| partition.is_committed(&append.batch));
+        committed.any(|append| abort(self, log, append, EventId::END).is_some())
+    }
+
+    fn is_broken(&self, log: &Log, rule: Rule) -> bool {
+        self.state.stuck.contains(&(rule, log.id))
+    }
+}
+
+/// The decision that sealed the fate of a record, for the signature of a bug.
+fn site(log: &Log, copy: Option<&Append>, leader: Option<&Replica>) -> String {
+    let Some((Append { batch, .. }, partition)) = copy.zip(log.partition) else {
+        return "never-acknowledged".to_owned();
+    };
+    let committed = if partition.was_ever_committed(batch) { "committed" } else { "not-committed" };
+    let fate = match leader {
+        Some(leader) if holds(&leader.log.batches, batch) => "still there",
+        Some(leader) => leader.log.gone(batch.base_offset).text(),
+        None => "no leader",
+    };
+    format!("{committed}, {fate}")
+}
+
+/// Why consumers may not get a value at an offset any more by `date`.
+pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: EventId) -> Option<Allowance> {
+    let deletion = || judge.state.ledger.search(date, Subject::Records(log.id), &[Cause::TopicDeleted]).find();
+    let (Some(copy), Some(partition)) = (log.copies(value, offset).first().copied(), log.partition) else {
+        return deletion().or_else(|| never_appended(judge, log, value, offset));
+    };
+    let takeover = partition.left_behind(&copy.batch, |takeover| takeover.event <= date);
+    let takeover = takeover.filter(|_| date < EventId::END || !partition.is_committed(&copy.batch));
+    let until = takeover.map_or(date, |takeover| takeover.event.max(copy.event));
+    let removed = expiry(judge, log, value, offset, copy.event..until)
+        .or_else(|| compaction(judge, log, value, offset, copy, until));
+    match takeover {
+        Some(takeover) => removed.or_else(|| loss(judge, log, value, offset, copy, takeover)),
+        None => aborted(judge, log, value, copy, date).or(removed).or_else(deletion),
+    }
+}
+
+/// Why two places that clients have seen were never in one log. Each is a value with its offset.
+pub fn in_different_logs(judge: &Judge, log: &Log, one: (u64, Offset), other: (u64, Offset)) -> Option<Allowance> {
+    let (ones, others) = (log.copies(one.0, one.1), log.copies(other.0, other.1));
+    let lacked_by = |(value, offset), copy: &Append, other: &Append| {
+        let partition = log.partition?;
+        // A batch that was never committed lay only in the logs of leaders that were replaced.
+        let epoch =
+            if partition.was_ever_committed(&copy.batch) { other.batch.leader_epoch } else { partition.leader_epoch };
+        let takeover = partition.left_behind(&copy.batch, |takeover| takeover.epoch <= epoch)?;
+        let until = takeover.event.max(copy.event);
+        loss(judge, log, value, offset, copy, takeover).or_else(|| expiry(judge, log, value, offset, copy.event..until))
+    };
+    let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
+    let deletion = || {
+        judge
+            .state
+            .ledger
+            .search(ones.first()?.event.max(others.first()?.event), Subject::Records(log.id), &[Cause::TopicDeleted])
+            .find()
+    };
+    pairs
+        .find_map(|(first, second)| lacked_by(one, first, second).or_else(|| lacked_by(other, second, first)))
+        .or_else(deletion)
+}
+
+/// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go with any leader.
+fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, takeover: &Takeover) -> Option<Allowance> {
+    let (partition, record) = (log.partition?, log.records.get(&value)?);
+    let search = |causes| judge.state.ledger.search(takeover.event, Subject::Records(log.id), causes).covering(offset);
+    if holds(&takeover.dropped, &copy.batch) {
+        return search(Cause::LOSS).find();
+    }
+    let deposed = partition.superseded_at(copy.batch.leader_epoch)?;
+    let waits_for_all =
+        record.sends.iter().any(|send| judge.state.settings.is(send.client, |of| of.acks == Some(Acks::All)));
+    let is_promised = waits_for_all && record.acknowledged.is_some_and(|(at, _)| at == offset);
+    let moved = || {
+        search(&[Cause::LeadershipMoved]).find().filter(|_| !is_promised && !partition.was_ever_committed(&copy.batch))
+    };
+    search(&[Cause::UncleanElection])
+        .since(deposed)
+        .find()
+        .or_else(moved)
+        .or_else(|| search(Cause::LOSS).since(deposed).find())
+}
+
+/// The deletion of a record that was old enough, or that somebody asked for.
+fn expiry(judge: &Judge, log: &Log, value: u64, offset: Offset, between: Range<EventId>) -> Option<Allowance> {
+    let (expiries, sent_at) = (&log.partition?.expiries, log.records.get(&value)?.sends.first()?.at);
+    let search =
+        judge.state.ledger.search(between.end, Subject::Records(log.id), &[Cause::Expired]).since(between.start);
+    search
+        .covering(offset)
+        .find_by(|expiry: &Precedent| expiries.get(&expiry.began.event).is_some_and(|by| sent_at <= *by))
+}
+
+/// The compaction of a tombstone, or of a record after a committed successor with its key had been appended.
+fn compaction(
+    judge: &Judge,
+    log: &Log,
+    value: u64,
+    offset: Offset,
+    copy: &Append,
+    until: EventId,
+) -> Option<Allowance> {
+    let record = log
+        .records
+        .get(&value)
+        .filter(|_| log.partition.is_some_and(|of| of.compacted.contains_key(&copy.batch.base_offset)))?;
+    let superseded = || {
+        let of_key = log.successors.get_or_init(|| successors(judge, log)).get(&Name::of(record.key?))?;
+        of_key.get(of_key.partition_point(|(at, _)| *at <= offset)).map(|(_, appended)| *appended)
+    };
+    let since = if record.is_tombstone { copy.event } else { superseded()?.max(copy.event) };
+    let search = judge.state.ledger.search(until, Subject::Records(log.id), &[Cause::Compacted]).since(since);
+    search.covering(offset).find_by(|compaction| since <= compaction.began.event)
+}
+
+/// For each key, the offsets of its records that were committed and not aborted. Each offset comes with the earliest
+/// append at or beyond it.
+fn successors(judge: &Judge, log: &Log) -> FxHashMap<Name, Vec<(Offset, EventId)>> {
+    let counts = |append: &&Append| {
+        log.partition.is_some_and(|of| of.was_ever_committed(&append.batch))
+            && abort(judge, log, append, EventId::END).is_none()
+    };
+    let mut by_key: FxHashMap<Name, Vec<(Offset, EventId)>> = FxHashMap::default();
+    for (value, offset, append) in log.all_copies().into_iter().filter(|(.., append)| counts(append)) {
+        log.records[&value]
+            .key
+            .into_iter()
+            .for_each(|key| by_key.entry(Name::of(key)).or_default().push((offset, append.event)));
+    }
+    #[allow(clippy::iter_over_hash_type, reason = "each key is sorted by itself")]
+    for copies in by_key.values_mut() {
+        copies.sort_unstable();
+        (1..copies.len()).rev().for_each(|at| copies[at - 1].1 = copies[at - 1].1.min(copies[at].1));
+    }
+    by_key
+}
+
+/// Why the transaction of a record may have been aborted. Its application was not told that it was committed, or
+/// something allows that it was told wrongly.
+pub fn aborted(judge: &Judge, log: &Log, value: u64, copy: &Append, date: EventId) -> Option<Allowance> {
+    let marker = abort(judge, log, copy, date)?;
+    let record = log.records.get(&value)?;
+    let is_promised =
+        record.promised.is_some_and(|offset| (copy.batch.base_offset..=copy.batch.last_offset).contains(&offset));
+    if is_promised { wrong_outcome(judge, log, value, date) } else { Some(marker) }
+}
+
+/// The committed marker that has aborted a batch by `date`. A marker that was lost later counts too.
+fn abort(judge: &Judge, log: &Log, append: &Append, date: EventId) -> Option<Allowance> {
+    let (partition, producer) = (log.partition?, append.producer_id?);
+    let markers = log.markers.get(&producer)?;
+    let later = &markers[markers.partition_point(|marker| marker.batch.base_offset <= append.batch.last_offset)..];
+    let lasting =
+        later.iter().position(|marker| partition.is_committed(&marker.batch)).map_or(later.len(), |at| at + 1);
+    let mut aborts =
+        later[..lasting].iter().filter(|marker| !marker.is_commit && partition.was_ever_committed(&marker.batch));
+    let search =
+        || judge.ledger.search(date, Subject::Transactions(log.id, producer), &[Cause::Aborted]).since(append.event);
+    aborts.find_map(|marker| search().covering(marker.batch.base_offset).find())
+}
+
+/// Why a leader may have acknowledged a new batch as the duplicate of another. Its producer used the sequences of an
+/// aborted batch again, or its coordinator had lost records and gave it an old epoch again.
+pub fn never_appended(judge: &Judge, log: &Log, value: u64, offset: Offset) -> Option<Allowance> {
+    let (state, record) = (judge.state, log.records.get(&value).filter(|_| log.copies(value, offset).is_empty())?);
+    let (_, date) = record.acknowledged?;
+    record.sends.iter().find_map(|send| {
+        let reused = state.ledger.search(date, Subject::Client(send.client), &[Cause::SequenceNotReset]).find();
+        let id = state.settings.clients.get(&send.client)?.transactional_id.as_deref()?;
+        let coordinator = Subject::Offsets(state.coordinator_log(TRANSACTION_TOPIC, id)?.id);
+        let lost = || state.ledger.search(date, coordinator, Cause::REUSE).since(EventId::FIRST).find();
+        reused.filter(|_| judge.is_aborted(&log.id.name, offset)).or_else(lost)
+    })
+}

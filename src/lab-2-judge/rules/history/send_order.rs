@@ -1,0 +1,42 @@
+//! The records of one producer must be in the order of their sends (`nonmonotonic-send`, `int-nonmonotonic-send`).
+//! The damage is done when a leader appends the earlier record behind the later one.
+
+use faultline_config::Acks;
+
+use super::lost_write::{in_different_logs, never_appended};
+use crate::check::Jump;
+use crate::rules::prelude::*;
+use crate::rules::producers::producer_sequence::forgetting;
+
+pub fn allowance(judge: &Judge, Jump { key, values, offsets, .. }: &Jump) -> Option<Allowance> {
+    let (state, log) = (judge.state, judge.log(key)?);
+    let place = |at: usize| Some((values[at].as_u64()?, Offset(offsets[at]?)));
+    let (earlier, later) = (place(0)?, place(1)?);
+    let producer = state.settings.clients.get(&log.records.get(&earlier.0)?.sends.last()?.client)?;
+    if producer.acks == Some(Acks::Zero) {
+        return Some(Setting::NothingPromised.into());
+    }
+    let overtaken = || {
+        let (behind, ahead) = (*log.copies(earlier.0, earlier.1).first()?, *log.copies(later.0, later.1).first()?);
+        let (date, records) =
+            (behind.event.max(ahead.event), [earlier.0, later.0].map(|value| Subject::Record(log.id, value)));
+        let retried =
+            records.iter().find_map(|record| judge.ledger.search(date, *record, &[Cause::RetryAppendedTwice]).find());
+        let forgotten = || {
+            let known = Subject::ProducerState(log.id, behind.broker, behind.producer_id?);
+            forgetting(state, known, ahead.batch.base_offset, ahead.event..date)
+        };
+        retried
+            .filter(|_| producer.has_several_in_flight)
+            .map(|retry| retry.causing(Cause::RetryOvertaken))
+            // A request that its producer has stopped waiting for may still arrive.
+            .or_else(|| judge.ledger.search(date, records[0], &[Cause::RetryOvertaken]).find())
+            .or_else(|| {
+                records.iter().find_map(|record| state.ledger.search(date, *record, &[Cause::NewProducerEpoch]).find())
+            })
+            .or_else(forgotten)
+    };
+    overtaken()
+        .or_else(|| in_different_logs(judge, log, earlier, later))
+        .or_else(|| [earlier, later].into_iter().find_map(|(value, offset)| never_appended(judge, log, value, offset)))
+}

@@ -1,0 +1,234 @@
+//! The rules, one in each file. A file has the rule's name and sentence (`RULE`), what it demands (`check`), and what
+//! may allow a breach (`allowance`). A rule without an `allowance` holds whatever happens.
+//!
+//! [`ClusterState`] calls each `check` at the event that could break it. The rules in `history/` have no `check`,
+//! because [`crate::check`] finds their anomalies after the run.
+
+pub(crate) mod controller;
+pub(crate) mod groups;
+pub(crate) mod history;
+pub(crate) mod producers;
+pub(crate) mod quorum;
+pub(crate) mod replication;
+pub(crate) mod storage;
+pub(crate) mod transactions;
+
+use std::fmt;
+
+use prelude::*;
+use serde::{Serialize, Serializer};
+
+/// The names that most rules need.
+mod prelude {
+    pub(crate) use std::ops::Range;
+    pub(crate) use std::time::Duration;
+
+    pub(crate) use faultline_protocol::coordinators::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+    pub(crate) use faultline_protocol::observe::BatchInfo;
+    pub(crate) use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+    pub(crate) use faultline_world::Time;
+    pub(crate) use faultline_world::name::Name;
+
+    pub(crate) use super::{Case, Definition, SLACK};
+    pub(crate) use crate::breach::Breach;
+    pub(crate) use crate::ledger::{Search, UNBOUNDED};
+    pub(crate) use crate::state::faults::Disturbers;
+    pub(crate) use crate::state::partition::{Partition, Replica};
+    pub(crate) use crate::state::settings::Client;
+    pub(crate) use crate::{Allowance, Cause, ClusterState, EventId, Judge, Ruling, Setting, Subject};
+}
+
+/// The time that heartbeats, round trips and periodic checks may add to a configured time.
+pub(crate) const SLACK: Duration = Duration::from_secs(10);
+
+macro_rules! rules {
+    ($($rule:ident: $area:ident::$file:ident,)*) => {
+        /// An invariant of the cluster. It prints and is serialized as its name.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        pub enum Rule {
+            $($rule),*
+        }
+
+        impl Rule {
+            pub const ALL: &[Rule] = &[$(Rule::$rule),*];
+
+            fn definition(self) -> &'static Definition {
+                match self { $(Rule::$rule => &$area::$file::RULE),* }
+            }
+        }
+    };
+}
+
+rules! {
+    LogMatching: replication::log_matching,
+    LeaderCompleteness: replication::leader_completeness,
+    OneLeaderPerEpoch: replication::one_leader_per_epoch,
+    HighWatermarkWentBack: replication::high_watermark_went_back,
+    LeaderEpochWentBack: replication::leader_epoch_went_back,
+    CandidateCompleteness: replication::candidate_completeness,
+    StrongIsr: replication::strong_isr,
+    QuorumSuperset: replication::quorum_superset,
+    CommittedUnderMinIsr: replication::committed_under_min_isr,
+    AcknowledgedIncomplete: replication::acknowledged_incomplete,
+    ServedUncommitted: replication::served_uncommitted,
+    LatestOffsetWentBack: replication::latest_offset_went_back,
+    ReferredOutsideIsr: replication::referred_outside_isr,
+    FetchNotWoken: replication::fetch_not_woken,
+    IsrShrunkEarly: replication::isr_shrunk_early,
+    LaggardInIsr: replication::laggard_in_isr,
+    EndlessTruncation: replication::endless_truncation,
+    Liveness: replication::liveness,
+    Unreadable: replication::unreadable,
+    FalseCleanStart: storage::false_clean_start,
+    LogStartWentBack: storage::log_start_went_back,
+    Unflushed: storage::unflushed,
+    CorruptCopy: storage::corrupt_copy,
+    CompactedUncommitted: storage::compacted_uncommitted,
+    TombstoneTooEarly: storage::tombstone_too_early,
+    PartitionEpochWentBack: controller::partition_epoch_went_back,
+    BrokerEpochWentBack: controller::broker_epoch_went_back,
+    NotFenced: controller::not_fenced,
+    UncleanInElr: controller::unclean_in_elr,
+    NoElection: controller::no_election,
+    FencedLeader: controller::fenced_leader,
+    FencedInIsr: controller::fenced_in_isr,
+    NotResigned: quorum::not_resigned,
+    MetadataLost: quorum::metadata_lost,
+    MetadataMinority: quorum::metadata_minority,
+    ProducerSequence: producers::producer_sequence,
+    SequenceOrder: producers::sequence_order,
+    SequenceStuck: producers::sequence_stuck,
+    SequenceRefused: producers::sequence_refused,
+    GaveUpEarly: producers::gave_up_early,
+    KeyMoved: producers::key_moved,
+    SendStuck: producers::send_stuck,
+    ProducerForgotten: producers::producer_forgotten,
+    TimedOutEarly: transactions::timed_out_early,
+    MarkerNotAwaited: transactions::marker_not_awaited,
+    StuckTransaction: transactions::stuck_transaction,
+    UnawaitedSync: groups::unawaited_sync,
+    RefusedJoin: groups::refused_join,
+    SessionEndedEarly: groups::session_ended_early,
+    ExpiredInRebalance: groups::expired_in_rebalance,
+    OffsetRewind: groups::offset_rewind,
+    OwnedTwice: groups::owned_twice,
+    UnownedTooLong: groups::unowned_too_long,
+    SkippedRecord: groups::skipped_record,
+    StuckGroup: groups::stuck_group,
+    StuckConsumer: groups::stuck_consumer,
+}
+
+impl Rule {
+    /// The rule's name in `[expect]` and in reports.
+    pub fn name(self) -> &'static str {
+        self.definition().name
+    }
+
+    pub fn named(name: &str) -> Option<Rule> {
+        Rule::ALL.iter().copied().find(|rule| rule.name() == name)
+    }
+
+    /// Says what the rule demands, without a full stop.
+    pub fn sentence(self) -> &'static str {
+        self.definition().sentence
+    }
+
+    /// Whether a breach shows without a look into the brokers.
+    pub fn is_seen_by_clients(self) -> bool {
+        self.definition().is_seen_by_clients
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Serialize for Rule {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+pub(crate) struct Definition {
+    name: &'static str,
+    sentence: &'static str,
+    allowance: fn(&Case) -> Option<Allowance>,
+    is_seen_by_clients: bool,
+}
+
+impl Definition {
+    const fn new(name: &'static str, sentence: &'static str) -> Definition {
+        Definition { name, sentence, allowance: |_| None, is_seen_by_clients: false }
+    }
+
+    const fn allowed_by(self, allowance: fn(&Case) -> Option<Allowance>) -> Definition {
+        Definition { allowance, ..self }
+    }
+
+    const fn seen_by_clients(self) -> Definition {
+        Definition { is_seen_by_clients: true, ..self }
+    }
+}
+
+/// One breach, with the state at the event that made it a fact.
+#[derive(Clone, Copy)]
+pub(crate) struct Case<'a> {
+    pub state: &'a ClusterState,
+    pub subject: Subject,
+    pub breach: &'a Breach,
+    /// The event since which the damage has built up. It is the current one, except for waits and the like.
+    pub since: EventId,
+}
+
+impl<'a> Case<'a> {
+    pub fn allowance(&self) -> Option<Allowance> {
+        (self.breach.rule().definition().allowance)(self)
+    }
+
+    /// The decision behind a bug, where the rule does not say it all.
+    pub fn site(&self) -> String {
+        let Breach::LeaderLacks { broker, from, .. } = *self.breach else { return String::new() };
+        let leader = self.partition().and_then(|partition| partition.replica(broker));
+        leader.map(|leader| format!("leader's record {}", leader.log.gone(from).text())).unwrap_or_default()
+    }
+
+    fn partition(&self) -> Option<&'a Partition> {
+        self.state.known(self.subject.partition()?)
+    }
+
+    /// Searches for a precedent that was in force while the damage built up.
+    fn precedent(&self, subject: Subject, causes: &'a [Cause]) -> Search<'a> {
+        self.state.precedent(subject, causes).since(self.since)
+    }
+
+    /// The deletion of the topic that the breach is about.
+    fn deletion(&self) -> Option<Allowance> {
+        self.precedent(Subject::Records(self.subject.partition()?), &[Cause::TopicDeleted]).find()
+    }
+
+    /// An allowed loss of committed records in a partition. It leaves transactions in doubt for the rest of the run.
+    fn earlier_loss(&self, partition: &Partition) -> Option<Allowance> {
+        self.precedent(Subject::Offsets(partition.id), Cause::REUSE).since(EventId::FIRST).find()
+    }
+
+    fn misconfiguration(&self, client: Name) -> Option<Allowance> {
+        self.state.settings.is(client, |client| client.is_misconfigured).then(|| Setting::ClientTimeouts.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_scenario::{METRICS, MetricKind};
+
+    use super::*;
+
+    #[test]
+    fn a_scenario_can_expect_every_rule_and_no_other() {
+        let metrics = METRICS.iter().filter(|metric| metric.kind == MetricKind::Violation);
+        let mut named: Vec<Option<Rule>> = metrics.map(|metric| Rule::named(metric.name)).collect();
+        named.sort_unstable();
+        assert_eq!(named, Rule::ALL.iter().copied().map(Some).collect::<Vec<_>>());
+    }
+}

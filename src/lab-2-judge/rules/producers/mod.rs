@@ -1,0 +1,10 @@
+//! The rules of producers, and of the state that leaders keep of them.
+
+pub mod gave_up_early;
+pub mod key_moved;
+pub mod producer_forgotten;
+pub mod producer_sequence;
+pub mod send_stuck;
+pub mod sequence_order;
+pub mod sequence_refused;
+pub mod sequence_stuck;

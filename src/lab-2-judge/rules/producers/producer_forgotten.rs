@@ -1,0 +1,27 @@
+//! A marker counts as activity of its producer, so the expiration begins again with it.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "producer-forgotten",
+    "a leader remembers a producer for producer.id.expiration.ms after its last batch or marker (KAFKA-9144)",
+)
+.allowed_by(allowance);
+
+pub fn check(state: &ClusterState, partition: &Partition, broker: BrokerId, expired: &[i64]) -> Option<Breach> {
+    // A marker's timestamp is rounded down to a millisecond.
+    let slack = state.clocks.spread(state.now.at) + Duration::from_millis(1);
+    expired.iter().filter(|_| partition.is_led_by(broker)).find_map(|&producer_id| {
+        let age = state.now.at.since(*state.transactions.ended.get(&(partition.id, producer_id))?);
+        let breach = Breach::ProducerForgotten { broker, producer_id, ms: age.as_millis() as u64 };
+        (age + slack <= state.settings.brokers.producer_id_expiration).then_some(breach)
+    })
+}
+
+/// The marker may have been lost with the end of the log.
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::ProducerForgotten { producer_id, .. } = *case.breach else { return None };
+    let id = case.partition()?.id;
+    let ended_at = case.state.transactions.ended[&(id, producer_id)];
+    case.precedent(Subject::Offsets(id), Cause::REUSE).since(EventId::FIRST).find_by(|loss| ended_at <= loss.began.at)
+}

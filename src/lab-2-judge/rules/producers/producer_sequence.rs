@@ -1,0 +1,75 @@
+//! In the committed log, the sequences of an idempotent producer must have no gap and no repeat. A leader must also
+//! recognise the producer's latest batches when they come again.
+
+use faultline_trace::covering;
+
+use crate::rules::prelude::*;
+use crate::rules::replication::leader_completeness::hole_in_committed_log;
+use crate::state::producers::Committed;
+
+pub const RULE: Definition = Definition::new(
+    "producer-sequence",
+    "the committed batches of an idempotent producer follow on one another: no gap and no repeat in its \
+     sequences, in an epoch records in the order of their sends, and a leader knows its latest ones again",
+)
+.allowed_by(allowance);
+
+/// How many of a producer's batches its leader recognises (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+pub const KNOWN_BATCHES: usize = 5;
+
+#[inline]
+pub fn check(last: &Committed, next: &Committed) -> Option<Breach> {
+    let (before, batch) = (last.sequences, next.sequences);
+    let expected =
+        if batch.producer_epoch == before.producer_epoch { before.last.checked_add(1).unwrap_or(0) } else { 0 };
+    let is_broken = batch.producer_epoch < before.producer_epoch || batch.first != expected;
+    is_broken.then(|| Breach::SequenceGap { batch, offset: next.offset, before })
+}
+
+/// A leader has rejected a batch as out of sequence. Returns the breach with the append of that batch.
+pub fn check_refusal(partition: &Partition, leader: &Replica, crc: u32) -> Option<(EventId, Breach)> {
+    let mut latest = leader.log.batches.iter().rev().take(KNOWN_BATCHES).enumerate();
+    let (_, known) =
+        latest.find(|(n, batch)| batch.crc == crc && (*n == 0 || batch.base_offset >= leader.known_from))?;
+    let appended = partition.producers.append_of(known).map_or(EventId::END, |(_, event)| event);
+    Some((appended, Breach::RefusedKnownBatch { broker: leader.broker, offset: known.base_offset }))
+}
+
+/// The leader must have forgotten this producer between its previous batch and this one.
+pub fn allowance(case: &Case) -> Option<Allowance> {
+    let (state, partition) = (case.state, case.partition()?);
+    let (producer, offset) = match *case.breach {
+        Breach::SequenceGap { batch, offset, .. } | Breach::SequencesReordered { batch, offset } => {
+            (batch.producer_id, offset)
+        }
+        Breach::RefusedKnownBatch { broker, offset } => {
+            let (sequences, _) =
+                partition.producers.append_of(&covering(&partition.replica(broker)?.log.batches, offset)?)?;
+            return forgetting(
+                state,
+                Subject::ProducerState(partition.id, broker, sequences.producer_id),
+                offset,
+                case.since..state.now.event,
+            );
+        }
+        _ => return None,
+    };
+    let mut own = partition.producers.committed.iter().rev().filter(|batch| batch.sequences.producer_id == producer);
+    let (next, last) = (own.find(|batch| batch.offset == offset)?, own.next()?);
+    let leader = *partition.leaders.get(&covering(&partition.committed, offset)?.leader_epoch)?;
+    forgetting(state, Subject::ProducerState(partition.id, leader, producer), last.offset, last.appended..next.appended)
+        .or_else(|| hole_in_committed_log(state, partition, last.offset + 1..offset))
+}
+
+/// The event `between` two others at which a replica may have forgotten a producer, whose last batch is at `offset`.
+/// Either the producer expired, or the replica built its state again after that batch had been deleted.
+pub fn forgetting(
+    state: &ClusterState,
+    producer: Subject,
+    offset: Offset,
+    between: Range<EventId>,
+) -> Option<Allowance> {
+    let Subject::ProducerState(partition, broker, _) = producer else { return None };
+    let search = |subject| state.ledger.search(between.end, subject, &[Cause::ProducerForgotten]).since(between.start);
+    search(producer).find().or_else(|| search(Subject::Replica(partition, broker)).covering(offset).find())
+}

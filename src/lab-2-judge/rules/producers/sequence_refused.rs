@@ -1,0 +1,52 @@
+//! An idempotent producer must not fail records because of their sequences. The runner sees such a failure.
+
+use super::producer_sequence::KNOWN_BATCHES;
+use crate::rules::prelude::*;
+use crate::state::producers::Committed;
+
+pub const RULE: Definition = Definition::new(
+    "sequence-refused",
+    "an idempotent producer never sends a sequence that its leader has to refuse (KIP-360)",
+)
+.allowed_by(allowance)
+.seen_by_clients();
+
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::SequenceRefused { producer, .. } = *case.breach else { return None };
+    missed_sequences(case.state, case.partition()?, producer)
+}
+
+/// Why a producer may renumber its unfinished batches under a new epoch, whether they are in the log or not.
+pub fn why_new_epoch(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
+    let since = settled(partition, producer);
+    let gave_up = state.precedent(Subject::Client(producer), &[Cause::NewProducerEpoch]).since(since).find();
+    gave_up.or_else(|| missed_sequences(state, partition, producer))
+}
+
+/// Why a leader may expect other sequences than the producer's unfinished batches have. It has lost earlier batches,
+/// has forgotten the producer, or has built its state again and recognises only the last batch.
+fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
+    let (id, since) = (partition.id, settled(partition, producer));
+    let search = |subject, causes| state.precedent(subject, causes).since(since).find();
+    let of_leader = |leader| {
+        let mut own = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
+        let expired = own.next().and_then(|last| {
+            search(Subject::ProducerState(id, leader, last.sequences.producer_id), &[Cause::ProducerForgotten])
+        });
+        expired.or_else(|| search(Subject::Replica(id, leader), &[Cause::NewProducerEpoch]))
+    };
+    let reason =
+        search(Subject::Offsets(id), Cause::REUSE).or_else(|| partition.leaders_since(since).find_map(of_leader))?;
+    Some(reason.causing(Cause::NewProducerEpoch))
+}
+
+/// The send of the producer's last committed batch that cannot be in flight any more. Nothing before it matters.
+fn settled(partition: &Partition, producer: Name) -> EventId {
+    let batch = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer)).nth(KNOWN_BATCHES);
+    batch.map_or(EventId::FIRST, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
+}
+
+/// A batch that a broker has changed may be anybody's.
+fn is_of(batch: &Committed, producer: Name) -> bool {
+    batch.attempt.is_none_or(|attempt| attempt.client == producer)
+}

@@ -1,0 +1,24 @@
+//! A producer sends a rejected batch again only while an earlier batch is on its way.
+
+use crate::rules::prelude::*;
+use crate::state::producers::Producers;
+
+pub const RULE: Definition = Definition::new(
+    "sequence-stuck",
+    "a producer whose sequences are refused bumps its epoch and starts again (KIP-360)",
+)
+.allowed_by(allowance);
+
+/// No earlier batch stays on its way for so many attempts.
+const REFUSALS_MAX: u32 = 20;
+
+pub fn check(producers: &mut Producers, crc: u32) -> Option<Breach> {
+    let times = *producers.refusals.entry(crc).and_modify(|times| *times += 1).or_insert(1);
+    let producer = producers.sender_of(crc);
+    (times == REFUSALS_MAX && !producers.has_late_beginner).then_some(Breach::SequenceStuck { producer, times })
+}
+
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::SequenceStuck { producer, .. } = *case.breach else { return None };
+    case.precedent(Subject::Client(producer?), &[Cause::SequenceNotReset]).find()
+}

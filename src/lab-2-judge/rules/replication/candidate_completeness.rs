@@ -1,0 +1,81 @@
+//! Every member of the ISR can be elected, so each must hold all committed records. This is checked when records become
+//! committed, and when a replica joins. A member that holds other records instead breaks `strong-isr`.
+
+use faultline_trace::covering;
+
+use super::leader_completeness::{hole_in_committed_log, lost_copy, unheard_loss};
+use crate::breach::Weakness;
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "candidate-completeness",
+    "candidate completeness (every member of the ISR, who may be elected, holds everything below the high \
+     watermark)",
+)
+.allowed_by(allowance);
+
+/// `news` are the batches that `leader` has just committed at `offsets`.
+#[inline]
+pub fn check_commit(
+    partition: &Partition,
+    leader: BrokerId,
+    news: &[BatchInfo],
+    offsets: Range<Offset>,
+) -> Vec<Breach> {
+    let weak = partition.isr.iter().filter_map(|member| weakness(partition, *member, news, offsets.clone()));
+    weak.map(|member| Breach::CommittedWithout { leader, high_watermark: offsets.end, member }).collect()
+}
+
+pub fn check_new_member(partition: &Partition, broker: BrokerId) -> Option<Breach> {
+    let (from, end) =
+        (partition.replica(broker).map_or(Offset::ZERO, |member| member.compared), partition.high_watermark);
+    let member = weakness(partition, broker, &partition.committed, from.min(end)..end)?;
+    Some(Breach::JoinedWithout { high_watermark: end, member })
+}
+
+#[inline]
+fn weakness(
+    partition: &Partition,
+    broker: BrokerId,
+    expected: &[BatchInfo],
+    offsets: Range<Offset>,
+) -> Option<Weakness> {
+    let log_end = partition.log_end(broker);
+    if log_end < offsets.end {
+        return Some(Weakness::Short { broker, log_end });
+    }
+    let offset = partition.divergence(partition.replica(broker)?, expected, offsets.start, offsets.end)?;
+    Some(Weakness::Diverged { broker, offset })
+}
+
+pub fn allowance(case: &Case) -> Option<Allowance> {
+    let (state, partition) = (case.state, case.partition()?);
+    let (leader, end, member) = match *case.breach {
+        Breach::CommittedWithout { leader, high_watermark, member } => (leader, high_watermark, member),
+        Breach::JoinedWithout { high_watermark, member } => (partition.leader, high_watermark, member),
+        _ => return None,
+    };
+    match member {
+        Weakness::Short { broker, .. } => why_lacking(state, partition, leader, broker, end + -1),
+        Weakness::Diverged { broker, offset } => {
+            // The first records of a lost batch may have expired before.
+            let last = covering(&partition.committed, offset).map_or(offset, |batch| batch.last_offset);
+            why_lacking(state, partition, leader, broker, last)
+                .or_else(|| hole_in_committed_log(state, partition, offset..last + 1))
+        }
+    }
+}
+
+/// Why `leader` may treat an offset as replicated although `member` lacks it.
+pub fn why_lacking(
+    state: &ClusterState,
+    partition: &Partition,
+    leader: BrokerId,
+    member: BrokerId,
+    offset: Offset,
+) -> Option<Allowance> {
+    let of_isr = [Cause::UncleanElection, Cause::GrantedLate, Cause::MissedDeposition];
+    lost_copy(state, partition, member, offset)
+        .or_else(|| state.precedent(Subject::Partition(partition.id), &of_isr).covering(offset).find())
+        .or_else(|| unheard_loss(state, partition, leader, offset..offset + 1))
+}

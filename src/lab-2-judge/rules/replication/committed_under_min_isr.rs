@@ -1,0 +1,20 @@
+//! A record becomes visible only with `min.insync.replicas` copies, or with as many as there are replicas.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "committed-under-min-isr",
+    "the high watermark advances only while min.insync.replicas are in sync (KIP-966)",
+);
+
+#[inline]
+pub fn check(state: &ClusterState, partition: &Partition, leader: &Replica) -> Option<Breach> {
+    let in_sync = Some(leader.leadership.isr_size).filter(|in_sync| *in_sync < partition.replicas_min)?;
+    let required = state
+        .settings
+        .topic(partition.id)?
+        .min_insync_replicas
+        .min(partition.replicas.len())
+        .min(partition.replicas_min);
+    (in_sync < required).then_some(Breach::CommittedUnderMinIsr { broker: leader.broker, in_sync, required })
+}

@@ -1,0 +1,21 @@
+//! Each truncation removes at least one of the follower's leader epochs, so a follower needs only a few.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition =
+    Definition::new("endless-truncation", "a follower finds where its log diverged after a few truncations (KIP-279)")
+        .allowed_by(allowance);
+
+/// Few runs have so many leader epochs.
+const TRUNCATIONS_MAX: u32 = 200;
+
+pub fn check(&Replica { broker, truncations: times, .. }: &Replica) -> Option<Breach> {
+    (times == TRUNCATIONS_MAX).then_some(Breach::EndlessTruncation { broker, times })
+}
+
+/// A log on a bad disk may have other epochs than its checkpoint says.
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::EndlessTruncation { broker, .. } = *case.breach else { return None };
+    let partition = case.partition()?;
+    [broker, partition.leader].into_iter().find_map(|broker| case.state.untrusted_disk(partition.id, broker))
+}

@@ -1,0 +1,16 @@
+//! A replica's high watermark may go back when it restarts or begins to lead, but not while it leads.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition =
+    Definition::new("high-watermark-went-back", "the high watermark of a leader never goes back");
+
+#[inline]
+pub fn check(leader: &Replica, before: Offset) -> Option<Breach> {
+    let went_back = Some(leader.high_watermark) < leader.leadership.high_watermark;
+    went_back.then(|| Breach::LoweredHighWatermark {
+        broker: leader.broker,
+        before,
+        high_watermark: leader.high_watermark,
+    })
+}

@@ -1,0 +1,15 @@
+//! A follower was caught up when it had fetched all that the leader had (`ReplicaState.isCaughtUp`).
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "isr-shrunk-early",
+    "a follower stays in the ISR for replica.lag.time.max.ms after it was last caught up",
+);
+
+/// The leader asks to shrink its ISR.
+pub fn check(state: &ClusterState, leader: &Replica) -> Option<Breach> {
+    let ago = state.now.at.since(leader.leadership.replicated_at?);
+    let breach = Breach::ShrunkEarly { broker: leader.broker, ms: ago.as_millis() as u64 };
+    (ago < state.settings.brokers.replica_lag_time_max).then_some(breach)
+}

@@ -1,0 +1,20 @@
+//! A partition's leader epoch must not go back: at the controller, on a broker, or within a log.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new("leader-epoch-went-back", "leader epochs never go back");
+
+pub fn check_controller(partition: &Partition, epoch: LeaderEpoch) -> Option<Breach> {
+    (epoch < partition.leader_epoch).then_some(Breach::LeaderEpochWentBack { before: partition.leader_epoch, epoch })
+}
+
+pub fn check_replica(replica: &Replica, epoch: LeaderEpoch) -> Option<Breach> {
+    let before = replica.leader_epoch.filter(|before| epoch < *before)?;
+    Some(Breach::LearntOlderEpoch { broker: replica.broker, epoch, before })
+}
+
+#[inline]
+pub fn check_append(replica: &Replica, batches: &[BatchInfo]) -> Option<Breach> {
+    let (before, epoch) = (replica.log.batches.last()?.leader_epoch, batches.first()?.leader_epoch);
+    (epoch < before).then(|| Breach::AppendedOlderEpoch { broker: replica.broker, epoch, before })
+}

@@ -1,0 +1,10 @@
+//! No two brokers may lead a partition in one epoch, and no two controllers may be elected in one.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new("one-leader-per-epoch", "a leader epoch has one leader");
+
+pub fn check(partition: &Partition, broker: BrokerId, epoch: LeaderEpoch) -> Option<Breach> {
+    let other = *partition.leaders.get(&epoch).filter(|other| **other != broker)?;
+    Some(Breach::TwoLeaders { broker, other, epoch })
+}

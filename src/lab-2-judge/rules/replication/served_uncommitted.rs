@@ -1,0 +1,17 @@
+//! A broker must not send a consumer anything beyond its high watermark.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition =
+    Definition::new("served-uncommitted", "consumers get only records below the high watermark").allowed_by(allowance);
+
+#[inline]
+pub fn check(&Replica { broker, high_watermark, .. }: &Replica, to: Offset) -> Option<Breach> {
+    (to > high_watermark).then(|| Breach::ServedUncommitted { broker, to, high_watermark })
+}
+
+/// The offsets are read from the bytes that were served, and a corrupt file may have changed those.
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::ServedUncommitted { broker, .. } = *case.breach else { return None };
+    case.state.corruption(case.partition()?.id, broker)
+}

@@ -1,0 +1,12 @@
+//! A record that is not committed must not replace an older one with its key.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "compacted-uncommitted",
+    "compaction stays below the high watermark (LogCleanerManager.cleanableOffsets)",
+);
+
+pub fn check(&Replica { broker, high_watermark, .. }: &Replica, to: Offset) -> Option<Breach> {
+    (to > high_watermark).then_some(Breach::CompactedUncommitted { broker, to, high_watermark })
+}

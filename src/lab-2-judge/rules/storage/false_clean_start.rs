@@ -1,0 +1,19 @@
+//! A log may skip its recovery only if its last process shut down in an orderly way.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition =
+    Definition::new("false-clean-start", "only an orderly shutdown spares a log its recovery (.kafka_cleanshutdown)")
+        .allowed_by(allowance);
+
+/// The replica was loaded without recovery.
+pub fn check(state: &ClusterState, &Replica { broker, is_closed, .. }: &Replica) -> Option<Breach> {
+    (!is_closed && !state.brokers.get(broker).has_shut_down).then_some(Breach::SkippedRecovery { broker })
+}
+
+/// A disk that lies may bring back the deleted marker of an earlier shutdown.
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::SkippedRecovery { broker } = *case.breach else { return None };
+    let lie = case.state.precedent(Subject::Disk(broker), &[Cause::UntrustedDisk]).find();
+    lie.filter(|_| case.state.brokers.get(broker).may_keep_marker)
+}

@@ -1,0 +1,17 @@
+//! An orderly shutdown stores each log start, so deleted records must not return.
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition =
+    Definition::new("log-start-went-back", "a log begins where it did when its broker shut down").allowed_by(allowance);
+
+/// The replica is being loaded after an orderly shutdown.
+pub fn check(replica: &Replica, log_start: Offset) -> Option<Breach> {
+    let before = replica.log.log_start();
+    (log_start < before).then_some(Breach::LogStartWentBack { broker: replica.broker, before, log_start })
+}
+
+fn allowance(case: &Case) -> Option<Allowance> {
+    let Breach::LogStartWentBack { broker, .. } = *case.breach else { return None };
+    case.state.corruption(case.partition()?.id, broker)
+}

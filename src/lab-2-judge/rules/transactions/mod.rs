@@ -1,0 +1,5 @@
+//! The rules of transactions and their coordinators.
+
+pub mod marker_not_awaited;
+pub mod stuck_transaction;
+pub mod timed_out_early;

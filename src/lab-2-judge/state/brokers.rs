@@ -1,0 +1,314 @@
+//! The brokers' processes and registrations, and the decisions of the controller.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent};
+use faultline_protocol::{BrokerEpoch, BrokerId, Offset, TopicPartition};
+use faultline_trace::{Gone, broker_of, is_controller, machine_of};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use super::partition::{Election, Partition};
+use crate::rules::controller::*;
+use crate::rules::replication::{candidate_completeness, leader_epoch_went_back, quorum_superset};
+use crate::{Cause, Subject};
+
+#[derive(Default)]
+pub(crate) struct Brokers {
+    all: BTreeMap<BrokerId, Broker>,
+    /// Since when each unfenced broker has been dead, and the controller undisturbed.
+    pub dead_since: BTreeMap<BrokerId, Time>,
+    /// The faults in force that may keep the controller from deciding.
+    controller_faults: u32,
+    /// When the controller last fenced or unfenced a broker. It changes the partitions concerned at the same time.
+    unchecked_since: Option<Time>,
+    /// The brokers that registered at that time without an orderly shutdown.
+    pub returned_uncleanly: Vec<BrokerId>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Broker {
+    /// The epoch of the registration that the controller has.
+    pub epoch: Option<BrokerEpoch>,
+    pub is_unfenced: bool,
+    pub unfenced_at: Option<Time>,
+    /// The epoch that the living process has received.
+    own_epoch: Option<BrokerEpoch>,
+    /// The controller's registration replaced one that was fenced.
+    replaced_while_fenced: bool,
+    /// The epoch that an operator unregistered last. A running broker never registers again.
+    unregistered: Option<BrokerEpoch>,
+    /// It has shut down in an orderly way, and has not registered since.
+    pub has_shut_down: bool,
+    /// Only a restart brings a failed log directory back.
+    pub has_failed_dir: bool,
+    /// The deleted marker of a clean shutdown may be back after a power loss.
+    pub may_keep_marker: bool,
+    /// Its disk may have lost data between intact data. Changed data cannot hide so, because a CRC covers it.
+    pub has_holes: bool,
+}
+
+impl Brokers {
+    pub fn get(&self, broker: BrokerId) -> Broker {
+        self.all.get(&broker).copied().unwrap_or_default()
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = BrokerId> {
+        self.all.keys().copied()
+    }
+
+    pub(super) fn entry(&mut self, broker: BrokerId) -> &mut Broker {
+        self.all.entry(broker).or_default()
+    }
+
+    /// A fault has started (`step` is 1) or ended (-1).
+    pub(super) fn fault_changed(&mut self, at: Time, targets: &[String], step: i32) {
+        if targets.is_empty() || targets.iter().any(|target| is_controller(target)) {
+            self.controller_faults = self.controller_faults.saturating_add_signed(step);
+            self.dead_since.values_mut().for_each(|since| *since = at);
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_check_due(&self, now: Time, session_timeout: Duration) -> bool {
+        let is_overdue = |since: &Time| not_fenced::is_overdue(now.since(*since), session_timeout);
+        self.unchecked_since.is_some_and(|since| since < now)
+            || (!self.dead_since.is_empty() && self.controller_faults == 0 && self.dead_since.values().any(is_overdue))
+    }
+}
+
+impl ClusterState {
+    /// The number of brokers that the controller has unfenced.
+    pub fn unfenced_brokers(&self) -> usize {
+        self.brokers.all.values().filter(|broker| broker.is_unfenced).count()
+    }
+
+    /// The machines of the brokers that run with a failed log directory.
+    pub fn with_failed_dirs(&self) -> Vec<String> {
+        self.brokers.ids().filter(|broker| self.brokers.get(*broker).has_failed_dir).map(machine_of).collect()
+    }
+
+    /// Notes that a replica's log is gone, because its disk was replaced while the machine had no power.
+    pub fn log_is_gone(&mut self, machine: &str, partition: &TopicPartition) {
+        let Some((broker, partition)) = broker_of(machine).zip(self.partitions.get_mut(partition)) else { return };
+        let replica = partition.replica_mut(broker);
+        replica.log.remove_from(Offset::ZERO, Gone::FlushedAndLost);
+        replica.start_over();
+        replica.is_replaced = true;
+    }
+
+    pub(super) fn started(&mut self, machine: Name) {
+        let Some(broker) = broker_of(&machine) else { return };
+        self.brokers.entry(broker).own_epoch = None;
+        self.note_registration(broker);
+    }
+
+    pub(super) fn stopped(&mut self, machine: Name, power_lost: bool) {
+        self.quorum.stopped(machine);
+        let Some(broker) = broker_of(&machine) else { return };
+        self.brokers.entry(broker).has_failed_dir = false;
+        if self.brokers.get(broker).is_unfenced {
+            self.brokers.dead_since.insert(broker, self.now.at);
+        }
+        if power_lost {
+            self.drop_page_cache(broker);
+        }
+        for partition in self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some()) {
+            let replica = partition.replica_mut(broker);
+            replica.leads = None;
+            replica.log.power_lost |= power_lost;
+            replica.is_loss_unheard |= power_lost;
+            replica.is_replaced &= !power_lost || replica.log.log_end() == Offset::ZERO;
+            if power_lost && partition.may_lead(broker) {
+                self.ledger.begin(self.now, Subject::Replica(partition.id, broker), Cause::InSyncReplicaLostPower);
+            }
+        }
+    }
+
+    pub(super) fn observe_broker(&mut self, broker: BrokerId, event: &BrokerEvent) {
+        let known = self.brokers.entry(broker);
+        match event {
+            BrokerEvent::Registered { broker_epoch } => {
+                (known.own_epoch, known.has_shut_down) = (Some(*broker_epoch), false);
+                self.note_registration(broker);
+            }
+            BrokerEvent::CleanShutdown => {
+                known.has_shut_down = true;
+                self.replicas_of(broker).for_each(|replica| replica.is_closed = true);
+            }
+            BrokerEvent::LogDirFailed { .. } => known.has_failed_dir = true,
+        }
+    }
+
+    fn replicas_of(&mut self, broker: BrokerId) -> impl Iterator<Item = &mut super::partition::Replica> {
+        let all = self.partitions.values_mut().flat_map(|partition| &mut partition.logs);
+        all.filter(move |replica| replica.broker == broker)
+    }
+
+    /// The controller rejects another incarnation only while the registered one has a session, and a fenced broker has
+    /// none (`ClusterControlManager.registerBroker`). So a late request of a dead process can replace the living one.
+    fn note_registration(&mut self, id: BrokerId) {
+        let Broker { epoch, own_epoch, replaced_while_fenced, unregistered, .. } = self.brokers.get(id);
+        let is_locked_out = own_epoch.is_some() && own_epoch < epoch && replaced_while_fenced;
+        self.ledger.set(self.now, Subject::Broker(id), Cause::LockedOut, is_locked_out);
+        let is_unregistered = own_epoch.is_some() && own_epoch <= unregistered;
+        self.ledger.set(self.now, Subject::Broker(id), Cause::Unregistered, is_unregistered);
+    }
+
+    pub(super) fn observe_controller(&mut self, event: &ControllerEvent) {
+        match *event {
+            ControllerEvent::PartitionChanged { partition, .. } => self.partition_changed(partition, event),
+            ControllerEvent::PartitionDeleted { partition, .. } => self.partition_deleted(partition),
+            ControllerEvent::ElrCleared { partition: id } => {
+                let at = self.index_of(id);
+                let partition = &mut self.partitions[at];
+                (partition.elr, partition.last_known_leader) = (Vec::new(), None);
+                self.ledger.set(
+                    self.now,
+                    Subject::Partition(id),
+                    Cause::ElrCleared,
+                    partition.leader == BrokerId::NONE,
+                );
+            }
+            ControllerEvent::Fenced { broker, broker_epoch, fenced } => self.fenced(broker, broker_epoch, fenced),
+            ControllerEvent::Unregistered { broker } => {
+                let known = self.brokers.entry(broker);
+                known.unregistered = known.epoch;
+                self.note_registration(broker);
+            }
+        }
+    }
+
+    fn fenced(&mut self, id: BrokerId, epoch: BrokerEpoch, is_fenced: bool) {
+        self.brokers.unchecked_since = Some(self.now.at);
+        self.brokers.dead_since.remove(&id);
+        let broker = self.brokers.entry(id);
+        let before = *broker;
+        (broker.epoch, broker.is_unfenced) = (Some(epoch), !is_fenced);
+        broker.unfenced_at = if is_fenced { before.unfenced_at } else { Some(self.now.at) };
+        if let Some(known) = before.epoch.filter(|known| *known != epoch) {
+            broker.replaced_while_fenced = !before.is_unfenced;
+            if known < epoch && !before.has_shut_down {
+                self.brokers.returned_uncleanly.push(id);
+            }
+            // The controller now knows that the broker may have lost what it had.
+            self.replicas_of(id).for_each(|replica| replica.is_loss_unheard = false);
+            self.report(Subject::Broker(id), broker_epoch_went_back::check(id, known, epoch));
+        }
+        self.note_registration(id);
+    }
+
+    /// Checks what the controller has to do within a time, at the first event after that time.
+    #[cold]
+    pub(super) fn check_controller(&mut self) {
+        let now = self.now.at;
+        for broker in self.brokers.dead_since.keys().copied().collect::<Vec<_>>() {
+            if let Some(breach) = not_fenced::check(self, broker) {
+                self.brokers.dead_since.remove(&broker);
+                self.report(Subject::Broker(broker), Some(breach));
+            }
+        }
+        if self.brokers.unchecked_since.take_if(|since| *since < now).is_none() {
+            return;
+        }
+        for at in 0..self.partitions.len() {
+            let partition = &self.partitions[at];
+            let checks = [unclean_in_elr::check, no_election::check, fenced_leader::check, fenced_in_isr::check];
+            self.report(partition.id, checks.iter().find_map(|check| check(self, partition)));
+        }
+        self.brokers.returned_uncleanly.clear();
+    }
+
+    fn partition_changed(&mut self, id: TopicPartition, change: &ControllerEvent) {
+        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, unclean, .. } = change
+        else {
+            return;
+        };
+        if self.partitions.get(&id).is_none_or(|known| !known.is_made()) {
+            self.groups.created(self.now, &id.plain());
+            self.ledger.end(self.now, Subject::Partition(id.plain()), Cause::TopicDeleted);
+        }
+        let at = self.index_of(id);
+        let partition = &mut self.partitions[at];
+        if let Some(breach) = leader_epoch_went_back::check_controller(partition, *leader_epoch) {
+            return self.report(id, Some(breach));
+        }
+        let went_back = partition_epoch_went_back::check(partition, *partition_epoch);
+        // The product's word is not enough: the new leader must really have had no right to lead.
+        let is_unclean = *unclean && !partition.isr.contains(leader) && !partition.elr.contains(leader);
+        // The last leader is elected again whatever it has lost, if nobody else may be.
+        let is_last_resort =
+            partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_leader.is_some();
+        let added: Vec<BrokerId> = isr.iter().copied().filter(|member| !partition.isr.contains(member)).collect();
+        // Only without eligible leader replicas does a partition without a leader keep its ISR.
+        if partition.leader == BrokerId::NONE && !partition.isr.is_empty() && isr.is_empty() {
+            self.ledger.begin(self.now, Subject::Partition(id), Cause::ElrEnabledLate);
+        }
+        if partition.proposals.is_granted_late(*leader_epoch == partition.leader_epoch, isr) {
+            self.ledger.begin(self.now, Subject::Partition(id), Cause::GrantedLate);
+        }
+        if *leader != BrokerId::NONE && *leader_epoch > partition.elected_epoch() {
+            let election = Election { epoch: *leader_epoch, leader: *leader, event: self.now.event };
+            partition.elections.push(election);
+        }
+        partition.change(self.now, change);
+        if is_unclean && self.settings.may_elect_uncleanly(id) {
+            self.ledger.begin(self.now, Subject::Partition(id), Cause::UncleanElection);
+        }
+        self.note_candidates(at);
+        self.report(id, went_back);
+        // The records that such a leader lacks are reported when it takes over.
+        for member in added.into_iter().filter(|_| !is_unclean && !is_last_resort) {
+            self.report(id, candidate_completeness::check_new_member(&self.partitions[at], member));
+        }
+        self.report(id, quorum_superset::check(&self.partitions[at]));
+    }
+
+    /// Updates the precedents that depend on who may lead.
+    fn note_candidates(&mut self, at: usize) {
+        let (now, ledger, partition) = (self.now, &mut self.ledger, &mut self.partitions[at]);
+        let Partition { id, leader, ref isr, ref elr, ref replicas, .. } = *partition;
+        if leader != BrokerId::NONE {
+            ledger.end(now, Subject::Partition(id), Cause::ElrCleared);
+            ledger.end(now, Subject::Partition(id), Cause::ElrEnabledLate);
+        }
+        let has_moved = isr.is_empty() && !elr.is_empty() && elr.iter().all(|member| !replicas.contains(member));
+        ledger.set(now, Subject::Partition(id), Cause::EligibleButMoved, has_moved);
+        for index in 0..partition.logs.len() {
+            let broker = partition.logs[index].broker;
+            if !partition.may_lead(broker) {
+                ledger.end(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
+            } else if partition.logs[index].is_loss_unheard {
+                // Its leader has added it for its earlier fetches, and the controller had no reason to object (KIP-903).
+                ledger.begin(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
+            }
+        }
+    }
+
+    pub(super) fn partition_deleted(&mut self, id: TopicPartition) {
+        let partition = self.partitions.shift_remove(&id).unwrap_or_else(|| Partition::new(id));
+        self.groups.partition_deleted(self.now.at, &id.plain());
+        self.ledger.begin(self.now, Subject::Records(id), Cause::TopicDeleted);
+        self.ledger.begin(self.now, Subject::Partition(id.plain()), Cause::TopicDeleted);
+        self.deleted.insert(id, partition);
+        let namesakes = self.deleted.values().filter(|known| known.id.plain() == id.plain());
+        let end = namesakes.map(|known| known.high_watermark).max().unwrap_or(Offset::ZERO);
+        self.note_inherited_positions(id, end);
+    }
+
+    /// A broker that has not heard of the deletion still lets consumers advance.
+    pub(super) fn observe_deleted(&mut self, observation: &Observation) {
+        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) = observation {
+            self.note_inherited_positions(*id, *offset);
+        }
+    }
+
+    /// Consumers know partitions by name, so they take positions up to `end` into the next topic of that name.
+    fn note_inherited_positions(&mut self, deleted: TopicPartition, end: Offset) {
+        let latest = self.deleted.keys().filter(|known| known.topic == deleted.topic).map(|known| known.nth).max();
+        let successor = Subject::Offsets(deleted.of_nth(latest.unwrap_or(deleted.nth) + 1));
+        self.ledger.note(self.now, successor, Cause::TopicRecreated).over(Offset::ZERO..end);
+    }
+}

@@ -1,0 +1,258 @@
+//! Applies what consumers and their coordinators do, and asks the rules of groups. [`super::groups`] keeps the books.
+
+use std::time::Duration;
+
+use faultline_protocol::coordinators::OFFSETS_TOPIC;
+use faultline_protocol::observe::GroupEvent;
+use faultline_protocol::{BrokerId, Offset, ResetReason, TopicPartition};
+use faultline_trace::TraceEvent;
+use faultline_trace::history::HistoryEvent;
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use super::groups::CoordinatorEpoch;
+use crate::breach::Breach;
+use crate::ledger::Moment;
+use crate::rules::groups::{offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
+use crate::rules::producers::send_stuck;
+use crate::{Cause, EventId, Subject};
+
+impl ClusterState {
+    pub(super) fn observe_group(&mut self, broker: BrokerId, group: &str, event: &GroupEvent) {
+        let subject = Subject::Group(Name::of(group));
+        match *event {
+            GroupEvent::Deleted => self.groups.deleted(self.now.at, group),
+            GroupEvent::UnawaitedSync => self.report(subject, Some(Breach::UnawaitedSync { broker })),
+            GroupEvent::RefusedJoin => self.report(subject, Some(Breach::RefusedJoin { broker })),
+            GroupEvent::ExpiredEarly => self.report(subject, Some(Breach::SessionEndedEarly { broker })),
+            GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
+                self.groups.expired(group, &partition, offset);
+                self.ledger.note(self.now, subject, Cause::OffsetsExpired);
+                let breach = Breach::ExpiredInRebalance { broker, group: group.to_owned(), committed: offset };
+                self.report(partition, is_rebalancing.then_some(breach));
+            }
+            GroupEvent::Downgraded { generation } => {
+                self.groups.downgrades.insert(Name::of(group), (self.now.at, generation));
+            }
+            // The coordinator's word counts only if some clock has been wrong.
+            GroupEvent::AssignmentAwaitsClock if self.clocks.spread(self.now.at).is_zero() => {}
+            GroupEvent::AssignmentAwaitsClock => self.ledger.begin(self.now, subject, Cause::CoordinatorClockBehind),
+            GroupEvent::Unclaimed { partition } => {
+                self.ledger.begin(self.now, Subject::Assignment(partition.plain(), Name::of(group)), Cause::NotLetGo);
+            }
+        }
+    }
+
+    /// A broker has begun to lead a partition, and loads the groups or transactions in it.
+    ///
+    /// A group that has just returned to the classic protocol is rebalancing only in its coordinator's memory
+    /// (`GroupMetadataManager.convertToClassicGroup`). The next coordinator loads it as stable.
+    pub(super) fn coordinator_moved(&mut self, at: usize, broker: BrokerId) {
+        let id = self.partitions[at].id;
+        if self.settings.topic(id).is_none()
+            && let Some(corruption) = self.corruption(id, broker)
+        {
+            self.ledger.follow(self.now, Subject::Offsets(id), corruption);
+        }
+        for (group, (since, _)) in &self.groups.downgrades {
+            let timeout = self.settings.members(*group).map(|(_, member)| member.max_poll_interval).max();
+            let is_its_log = self.coordinator_log(OFFSETS_TOPIC, group).is_some_and(|log| log.id == id);
+            if is_its_log && Some(self.now.at.since(*since)) <= timeout {
+                self.ledger.begin(self.now, Subject::Group(*group), Cause::RebalanceForgotten);
+            }
+        }
+    }
+
+    pub(super) fn client_started(&mut self, client: Name) {
+        if *self.groups.first_started.entry(client).or_insert(self.now.at) < self.now.at {
+            self.groups.last_joined.insert(client, None);
+        }
+    }
+
+    pub(super) fn generation_joined(&mut self, client: Name, generation: i32) {
+        let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else { return };
+        if self.groups.downgrades.get(&group).is_some_and(|(_, downgraded)| generation > *downgraded) {
+            self.groups.downgrades.remove(&group);
+            self.ledger.end(self.now, Subject::Group(group), Cause::RebalanceForgotten);
+        }
+        // A static member of the classic protocol may return into the current generation without a rebalance (KIP-345).
+        let before = self.groups.last_joined.insert(client, Some(generation));
+        let has_returned = before.is_some_and(|before| before.is_none_or(|before| before == generation));
+        if has_returned && self.settings.is(client, |of| of.is_static && !of.uses_consumer_protocol) {
+            self.ledger.note(self.now, Subject::Client(client), Cause::ReturningLeader);
+        }
+    }
+
+    /// Files a consumer's move as a precedent, if something has justified it.
+    pub(super) fn position_reset(
+        &mut self,
+        client: Name,
+        partition: Name,
+        from: Offset,
+        to: Offset,
+        reason: ResetReason,
+    ) {
+        let Some(id) = self.partition_named(partition) else { return };
+        let (position, passed) = (Subject::Position(id, client), from.min(to)..from.max(to));
+        let of_kafka = match reason {
+            ResetReason::OutOfRangeAtFollower => Some(Cause::LateResponse),
+            ResetReason::StaleLeader => Some(Cause::EpochForgotten),
+            ResetReason::OutOfRange | ResetReason::Truncation => None,
+        };
+        if let Some(defect) = of_kafka {
+            self.ledger.note(self.now, position, defect).over(passed);
+            return;
+        }
+        let earlier =
+            |subject, causes, offset| self.precedent(subject, causes).since(EventId::FIRST).covering(offset).find();
+        let expired =
+            earlier(Subject::Records(id), &[Cause::Expired], from).filter(|_| reason == ResetReason::OutOfRange);
+        let justified = match expired {
+            Some(expired) if to <= from => Some(expired.causing(Cause::BeginsEarlier)),
+            Some(expired) if self.settings.is(client, |of| of.may_begin_at_end) => {
+                Some(expired.causing(Cause::BeganAtEnd))
+            }
+            _ => [from + -1, from].into_iter().find_map(|offset| earlier(Subject::Offsets(id), Cause::REUSE, offset)),
+        };
+        if let Some(justified) = justified {
+            self.ledger.follow(self.now, position, justified).over(passed);
+        }
+    }
+
+    /// Notes that the application of a member has moved its position: back to an offset, or to the end.
+    pub fn sought(&mut self, (group, member): (&str, &str), partition: &TopicPartition, back_to: Option<Offset>) {
+        self.ledger.note(self.now, Subject::Position(*partition, Name::of(member)), Cause::Sought);
+        back_to.into_iter().for_each(|to| self.groups.sought_back(group, partition, to));
+    }
+
+    /// A group's coordinator, and the leader epoch in which it leads the group's partition of `__consumer_offsets`.
+    pub fn coordinator_epoch(&self, group: &str, broker: BrokerId) -> Option<CoordinatorEpoch> {
+        Some((broker, self.coordinator_log(OFFSETS_TOPIC, group)?.replica(broker)?.leads?))
+    }
+
+    /// The last event, at a time that the runner reports.
+    fn moment(&mut self, at: Time) -> Moment {
+        self.now.at = at;
+        self.now
+    }
+
+    /// Notes that a member was assigned partitions.
+    pub fn owned(&mut self, at: Time, who: (&str, &str), generation: i32, partitions: &[TopicPartition]) {
+        let now = self.moment(at);
+        for (partition, since) in self.groups.owned(now, who, generation, partitions) {
+            let breach = unowned_too_long::check(self, who.0, since.at);
+            breach.into_iter().for_each(|breach| self.report_in_group(since.event, partition, breach));
+        }
+        self.check_owners(who.0);
+    }
+
+    /// Notes that a member has revoked or lost partitions.
+    pub fn released(&mut self, at: Time, who: (&str, &str), partitions: &[TopicPartition]) {
+        let now = self.moment(at);
+        self.groups.released(now, who, Some(partitions));
+        for partition in partitions.iter().filter(|partition| self.groups.owners(who.0, partition) <= 1) {
+            self.ledger.end(now, Subject::Assignment(*partition, Name::of(who.0)), Cause::NotLetGo);
+        }
+    }
+
+    /// Notes that a member has stopped running.
+    pub fn member_ended(&mut self, at: Time, who: (&str, &str)) {
+        let now = self.moment(at);
+        self.groups.remove_member(now, who);
+    }
+
+    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1 if it is in none.
+    pub fn assignment_stored(&mut self, at: Time, who: (&str, &str), generation: i32) {
+        self.now.at = at;
+        self.groups.stored(who, generation);
+        self.check_owners(who.0);
+    }
+
+    fn check_owners(&mut self, group: &str) {
+        for (since, partition, breach) in self.groups.confirm_suspicions(group) {
+            self.report_in_group(since, partition, breach);
+        }
+    }
+
+    /// Notes the offset at which a member begins to read a partition that it was assigned.
+    pub fn began(&mut self, at: Time, who: (&str, &str), generation: i32, partition: &TopicPartition, offset: Offset) {
+        self.now.at = at;
+        if let Some(rewind) = self.groups.began(who, generation, partition, offset) {
+            let breach = offset_rewind::check(self, who, offset, &rewind);
+            breach.into_iter().for_each(|breach| self.report_since(rewind.since, (*partition).into(), breach));
+        }
+    }
+
+    /// Notes that a commit of a group was acknowledged.
+    pub fn committed(&mut self, at: Time, group: &str, partition: &TopicPartition, offset: Offset) {
+        let now = self.moment(at);
+        self.groups.committed(now, group, partition, offset);
+    }
+
+    /// Members know partitions by name, so a breach concerns the topic that has the name now.
+    fn report_in_group(&mut self, since: EventId, partition: TopicPartition, breach: Breach) {
+        let existing = self.existing(&partition).map_or(partition, |existing| existing.id);
+        self.report_since(since, existing.into(), breach);
+    }
+
+    /// Reports the groups that have not become stable, or have not read to the end, after everything was healed.
+    pub fn check_groups(&mut self, at: Time, is_settled: bool, is_caught_up: bool) {
+        let now = self.moment(at);
+        for (group, partition, is_forgotten, breach) in self.groups.without_one_owner() {
+            if is_forgotten {
+                self.ledger.note(now, Subject::Assignment(partition, group), Cause::HandoverForgotten);
+            }
+            if is_forgotten || !is_settled {
+                self.report_in_group(now.event, partition, breach);
+            }
+        }
+        for (partition, _, breach) in self.groups.behind(self).into_iter().filter(|_| !is_caught_up) {
+            let is_promised =
+                breach.group().and_then(|case| self.groups.guarantee(&case.group)).is_some_and(|of| of.reaches_end);
+            self.report(partition, is_promised.then_some(breach));
+        }
+    }
+
+    /// Reports the records that a group has committed past without processing them.
+    pub fn check_skips(&mut self, trace: &[TraceEvent], history: &[HistoryEvent]) {
+        for (partition, breach, ruling) in skipped_record::check(self, trace, history) {
+            self.record(partition.into(), breach, ruling);
+        }
+    }
+
+    /// Notes that a consumer without a group has moved on from `position`, where it had been since `from`. `waits` is
+    /// the longest time for which its own settings may keep it from a committed record.
+    pub fn stood_still(&mut self, standstill: Standstill, waits: Duration, trace: &[TraceEvent]) {
+        self.now.at = standstill.to;
+        if let Some(breach) = stuck_consumer::check(self, &standstill, waits, trace) {
+            self.report_since(first_event_from(trace, standstill.from), standstill.partition.into(), breach);
+        }
+    }
+
+    /// Notes that a batch has expired in its producer. Its first record was sent at `from`.
+    pub fn send_timed_out(&mut self, at: Time, partition: TopicPartition, from: Time, trace: &[TraceEvent]) {
+        self.now.at = at;
+        if let Some(breach) = send_stuck::check(self, partition, from) {
+            self.report_since(first_event_from(trace, from), partition.into(), breach);
+        }
+    }
+}
+
+/// A consumer stayed at one position for a long time, and then continued.
+pub struct Standstill {
+    pub consumer: Name,
+    pub partition: TopicPartition,
+    pub position: Offset,
+    pub from: Time,
+    pub to: Time,
+}
+
+impl Standstill {
+    /// A shorter one is not checked.
+    pub const SHORTEST: Duration = Duration::from_secs(30);
+}
+
+fn first_event_from(trace: &[TraceEvent], time: Time) -> EventId {
+    EventId(trace.partition_point(|event| event.at < time))
+}

@@ -1,0 +1,737 @@
+//! Tracks which member of a consumer group owned each partition, and which records the group processed and committed.
+//! The history cannot do this, because it does not distinguish a polled record from a processed one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::outcome::GroupFigures;
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use crate::EventId;
+use crate::breach::Breach;
+use crate::ledger::Moment;
+
+/// A group's coordinator, and the leader epoch in which it leads the group's partition.
+pub type CoordinatorEpoch = (BrokerId, LeaderEpoch);
+
+#[derive(Default)]
+struct Owners {
+    members: BTreeMap<String, i32>,
+    /// The event after which each member was last assigned the partition.
+    assigned: BTreeMap<String, EventId>,
+    /// The last owner, if that is a static member with cooperative rebalancing.
+    last: Option<String>,
+    /// The time since which the partition has had no owner.
+    unowned_since: Option<Time>,
+    unowned: Duration,
+    /// The time since which the partition has had no owner although members were running.
+    awaited_since: Option<Moment>,
+    /// The time at which the partition was added. A group leader may not know of it until `metadata.max.age.ms` later.
+    added_at: Option<Time>,
+}
+
+/// The generation of a member that was in a group that was deleted.
+const EARLIER: i32 = -1;
+
+/// Two members that own a partition under the same generation id.
+struct Suspicion {
+    members: [String; 2],
+    generation: i32,
+    partition: TopicPartition,
+}
+
+impl Owners {
+    /// Records an owner in a generation. Any other owner in that generation becomes a suspicion.
+    fn own(&mut self, partition: &TopicPartition, member: &str, generation: i32, suspicions: &mut Vec<Suspicion>) {
+        self.members.insert(member.to_owned(), generation);
+        let is_same = |of: i32| of == generation && of != EARLIER;
+        let others = self.members.iter().filter(|(other, of)| *other != member && is_same(**of));
+        suspicions.extend(others.map(|(other, _)| Suspicion {
+            members: [member.to_owned(), other.to_owned()],
+            generation,
+            partition: *partition,
+        }));
+    }
+}
+
+/// The generation that a member has joined.
+struct Joined {
+    /// The id of the membership.
+    id: String,
+    generation: i32,
+    /// The coordinator and its leader epoch at the time of the join.
+    coordinator: Option<CoordinatorEpoch>,
+}
+
+/// The guarantees that follow from the settings of a group's applications.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DeliveryGuarantee {
+    /// The records of a poll are processed within `max.poll.interval.ms`, so the group becomes stable.
+    pub keeps_up: bool,
+    /// The group reads from the beginning, and commits no record before processing it.
+    pub is_at_least_once: bool,
+    /// Its members reach the end of every partition, wherever they begin.
+    pub reaches_end: bool,
+    /// The longest normal rebalance: the session of a member that may have died, plus the time for the others to join.
+    pub rebalance_max: Duration,
+    /// The longest wait for a member that does not rejoin (`max.poll.interval.ms`).
+    pub longest_join: Duration,
+    /// The greatest age of the metadata behind an assignment: `metadata.max.age.ms`, or zero if the coordinator
+    /// assigns.
+    pub metadata_age: Duration,
+}
+
+/// The committed offset of a partition, and the lowest offset at which its next owner may begin.
+///
+/// The last acknowledged commit counts, unless an earlier one of the same generation was retried or got no response. A
+/// copy of that one may still arrive. The coordinator rejects it once another generation has begun.
+#[derive(Default)]
+struct Progress {
+    generation: i32,
+    /// No owner may begin below this offset.
+    floor: i64,
+    acknowledged: Option<i64>,
+    /// The lowest offset among the commits that may arrive late.
+    late: Option<i64>,
+    /// The members that subscribed to the topic at the last acknowledged commit.
+    witnesses: MemberIds,
+    committed_at: Time,
+    /// The last two acknowledged commits. The request for the later one was sent after the earlier one had been.
+    commits: [EventId; 2],
+}
+
+/// A member has begun below its group's commit.
+pub(crate) struct Rewind {
+    pub committed: i64,
+    /// An event before that commit was written.
+    pub since: EventId,
+    /// The time of the commit, if a coordinator has removed it as expired and the group has been empty.
+    pub expired_commit: Option<Time>,
+}
+
+/// The acknowledged records below a group's commit that no member has processed.
+pub(crate) struct Skipped {
+    pub group: String,
+    pub partition: TopicPartition,
+    pub committed: i64,
+    pub offsets: Vec<Offset>,
+}
+
+/// Membership ids are never reused, so a member that still has its id was in the group without a break.
+type MemberIds = Arc<BTreeSet<String>>;
+
+impl Progress {
+    fn bound(&self) -> i64 {
+        let Some(acknowledged) = self.acknowledged else { return self.floor };
+        self.floor.max(self.late.map_or(acknowledged, |late| late.min(acknowledged)))
+    }
+
+    /// Notes that an owner begins at `offset`. Returns the previous bound if the offset is below it.
+    fn begin(&mut self, generation: i32, offset: i64) -> Option<i64> {
+        // This member does not know yet that it has lost the partition, and its commits are rejected.
+        if generation < self.generation {
+            return None;
+        }
+        let bound = self.bound();
+        if generation > self.generation || offset < bound {
+            let Progress { witnesses, committed_at, commits, .. } = std::mem::take(self);
+            *self = Progress {
+                generation,
+                floor: bound.min(offset),
+                witnesses,
+                committed_at,
+                commits,
+                ..Progress::default()
+            };
+        }
+        (offset < bound).then_some(bound)
+    }
+}
+
+#[derive(Default)]
+struct Group {
+    /// The running members, with their subscriptions.
+    present: BTreeMap<String, Vec<TopicPartition>>,
+    /// The generation that each member has joined.
+    joined: BTreeMap<String, Joined>,
+    ids_by_topic: BTreeMap<Name, MemberIds>,
+    /// The guarantees that all members give.
+    guarantee: Option<DeliveryGuarantee>,
+    /// The static members that rebalance cooperatively.
+    keep_places: BTreeSet<String>,
+    came_back: BTreeMap<String, i32>,
+    progress: BTreeMap<TopicPartition, Progress>,
+    /// The highest commit that a coordinator removed as expired.
+    expired: BTreeMap<TopicPartition, i64>,
+    /// The first offset that no poll has returned yet.
+    polled: BTreeMap<TopicPartition, i64>,
+    owners: BTreeMap<TopicPartition, Owners>,
+    suspicions: Vec<Suspicion>,
+    /// By member, the generation whose assignment it has.
+    stored: BTreeMap<String, i32>,
+    /// Every partition has had an owner.
+    has_begun: bool,
+    /// The number of times that the group was deleted.
+    deletions: u32,
+    deleted_at: Option<Time>,
+    generations: BTreeSet<(u32, i32)>,
+    /// The number of times that each record was processed. The key includes the value, because an unclean election can
+    /// reuse an offset.
+    processed: BTreeMap<TopicPartition, BTreeMap<(i64, Option<u64>), u32>>,
+    committed: BTreeMap<TopicPartition, i64>,
+    /// The last polled records that each member still works on. The list is empty for a member that is down and will
+    /// restart.
+    at_work: BTreeMap<String, Vec<Batch>>,
+    windows: u64,
+    broken_windows: u64,
+}
+
+/// Records of one partition that a poll returned.
+pub type Batch = (TopicPartition, RangeInclusive<i64>);
+
+/// All groups of a run. Ownership goes by the name of a partition, even if its topic is recreated. Processed records
+/// and commits belong to one incarnation of the topic.
+#[derive(Default)]
+pub struct Groups {
+    groups: BTreeMap<String, Group>,
+    /// The partitions of topics that were deleted and not recreated. They need no owner.
+    deleted: BTreeSet<TopicPartition>,
+    has_ended: bool,
+    /// The time and generation of each group's return to the classic protocol, until it has rebalanced.
+    pub(super) downgrades: BTreeMap<Name, (Time, i32)>,
+    pub(crate) first_started: BTreeMap<Name, Time>,
+    /// The last generation of each member, or `None` if it has restarted since.
+    pub(super) last_joined: BTreeMap<Name, Option<i32>>,
+}
+
+impl Groups {
+    /// Notes that a member subscribes to these partitions. `keeps_place` means that it is static and rebalances
+    /// cooperatively.
+    pub fn add_member(
+        &mut self,
+        (group, member): (&str, &str),
+        partitions: &[TopicPartition],
+        guarantee: DeliveryGuarantee,
+        keeps_place: bool,
+    ) {
+        let group = self.groups.entry(group.to_owned()).or_default();
+        if group.present.is_empty() {
+            group.owners.values_mut().for_each(|owners| owners.awaited_since = None);
+        }
+        if keeps_place {
+            group.keep_places.insert(member.to_owned());
+        }
+        for partition in partitions {
+            group.owners.entry(*partition).or_default();
+        }
+        group.present.insert(member.to_owned(), partitions.to_vec());
+        let others = group.guarantee.unwrap_or(guarantee);
+        group.guarantee = Some(DeliveryGuarantee {
+            keeps_up: others.keeps_up && guarantee.keeps_up,
+            is_at_least_once: others.is_at_least_once && guarantee.is_at_least_once,
+            reaches_end: others.reaches_end && guarantee.reaches_end,
+            rebalance_max: others.rebalance_max.max(guarantee.rebalance_max),
+            longest_join: others.longest_join.max(guarantee.longest_join),
+            metadata_age: others.metadata_age.max(guarantee.metadata_age),
+        });
+    }
+
+    /// A topic got another partition, or was created again. Its readers have to read that partition too.
+    pub(super) fn created(&mut self, Moment { at, .. }: Moment, partition: &TopicPartition) {
+        self.deleted.remove(partition);
+        for group in self.groups.values_mut() {
+            let of_topic = |known: &TopicPartition| known.topic == partition.topic;
+            for reads in group.present.values_mut().filter(|reads| reads.iter().any(of_topic)) {
+                if !reads.contains(partition) {
+                    reads.push(*partition);
+                }
+            }
+            if group.owners.keys().any(of_topic) {
+                let owners = group.owners.entry(*partition).or_default();
+                if owners.members.is_empty() {
+                    owners.unowned_since = (group.has_begun && !self.has_ended).then_some(at);
+                }
+                owners.added_at = Some(at);
+            }
+        }
+    }
+
+    /// Notes that the partition's topic was deleted, so the partition needs no owner.
+    pub(super) fn partition_deleted(&mut self, at: Time, partition: &TopicPartition) {
+        self.deleted.insert(*partition);
+        for owners in self.groups.values_mut().filter_map(|group| group.owners.get_mut(partition)) {
+            owners.awaited_since = None;
+            if let Some(since) = owners.unowned_since.take() {
+                owners.unowned += at.since(since);
+            }
+        }
+    }
+
+    /// Notes that a member has stopped running.
+    pub(super) fn remove_member(&mut self, now: Moment, (group, member): (&str, &str)) {
+        self.released(now, (group, member), None);
+        if let Some(group) = self.groups.get_mut(group) {
+            group.present.remove(member);
+            group.stored.remove(member);
+            group.forget_suspicions(member);
+            if group.joined.remove(member).is_some() {
+                group.came_back.insert(member.to_owned(), EARLIER);
+            }
+            group.list_ids();
+        }
+    }
+
+    /// Notes the first offset of a member after it was assigned the partition.
+    pub(super) fn began(
+        &mut self,
+        (group, member): (&str, &str),
+        generation: i32,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Option<Rewind> {
+        let group = self.groups.get_mut(group).filter(|group| !group.is_of_earlier_group(member))?;
+        let progress = group.progress.entry(*partition).or_default();
+        let committed = progress.begin(generation, offset.0)?;
+        let (witnesses, committed_at, since) =
+            (std::mem::take(&mut progress.witnesses), progress.committed_at, progress.commits[0]);
+        let has_expired = group.expired.get(partition).is_some_and(|expired| *expired >= committed);
+        let may_expire = has_expired && !group.has_member_of(&witnesses, generation, partition);
+        Some(Rewind { committed, since, expired_commit: may_expire.then_some(committed_at) })
+    }
+
+    /// Notes that a coordinator removed a commit as expired.
+    pub(super) fn expired(&mut self, group: &str, partition: &TopicPartition, offset: Offset) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        let expired = group.expired.entry(*partition).or_insert(offset.0);
+        *expired = offset.0.max(*expired);
+    }
+
+    /// Notes that the coordinator deleted an empty group, so generation ids start again. A member that has not noticed
+    /// this shares no generation with a new member.
+    pub(super) fn deleted(&mut self, at: Time, group: &str) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        group.deletions += 1;
+        group.deleted_at = Some(at);
+        group.suspicions.clear();
+        group.stored.clear();
+        let owned = group.owners.values_mut().flat_map(|owners| owners.members.values_mut());
+        let joined = group.joined.values_mut().map(|joined| &mut joined.generation);
+        let begun = group.progress.values_mut().map(|progress| &mut progress.generation);
+        for generation in owned.chain(joined).chain(begun) {
+            *generation = EARLIER;
+        }
+    }
+
+    /// Notes that a member has joined a generation, and keeps its partitions in it. `id` stays the same while the
+    /// member is in the group without a break. If the group was deleted after `asked_at`, the member may have joined
+    /// the old group.
+    pub fn joined(
+        &mut self,
+        (group_id, member): (&str, &str),
+        generation: i32,
+        id: &str,
+        coordinator: Option<CoordinatorEpoch>,
+        asked_at: Time,
+    ) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        let may_be_gone = group.deleted_at.is_some_and(|deleted_at| asked_at <= deleted_at);
+        let generation = if may_be_gone { EARLIER } else { generation };
+        if let Some(came_back) = group.came_back.get_mut(member).filter(|came_back| **came_back == EARLIER) {
+            *came_back = generation;
+        }
+        let known = group.joined.insert(member.to_owned(), Joined { id: id.to_owned(), generation, coordinator });
+        if known.is_none_or(|known| known.id != id) {
+            group.list_ids();
+        }
+        let Group { owners, suspicions, .. } = group;
+        for (partition, owners) in owners.iter_mut().filter(|(_, owners)| owners.members.contains_key(member)) {
+            owners.own(partition, member, generation, suspicions);
+        }
+    }
+
+    /// Notes that the coordinator has stored the assignment of a member's generation, which is -1 if it is in none.
+    /// Until then, another coordinator may form a different generation with the same id. So two owners violate
+    /// `owned-twice` only if both joined under one coordinator, or once both have an assignment.
+    pub(super) fn stored(&mut self, (group_id, member): (&str, &str), generation: i32) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        let before = group.stored.insert(member.to_owned(), generation);
+        // The member has left its generation.
+        if generation < 0 && before.is_some_and(|before| before >= 0) {
+            group.forget_suspicions(member);
+        }
+    }
+
+    /// Notes that every record below `next` was polled or need not be. Returns whether the position has advanced.
+    pub fn polled(&mut self, group: &str, partition: &TopicPartition, next: Offset) -> bool {
+        let Some(group) = self.groups.get_mut(group) else { return false };
+        let polled = group.polled.entry(*partition).or_default();
+        let is_further = *polled < next.0;
+        *polled = next.0.max(*polled);
+        is_further
+    }
+
+    /// Notes that a member works on these polled records. An empty list means that it is down and will restart.
+    pub fn began_work(&mut self, (group, member): (&str, &str), batches: Vec<Batch>) {
+        if let Some(group) = self.groups.get_mut(group) {
+            group.at_work.insert(member.to_owned(), batches);
+        }
+    }
+
+    /// Notes that a member has finished or dropped its polled records.
+    pub fn finished_work(&mut self, (group, member): (&str, &str)) {
+        if let Some(group) = self.groups.get_mut(group) {
+            group.at_work.remove(member);
+        }
+    }
+
+    /// Whether no member is working, and none is about to restart.
+    pub fn are_idle(&self) -> bool {
+        self.groups.values().all(|group| group.at_work.is_empty())
+    }
+
+    /// The records that members still work on.
+    pub fn unfinished(&self) -> Vec<(String, Batch)> {
+        let of_members = self.groups.values().flat_map(|group| &group.at_work);
+        of_members.flat_map(|(member, all)| all.iter().map(|batch| (member.clone(), batch.clone()))).collect()
+    }
+
+    /// Notes that a member ended before it finished the records from this offset on. The next owner polls them again,
+    /// unless they were committed.
+    pub fn dropped_work(&mut self, group: &str, partition: &TopicPartition, from: Offset) {
+        let polled = self.groups.get_mut(group).and_then(|group| group.polled.get_mut(partition));
+        polled.into_iter().for_each(|polled| *polled = from.0.min(*polled));
+    }
+
+    /// Notes that the application moved its position back, so later records may be read again.
+    pub(super) fn sought_back(&mut self, group: &str, partition: &TopicPartition, to: Offset) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        let progress = group.progress.entry(*partition).or_default();
+        progress.floor = progress.floor.min(to.0);
+        progress.late = Some(progress.late.map_or(to.0, |late| late.min(to.0)));
+    }
+
+    /// Notes that a commit failed or was retried, so a copy of it may arrive late.
+    pub fn maybe_committed(&mut self, group: &str, partition: &TopicPartition, offset: Offset) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        let progress = group.progress.entry(*partition).or_default();
+        progress.late = Some(progress.late.map_or(offset.0, |late| late.min(offset.0)));
+    }
+
+    /// Notes that a full group rejected a member (`group.max.size`), which will keep retrying. Such a group need not
+    /// become stable: if it rejects the last awaited member, it waits until the rebalance timeout
+    /// (`GroupMetadataManager.classicGroupJoinToClassicGroup`).
+    pub fn rejected_member(&mut self, group: &str) {
+        if let Some(guarantee) = self.groups.get_mut(group).and_then(|group| group.guarantee.as_mut()) {
+            guarantee.keeps_up = false;
+        }
+    }
+
+    /// Whether the workloads are over.
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
+    /// Whether every partition has exactly one owner, except those that Kafka has forgotten to assign.
+    pub fn are_settled(&self) -> bool {
+        self.without_one_owner().iter().all(|(_, _, is_forgotten, _)| *is_forgotten)
+    }
+
+    /// The subscribed partitions that do not have exactly one owner. The flag says whether Kafka has forgotten one.
+    pub(super) fn without_one_owner(&self) -> Vec<(Name, TopicPartition, bool, Breach)> {
+        let mut unsettled = Vec::new();
+        for (id, group) in self.stable_groups() {
+            for partition in group.subscribed().into_iter().filter(|partition| !self.deleted.contains(partition)) {
+                if self.owners(id, partition) != 1 {
+                    let owners = group.owners.get(partition).into_iter().flat_map(|owners| owners.members.keys());
+                    let (members, owners) = (group.present.keys().cloned().collect(), owners.cloned().collect());
+                    let breach = Breach::Unsettled { group: id.clone(), members, owners };
+                    unsettled.push((Name::of(id), *partition, group.is_forgotten(partition), breach));
+                }
+            }
+        }
+        unsettled
+    }
+
+    /// The number of members that own a partition.
+    pub(super) fn owners(&self, group: &str, partition: &TopicPartition) -> usize {
+        self.groups.get(group).and_then(|group| group.owners.get(partition)).map_or(0, |owners| owners.members.len())
+    }
+
+    /// The partitions that members of a group have subscribed to.
+    pub(crate) fn subscribed(&self, group: &str) -> impl Iterator<Item = TopicPartition> + use<'_> {
+        self.groups.get(group).into_iter().flat_map(|group| group.owners.keys().copied())
+    }
+
+    pub(crate) fn guarantee(&self, group: &str) -> Option<DeliveryGuarantee> {
+        self.groups.get(group)?.guarantee
+    }
+
+    /// Finds the partitions that groups have not read to the end, each with the number of offsets that are left.
+    pub fn behind(&self, state: &ClusterState) -> Vec<(TopicPartition, u64, Breach)> {
+        let mut behind = Vec::new();
+        for (id, group) in self.stable_groups() {
+            for partition in group.subscribed() {
+                let Some(existing) = state.existing(partition).map(|existing| existing.id) else { continue };
+                let polled = group.polled.get(&existing).copied().unwrap_or(0);
+                let end = state.readable_end(&existing).0;
+                let is_read = polled >= end || state.has_nothing_from(&existing, Offset(polled));
+                if !is_read && !group.is_forgotten(partition) {
+                    let breach = Breach::GroupBehind { group: id.clone(), position: Offset(polled), end: Offset(end) };
+                    behind.push((existing, polled.abs_diff(end), breach));
+                }
+            }
+        }
+        behind
+    }
+
+    /// The sum of all committed offsets. It grows while members work on records that they polled earlier.
+    pub fn committed_sum(&self) -> i64 {
+        self.groups.values().flat_map(|group| group.committed.values()).sum()
+    }
+
+    fn stable_groups(&self) -> impl Iterator<Item = (&String, &Group)> {
+        self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|guarantee| guarantee.keeps_up))
+    }
+
+    /// Finds the acknowledged records that an at-least-once group has committed past without processing them.
+    pub(crate) fn skipped(&self, history: &[HistoryEvent]) -> Vec<Skipped> {
+        let acknowledged = std::cell::LazyCell::new(|| acknowledged(history));
+        let careful = self.groups.iter().filter(|(_, group)| group.guarantee.is_some_and(|of| of.is_at_least_once));
+        let skipped = careful.flat_map(|(id, group)| {
+            group.passed(&acknowledged).map(|(partition, passed)| Skipped {
+                group: id.clone(),
+                partition: *partition,
+                committed: group.committed[partition],
+                offsets: passed.into_iter().map(Offset).collect(),
+            })
+        });
+        skipped.filter(|skipped| !skipped.offsets.is_empty()).collect()
+    }
+
+    /// Notes that a member was assigned partitions. Returns those that were awaited, each with the start of the wait.
+    pub(super) fn owned(
+        &mut self,
+        Moment { event, at }: Moment,
+        (group_id, member): (&str, &str),
+        generation: i32,
+        partitions: &[TopicPartition],
+    ) -> Vec<(TopicPartition, Moment)> {
+        let mut awaited = Vec::new();
+        let has_ended = self.has_ended;
+        let Some(group) = self.groups.get_mut(group_id) else { return awaited };
+        let metadata_age = group.guarantee.map_or(Duration::ZERO, |guarantee| guarantee.metadata_age);
+        let generation = if group.is_of_earlier_group(member) {
+            EARLIER
+        } else {
+            group.generations.insert((group.deletions, generation));
+            generation
+        };
+        for partition in partitions {
+            let owners = group.owners.entry(*partition).or_default();
+            owners.own(partition, member, generation, &mut group.suspicions);
+            owners.assigned.insert(member.to_owned(), event);
+            owners.last = group.keep_places.contains(member).then(|| member.to_owned());
+            if let Some(since) = owners.unowned_since.take()
+                && !has_ended
+            {
+                owners.unowned += at.since(since);
+            }
+            let is_known_since = owners.added_at.map_or(Time::ZERO, |added| added + metadata_age);
+            let since = owners.awaited_since.take().map(|since| Moment { at: since.at.max(is_known_since), ..since });
+            awaited.extend(since.map(|since| (*partition, since)));
+        }
+        group.stored.insert(member.to_owned(), generation);
+        let has_all = group.owners.values().all(|owners| !owners.members.is_empty());
+        group.has_begun |= has_all;
+        awaited
+    }
+
+    /// A suspicion becomes a breach when both members have an assignment of its generation, or have joined under one
+    /// coordinator. It is dropped when a member is in another generation. Each breach comes with the older assignment.
+    pub(super) fn confirm_suspicions(&mut self, group_id: &str) -> Vec<(EventId, TopicPartition, Breach)> {
+        let mut confirmed = Vec::new();
+        let Some(Group { suspicions, stored, joined, owners, .. }) = self.groups.get_mut(group_id) else {
+            return confirmed;
+        };
+        suspicions.retain(|Suspicion { members, generation, partition }| {
+            let [one, other] =
+                members.each_ref().map(|member| joined.get(member).and_then(|joined| joined.coordinator));
+            if (one.is_some() && one == other) || members.iter().all(|member| stored.get(member) == Some(generation)) {
+                let since = members.iter().filter_map(|member| owners[partition].assigned.get(member)).min();
+                let breach = Breach::OwnedTwice {
+                    group: group_id.to_owned(),
+                    members: members.clone(),
+                    generation: *generation,
+                };
+                confirmed.push((since.copied().unwrap_or_default(), *partition, breach));
+                return false;
+            }
+            members.iter().all(|member| joined.get(member).is_none_or(|joined| joined.generation == *generation))
+        });
+        confirmed
+    }
+
+    /// Notes that a member revoked or lost these partitions. `None` means all of them.
+    pub(super) fn released(
+        &mut self,
+        now: Moment,
+        (group, member): (&str, &str),
+        partitions: Option<&[TopicPartition]>,
+    ) {
+        let (has_ended, deleted) = (self.has_ended, &self.deleted);
+        let Some(group) = self.groups.get_mut(group) else { return };
+        for (partition, owners) in &mut group.owners {
+            let is_meant = partitions.is_none_or(|partitions| partitions.contains(partition));
+            let was_owner = is_meant && owners.members.remove(member).is_some();
+            let is_missed = group.has_begun && !has_ended && !deleted.contains(partition);
+            if was_owner && owners.members.is_empty() && is_missed {
+                (owners.unowned_since, owners.awaited_since) = (Some(now.at), Some(now));
+            }
+        }
+    }
+
+    pub fn processed(&mut self, group: &str, partition: &TopicPartition, offset: Offset, value: Option<u64>) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        *group.processed.entry(*partition).or_default().entry((offset.0, value)).or_default() += 1;
+    }
+
+    /// Notes that a member printed the average and maximum of these records. The flag says whether a value was the one
+    /// sent.
+    pub fn printed(&mut self, group: &str, records: &[(TopicPartition, Offset, bool)]) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        let follows = |pair: &[(TopicPartition, Offset, bool)]| pair[0].0 == pair[1].0 && pair[0].1 + 1 == pair[1].1;
+        let is_whole = records.windows(2).all(follows) && records.iter().all(|(.., is_right)| *is_right);
+        group.windows += 1;
+        group.broken_windows += u64::from(!is_whole);
+    }
+
+    pub(super) fn committed(&mut self, now: Moment, group: &str, partition: &TopicPartition, offset: Offset) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        group.committed.insert(*partition, offset.0);
+        let progress = group.progress.entry(*partition).or_default();
+        progress.acknowledged = Some(offset.0);
+        // A member that has polled no record yet commits its starting position. That does not renew a higher commit.
+        if offset.0 >= progress.floor {
+            progress.witnesses = group.ids_by_topic.get(partition.topic.0.as_str()).cloned().unwrap_or_default();
+            (progress.committed_at, progress.commits) = (now.at, [progress.commits[1], now.event]);
+        }
+    }
+
+    /// The workloads are over, so a partition without an owner is not counted any further.
+    pub fn end(&mut self, at: Time) {
+        self.has_ended = true;
+        for owners in self.groups.values_mut().flat_map(|group| group.owners.values_mut()) {
+            if let Some(since) = owners.unowned_since.take() {
+                owners.unowned += at.since(since);
+            }
+        }
+    }
+
+    /// The figures of all groups, or `None` if the run has no group.
+    pub fn figures(&self, history: &[HistoryEvent]) -> Option<GroupFigures> {
+        if self.groups.is_empty() {
+            return None;
+        }
+        let acknowledged = acknowledged(history);
+        let mut all = GroupFigures::default();
+        for group in self.groups.values() {
+            all.add(group.figures(&acknowledged));
+        }
+        Some(all)
+    }
+}
+
+impl Group {
+    /// Whether the group that a member joined was deleted since. The member may not know that yet.
+    fn is_of_earlier_group(&self, member: &str) -> bool {
+        self.joined.get(member).is_some_and(|joined| joined.generation == EARLIER)
+    }
+
+    /// Whether one of `witnesses` is in this generation, and still subscribed.
+    fn has_member_of(&self, witnesses: &MemberIds, generation: i32, partition: &TopicPartition) -> bool {
+        let subscribes = |member| self.present.get(member).is_some_and(|all| all.contains(&partition.plain()));
+        let mut members = self.joined.iter().filter(|(_, joined)| joined.generation == generation);
+        members.any(|(member, joined)| witnesses.contains(&joined.id) && subscribes(member))
+    }
+
+    fn list_ids(&mut self) {
+        let mut by_topic: BTreeMap<Name, BTreeSet<String>> = BTreeMap::new();
+        for (member, Joined { id, .. }) in &self.joined {
+            for partition in self.present.get(member).into_iter().flatten() {
+                by_topic.entry(Name::of(&partition.topic)).or_default().insert(id.clone());
+            }
+        }
+        self.ids_by_topic = by_topic.into_iter().map(|(topic, ids)| (topic, Arc::new(ids))).collect();
+    }
+
+    fn forget_suspicions(&mut self, member: &str) {
+        self.suspicions.retain(|suspicion| suspicion.members.iter().all(|of| of != member));
+    }
+
+    /// Whether Kafka has forgotten to assign a partition. In a cooperative rebalance its owner had to revoke it and
+    /// then rejoin (KIP-429), but ended in between. As a static member (KIP-345) it came back to its stored assignment,
+    /// so the second rebalance never happens.
+    fn is_forgotten(&self, partition: &TopicPartition) -> bool {
+        let Some(owners) = self.owners.get(partition).filter(|owners| owners.members.is_empty()) else { return false };
+        let latest = self.joined.values().map(|joined| joined.generation).max();
+        owners.last.as_ref().is_some_and(|last| self.came_back.get(last).copied() == latest)
+    }
+
+    /// The partitions that the running members subscribe to.
+    fn subscribed(&self) -> BTreeSet<&TopicPartition> {
+        self.present.values().flatten().collect()
+    }
+
+    /// By partition, the acknowledged records below the committed offset that nobody has processed or still works on.
+    fn passed<'a>(
+        &'a self,
+        acknowledged: &'a BTreeMap<&str, BTreeSet<i64>>,
+    ) -> impl Iterator<Item = (&'a TopicPartition, Vec<i64>)> {
+        self.committed.iter().filter_map(|(partition, committed)| {
+            let acknowledged = acknowledged.get(partition.to_string().as_str())?;
+            let processed = self.processed.get(partition);
+            let is_processed = |offset: &i64| {
+                processed.is_some_and(|all| all.range((*offset, None)..=(*offset, Some(u64::MAX))).next().is_some())
+            };
+            let at_work = || self.at_work.values().flatten().filter(|(of, _)| of == partition);
+            let is_at_work = |offset: &i64| at_work().any(|(_, offsets)| offsets.contains(offset));
+            let passed = acknowledged.range(..committed).copied();
+            Some((partition, passed.filter(|offset| !is_processed(offset) && !is_at_work(offset)).collect()))
+        })
+    }
+
+    fn figures(&self, acknowledged: &BTreeMap<&str, BTreeSet<i64>>) -> GroupFigures {
+        let times = self.processed.values().flat_map(|offsets| offsets.values());
+        let mut figures = GroupFigures {
+            processed: times.clone().count() as u64,
+            reprocessed: times.filter(|times| **times > 1).count() as u64,
+            rebalances: self.generations.len() as u64,
+            windows: self.windows,
+            broken_windows: self.broken_windows,
+            ..GroupFigures::default()
+        };
+        figures.skipped = self.passed(acknowledged).map(|(_, passed)| passed.len() as u64).sum();
+        let unowned: Duration = self.owners.values().map(|owners| owners.unowned).sum();
+        figures.unowned_ms = u64::try_from(unowned.as_millis()).unwrap_or(u64::MAX);
+        figures
+    }
+}
+
+/// Offsets of acknowledged records, by partition.
+fn acknowledged(history: &[HistoryEvent]) -> BTreeMap<&str, BTreeSet<i64>> {
+    let mut acknowledged: BTreeMap<&str, BTreeSet<i64>> = BTreeMap::new();
+    let sends =
+        history.iter().filter(|event| event.kind == EventType::Ok && matches!(event.f, Function::Send | Function::Txn));
+    for op in sends.flat_map(|event| event.ops()) {
+        if let MicroOp::Send { key, offset: Some(offset), .. } = op {
+            acknowledged.entry(key).or_default().insert(*offset);
+        }
+    }
+    acknowledged
+}

@@ -1,0 +1,233 @@
+//! The one model of a running cluster: who leads, who holds which record, what is committed, and how copies were lost.
+//!
+//! [`ClusterState::apply`] takes each event once, in the order of the trace. It updates the model, files precedents in
+//! the ledger, and asks the rules that the event could break. The runner also reports what only its clients know, such
+//! as the assignments of a member, and reads the model for the conditions of faults.
+
+mod brokers;
+pub(crate) mod clocks;
+mod consumers;
+pub(crate) mod faults;
+pub mod groups;
+mod outside;
+pub(crate) mod partition;
+pub(crate) mod producers;
+pub(crate) mod quorum;
+mod replication;
+pub(crate) mod settings;
+pub(crate) mod transactions;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+pub(crate) use brokers::Brokers;
+pub use consumers::Standstill;
+use faultline_protocol::observe::Observation;
+use faultline_protocol::{BrokerId, Offset, TopicPartition, coordinators};
+use faultline_scenario::Variant;
+use faultline_trace::{Phase, TraceEvent, TraceKind, broker_of};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use indexmap::IndexMap;
+pub use partition::Partition;
+use rustc_hash::FxBuildHasher;
+
+use crate::breach::Breach;
+use crate::ledger::{Ledger, Moment, Search};
+use crate::rules::Case;
+use crate::{Cause, EventId, Rule, Ruling, Subject, Violation};
+
+/// The state of a cluster after the events that were applied so far.
+#[derive(Default)]
+pub struct ClusterState {
+    pub(crate) now: Moment,
+    pub(crate) settings: settings::Settings,
+    /// The partitions of existing topics, in the order in which they were heard of.
+    pub partitions: IndexMap<TopicPartition, Partition, FxBuildHasher>,
+    /// The partitions of deleted topics, as they were then. Brokers that have not heard of it continue with them.
+    pub(crate) deleted: BTreeMap<TopicPartition, Partition>,
+    pub(crate) brokers: Brokers,
+    pub quorum: quorum::Quorum,
+    pub groups: groups::Groups,
+    pub(crate) transactions: transactions::Transactions,
+    pub(crate) clocks: clocks::Clocks,
+    pub(crate) faults: faults::Faults,
+    pub(crate) ledger: Ledger,
+    pub violations: Vec<Violation>,
+    /// The partitions that did not recover, or could not be read, after all faults had ended.
+    pub(crate) stuck: Vec<(Rule, TopicPartition)>,
+    /// The cluster consists of real processes, see `outside.rs`.
+    pub is_outside: bool,
+    pub(crate) workloads_began: Option<Time>,
+    pub(crate) final_read: Option<EventId>,
+    /// These two caches spare the events of every record the parsing of a name.
+    machines: Vec<(Name, BrokerId)>,
+    partition_names: Vec<TopicPartition>,
+}
+
+impl fmt::Debug for ClusterState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterState").field("now", &self.now).finish_non_exhaustive()
+    }
+}
+
+impl ClusterState {
+    /// The state before the first event of a run.
+    pub fn new(variant: &Variant) -> ClusterState {
+        let (settings, clocks) = (settings::Settings::of(variant), clocks::Clocks::of(variant));
+        ClusterState { settings, clocks, ..ClusterState::default() }
+    }
+
+    /// The state after a whole trace.
+    pub fn replay(variant: &Variant, trace: &[TraceEvent]) -> ClusterState {
+        let mut state = ClusterState::new(variant);
+        trace.iter().enumerate().for_each(|(index, event)| state.apply(EventId(index), event));
+        state
+    }
+
+    /// Applies one event, and rules on every invariant that it breaks. An observation that is left out of the trace
+    /// has the id of the event before it.
+    pub fn apply(&mut self, id: EventId, event: &TraceEvent) {
+        self.now = Moment { event: id, at: event.at };
+        let machine = event.machine;
+        match &event.what {
+            TraceKind::Observed(observation) => self.observe(machine, observation),
+            TraceKind::Sent { partition, value } => self.sent_in_transaction(machine, *partition, *value),
+            TraceKind::BatchSent { partition, crc, values, restated, .. } => {
+                self.batch_sent(machine, *partition, *crc, values, *restated);
+            }
+            TraceKind::Failed { .. } | TraceKind::Unknown { .. } => self.producer_gave_up(machine),
+            TraceKind::Transaction { id, call } => self.transaction_called(machine, *id, *call),
+            TraceKind::PositionReset { partition, from, to, reason } => {
+                self.position_reset(machine, *partition, Offset(*from), Offset(*to), *reason);
+            }
+            TraceKind::Process { .. } => self.client_started(machine),
+            TraceKind::Joined { generation } => self.generation_joined(machine, *generation),
+            TraceKind::Started => self.started(machine),
+            TraceKind::Stopped { power_lost } => self.stopped(machine, *power_lost),
+            TraceKind::FaultStarted { index, targets } => self.fault_started(*index, targets),
+            TraceKind::FaultEnded { targets, .. } => self.fault_ended(targets),
+            TraceKind::Phase(Phase::Workload) => self.workloads_began = Some(event.at),
+            TraceKind::Phase(Phase::Healed) => self.faults.healed(event.at),
+            TraceKind::Phase(Phase::FinalRead) => self.final_read = Some(id),
+            TraceKind::Phase(Phase::Done)
+            | TraceKind::Acked { .. }
+            | TraceKind::BatchRetried { .. }
+            | TraceKind::Processed { .. }
+            | TraceKind::Unfinished { .. }
+            | TraceKind::Committed { .. }
+            | TraceKind::ReadFailed { .. }
+            | TraceKind::Violated { .. }
+            | TraceKind::FaultHit { .. } => {}
+        }
+    }
+
+    fn observe(&mut self, machine: Name, observation: &Observation) {
+        match observation {
+            Observation::Quorum(event) => return self.observe_quorum(machine, event),
+            _ if self.is_outside => return self.observe_from_outside(observation),
+            _ if self.brokers.is_check_due(self.now.at, self.settings.session_timeout) => self.check_controller(),
+            _ => {}
+        }
+        let broker = self.broker_id(machine);
+        if !self.deleted.is_empty() && observation.partition().is_some_and(|of| self.deleted.contains_key(&of)) {
+            return self.observe_deleted(observation);
+        }
+        match observation {
+            Observation::Log(partition, event) => self.observe_log(broker, *partition, event),
+            Observation::Replica(partition, event) => self.observe_replica(broker, *partition, event),
+            Observation::Response(partition, event) => self.observe_response(broker, *partition, event),
+            Observation::Controller(event) => self.observe_controller(event),
+            Observation::Broker(event) => self.observe_broker(broker, event),
+            Observation::Group(group, event) => self.observe_group(broker, group, event),
+            Observation::Transaction(id, event) => self.observe_transaction(broker, id, event),
+            Observation::Quorum(_) => unreachable!("handled above"),
+        }
+    }
+
+    /// Records a breach that the runner has seen at the time `at`, and rules on it.
+    pub fn violate(&mut self, at: Time, subject: impl Into<Subject>, breach: Breach) {
+        self.now.at = at;
+        self.report_since(self.now.event, subject.into(), breach);
+    }
+
+    /// Records the result of a check at the current event.
+    #[inline]
+    pub(crate) fn report(&mut self, subject: impl Into<Subject>, breach: Option<Breach>) {
+        if let Some(breach) = breach {
+            self.report_since(self.now.event, subject.into(), breach);
+        }
+    }
+
+    /// Records a breach whose damage has built up since an earlier event, such as a wait.
+    #[cold]
+    pub(crate) fn report_since(&mut self, since: EventId, subject: Subject, breach: Breach) {
+        let case = Case { state: self, subject, breach: &breach, since };
+        let ruling = Ruling::of(case.allowance(), || case.site());
+        self.record(subject, breach, ruling);
+    }
+
+    pub(crate) fn record(&mut self, subject: Subject, breach: Breach, ruling: Ruling) {
+        let Moment { event, at } = self.now;
+        let rule = breach.rule();
+        self.stuck.extend(
+            subject.partition().filter(|_| matches!(rule, Rule::Liveness | Rule::Unreadable)).map(|of| (rule, of)),
+        );
+        self.violations.push(Violation { rule, event, at, subject, breach, ruling });
+    }
+
+    /// Searches the ledger for a precedent of damage at the current event.
+    pub(crate) fn precedent<'a>(&'a self, subject: Subject, causes: &'a [Cause]) -> Search<'a> {
+        self.ledger.search(self.now.event, subject, causes)
+    }
+
+    /// The partition of the topic that has this name now, or `None` if there is no such topic.
+    pub fn existing(&self, partition: &TopicPartition) -> Option<&Partition> {
+        let namesake = || self.partitions.values().find(|known| known.id.plain() == partition.plain());
+        self.partitions.get(partition).or_else(namesake)
+    }
+
+    /// A partition of any topic that was heard of, deleted or not.
+    pub(crate) fn known(&self, partition: TopicPartition) -> Option<&Partition> {
+        self.partitions.get(&partition).or_else(|| self.deleted.get(&partition))
+    }
+
+    /// The partitions that the controller has made for a topic so far, in order.
+    pub fn partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
+        let mut partitions: Vec<TopicPartition> = self.of_topic(topic).map(|partition| partition.id).collect();
+        partitions.sort();
+        partitions
+    }
+
+    pub(crate) fn of_topic<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a Partition> {
+        self.partitions.values().filter(move |partition| partition.id.topic.0.as_str() == topic && partition.is_made())
+    }
+
+    /// The partition of an internal topic that a group or a transactional id belongs to.
+    pub(crate) fn coordinator_log(&self, topic: &str, id: &str) -> Option<&Partition> {
+        let partitions = i32::try_from(self.of_topic(topic).count()).ok().filter(|count| *count > 0)?;
+        self.partitions.get(&TopicPartition::new(topic, coordinators::partition_for(id, partitions)))
+    }
+
+    /// The index of a partition in `partitions`. A partition that is new gets one.
+    #[inline]
+    fn index_of(&mut self, partition: TopicPartition) -> usize {
+        self.partitions.get_index_of(&partition).unwrap_or_else(|| self.add_partition(partition))
+    }
+
+    #[cold]
+    fn add_partition(&mut self, partition: TopicPartition) -> usize {
+        self.partitions.insert_full(partition, Partition::new(partition)).0
+    }
+
+    /// Returns [`BrokerId::NONE`] for a machine that is no broker.
+    fn broker_id(&mut self, machine: Name) -> BrokerId {
+        let known = self.machines.iter().find(|(known, _)| *known == machine).map(|(_, id)| *id);
+        known.unwrap_or_else(|| self.machines.push_mut((machine, broker_of(&machine).unwrap_or(BrokerId::NONE))).1)
+    }
+
+    fn partition_named(&mut self, name: Name) -> Option<TopicPartition> {
+        let known = self.partition_names.iter().find(|known| known.name == name).copied();
+        known.or_else(|| Some(*self.partition_names.push_mut(TopicPartition::parse(&name)?)))
+    }
+}

@@ -1,0 +1,165 @@
+//! The batches of idempotent producers in one partition: who sent them, their sequences, and which are committed.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::observe::{BatchInfo, Sequences};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset};
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+
+use super::ClusterState;
+use crate::breach::Breach;
+use crate::rules::producers::{producer_sequence, sequence_order, sequence_refused};
+use crate::{Cause, EventId, Subject};
+
+#[derive(Default)]
+pub(crate) struct Producers {
+    /// The appends by leaders, from the first batch with sequences on.
+    appends: Recent<(Offset, LeaderEpoch), Option<(Sequences, EventId)>>,
+    /// The attempts of idempotent producers, by the CRC of the batch.
+    attempts: Recent<u32, Attempt>,
+    /// The batches of idempotent producers, in the order of the committed log.
+    pub committed: Vec<Committed>,
+    /// The index in `committed` of each producer's last batch.
+    last: FxHashMap<i64, usize>,
+    /// How often each batch was rejected as out of sequence, by its CRC.
+    pub refusals: BTreeMap<u32, u32>,
+    /// A leader that did not know a producer took a later batch first, so it rejects the earlier ones for good (a known
+    /// issue of KIP-98).
+    pub has_late_beginner: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt {
+    pub client: Name,
+    pub event: EventId,
+    /// The number of the batch's first record.
+    pub first_value: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Committed {
+    pub offset: Offset,
+    pub sequences: Sequences,
+    pub appended: EventId,
+    /// `None` if a broker has changed the batch, so that its CRC is unknown.
+    pub attempt: Option<Attempt>,
+}
+
+/// A list that is mostly asked in the order in which it was filled. No tree and no hash table is as fast at that.
+struct Recent<K, V> {
+    entries: Vec<(K, V)>,
+    /// The entry behind the last one that was found.
+    next: usize,
+}
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Recent { entries: Vec::new(), next: 0 }
+    }
+}
+
+impl<K: PartialEq, V: Copy> Recent<K, V> {
+    fn position(&self, key: &K) -> Option<usize> {
+        let is_next = self.entries.get(self.next).is_some_and(|(next, _)| next == key);
+        if is_next { Some(self.next) } else { self.entries.iter().rposition(|(known, _)| known == key) }
+    }
+
+    fn get(&self, key: &K) -> Option<V> {
+        Some(self.entries[self.position(key)?].1)
+    }
+
+    fn advance_to(&mut self, key: &K) -> Option<V> {
+        self.next = self.position(key)? + 1;
+        Some(self.entries[self.next - 1].1)
+    }
+}
+
+impl Producers {
+    pub fn appended(&mut self, batch: &BatchInfo, sequences: Option<Sequences>, event: EventId) {
+        if sequences.is_some() || !self.appends.entries.is_empty() {
+            self.appends.entries.push(((batch.base_offset, batch.leader_epoch), sequences.map(|of| (of, event))));
+        }
+    }
+
+    /// The sequences of a batch, and its append by a leader.
+    pub fn append_of(&self, batch: &BatchInfo) -> Option<(Sequences, EventId)> {
+        self.appends.get(&(batch.base_offset, batch.leader_epoch))?
+    }
+
+    pub fn sender_of(&self, crc: u32) -> Option<Name> {
+        self.attempts.get(&crc).map(|attempt| attempt.client)
+    }
+
+    /// Commits batches. Returns those that do not continue their producer's last batch, each with the append of that
+    /// one. A producer's first batch may have any sequence, as it may for a leader.
+    pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<(EventId, Breach)> {
+        let mut breaches = Vec::new();
+        for batch in batches.iter().take(if self.appends.entries.is_empty() { 0 } else { usize::MAX }) {
+            let Some(append) = self.appends.advance_to(&(batch.base_offset, batch.leader_epoch)) else {
+                // Its leader failed during the append, so nobody heard whose batch it is.
+                self.last.clear();
+                continue;
+            };
+            let Some((sequences, appended)) = append else { continue };
+            let next = Committed {
+                offset: batch.base_offset,
+                sequences,
+                appended,
+                attempt: self.attempts.advance_to(&batch.crc),
+            };
+            match self.last.insert(sequences.producer_id, self.committed.len()).map(|last| &self.committed[last]) {
+                None => self.has_late_beginner |= sequences.first != 0,
+                Some(last) => {
+                    let found =
+                        sequence_order::check(last, &next).into_iter().chain(producer_sequence::check(last, &next));
+                    breaches.extend(found.map(|breach| (last.appended, breach)));
+                }
+            }
+            self.committed.push(next);
+        }
+        breaches
+    }
+
+    /// Forgets the committed batches from `from` on, which a new leader lacks.
+    pub fn truncate(&mut self, from: Offset) {
+        self.committed.retain(|batch| batch.offset < from);
+        self.last = self.committed.iter().enumerate().map(|(at, batch)| (batch.sequences.producer_id, at)).collect();
+    }
+}
+
+impl ClusterState {
+    pub(super) fn batch_sent(&mut self, client: Name, partition: Name, crc: u32, values: &[u64], is_restated: bool) {
+        let Some(&first_value) = values.first().filter(|_| self.settings.is(client, |of| of.is_idempotent)) else {
+            return;
+        };
+        // A producer that has not heard of the deletion of its topic still sends to it.
+        let Some(at) = self.partition_named(partition).and_then(|id| self.partitions.get_index_of(&id)) else { return };
+        let attempts = &mut self.partitions[at].producers.attempts;
+        attempts.entries.push((crc, Attempt { client, event: self.now.event, first_value }));
+        self.batch_sent_in_transaction(client, crc, values);
+        let partition = &self.partitions[at];
+        if is_restated && let Some(reason) = sequence_refused::why_new_epoch(self, partition, client) {
+            for value in values {
+                self.ledger.follow(self.now, Subject::Record(partition.id, *value), reason).lasting();
+            }
+        }
+    }
+
+    /// An idempotent producer that stops retrying a batch begins a new epoch (KIP-360).
+    pub(super) fn producer_gave_up(&mut self, client: Name) {
+        if self.settings.is(client, |of| of.is_idempotent && of.transactional_id.is_none()) {
+            self.ledger.note(self.now, Subject::Client(client), Cause::NewProducerEpoch);
+        }
+    }
+
+    /// A replica has built its state of producers again from snapshots and its log. It knows only the last batch of each
+    /// producer, and may know nothing of those whose batches lie below its log start.
+    pub(super) fn note_producers_reloaded(&mut self, at: usize, broker: BrokerId) {
+        let partition = &mut self.partitions[at];
+        let (replica, log_start) =
+            (Subject::Replica(partition.id, broker), partition.replica_mut(broker).log.log_start());
+        self.ledger.note(self.now, replica, Cause::NewProducerEpoch);
+        self.ledger.note(self.now, replica, Cause::ProducerForgotten).over(Offset::ZERO..log_start);
+    }
+}

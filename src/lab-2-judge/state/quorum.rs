@@ -1,0 +1,186 @@
+//! Several controllers: what each has on disk, and what is committed. Committed metadata is never lost, and is the same
+//! everywhere; an epoch has one leader (KIP-595).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_protocol::observe::{Observation, QuorumEvent};
+use faultline_protocol::{LeaderEpoch, Offset, TopicPartition};
+use faultline_scenario::{Action, NetworkAction, ProcessAction, Variant};
+use faultline_trace::{TraceEvent, TraceKind};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use crate::breach::Breach;
+
+/// The partition that the violations of the quorum are about.
+fn metadata() -> TopicPartition {
+    TopicPartition::new("__cluster_metadata", 0)
+}
+
+#[derive(Default)]
+pub struct Quorum {
+    /// How many controllers there are.
+    pub voters: usize,
+    /// The active one, while there is one.
+    pub leader: Option<Name>,
+    leaders: BTreeMap<LeaderEpoch, Name>,
+    /// The voters of each leader, where its log names them.
+    named: BTreeMap<Name, Vec<Name>>,
+    /// The epoch of each committed record.
+    committed: BTreeMap<Offset, LeaderEpoch>,
+    /// What the snapshot of the metadata before an offset says, and the controller that had it first.
+    snapshots: BTreeMap<Offset, (u32, Name)>,
+    /// Where the log of each controller ends: the epoch of the last record, and the offset after it.
+    logs: BTreeMap<Name, (LeaderEpoch, Offset)>,
+    /// Controllers that state what another one has stated before.
+    repeating: BTreeSet<Name>,
+}
+
+impl Quorum {
+    /// Every controller replays the same records. Only the first to do so has news.
+    pub fn is_repeating(&self, machine: Name) -> bool {
+        self.repeating.contains(&machine)
+    }
+
+    /// All have the same log. A single controller says nothing of its own.
+    pub fn is_whole(&self) -> bool {
+        let mut ends = self.logs.values();
+        let first = ends.next();
+        self.voters <= 1 || self.logs.len() == self.voters && ends.all(|end| Some(end) == first)
+    }
+
+    /// Its process has ended.
+    pub fn stopped(&mut self, machine: Name) {
+        self.leader.take_if(|leader| *leader == machine);
+    }
+}
+
+impl ClusterState {
+    /// Every fault has ended, and some controller still lacks metadata.
+    pub fn note_stuck_controllers(&mut self, at: Time) {
+        let log_ends = self.quorum.logs.iter().map(|(machine, (_, end))| (*machine, *end)).collect();
+        self.violate(at, metadata(), Breach::ControllersBehind { log_ends });
+    }
+
+    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's election
+    /// (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is not checked.
+    pub fn check_resignations(&mut self, variant: &Variant, trace: &[TraceEvent]) {
+        // A fault of a combined node names only its broker.
+        if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
+            return;
+        }
+        let limit = variant.cluster.config.quorum.fetch_timeout * 2;
+        // Active controllers, and when another one was elected after each.
+        let mut active: BTreeMap<Name, Option<Time>> = BTreeMap::new();
+        let mut latest = LeaderEpoch::NONE;
+        let mut slowed: BTreeSet<&str> = BTreeSet::new();
+        for TraceEvent { at, machine, what } in trace {
+            match what {
+                TraceKind::FaultStarted { index, targets } => match &variant.faults[*index].action {
+                    Action::Network(NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Heal)
+                    | Action::Process(ProcessAction::Crash | ProcessAction::PowerLoss(_))
+                    | Action::Admin(_) => {}
+                    _ if targets.is_empty() => return,
+                    _ => slowed.extend(targets.iter().map(String::as_str)),
+                },
+                // Fetches that a partition has held back arrive now.
+                TraceKind::FaultEnded { .. } => {
+                    active
+                        .values_mut()
+                        .flatten()
+                        .filter(|since| at.since(**since) <= limit)
+                        .for_each(|since| *since = *at);
+                }
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { leader_epoch, .. }))
+                    if *leader_epoch > latest =>
+                {
+                    latest = *leader_epoch;
+                    active.values_mut().for_each(|since| *since = since.or(Some(*at)));
+                    active.insert(*machine, None);
+                }
+                TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) | TraceKind::Stopped { .. } => {
+                    let stayed = active.remove(machine).flatten().map(|since| at.since(since));
+                    if let Some(stayed) = stayed.filter(|stayed| *stayed > limit && !slowed.contains(machine.as_str()))
+                    {
+                        let ms = stayed.as_millis() as u64;
+                        self.violate(*at, metadata(), Breach::NotResigned { controller: *machine, ms });
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn observe_quorum(&mut self, machine: Name, event: &QuorumEvent) {
+        let quorum = &mut self.quorum;
+        let wrong = match *event {
+            QuorumEvent::Elected { leader_epoch, log_end, last_epoch } => {
+                // Late votes can elect a candidate whose epoch is over. It can commit nothing.
+                if quorum.leaders.last_key_value().is_none_or(|(latest, _)| *latest <= leader_epoch) {
+                    quorum.leader = Some(machine);
+                }
+                quorum.named.remove(&machine);
+                let other = quorum.leaders.insert(leader_epoch, machine).filter(|other| *other != machine);
+                let lost = quorum.committed.last_key_value().map(|(offset, epoch)| (*epoch, *offset + 1));
+                if let Some(other) = other {
+                    Some(Breach::TwoControllers { controller: machine, other, epoch: leader_epoch })
+                } else if let Some((_, end)) =
+                    lost.filter(|lost| lost.0 <= leader_epoch && (last_epoch, log_end) < *lost)
+                {
+                    quorum.committed.split_off(&log_end);
+                    Some(Breach::ElectedWithout { controller: machine, log_end, committed: end })
+                } else {
+                    None
+                }
+            }
+            QuorumEvent::Voters { ref machines } => {
+                quorum.named.insert(machine, machines.iter().map(|voter| Name::of(voter)).collect());
+                None
+            }
+            QuorumEvent::Deposed { .. } => {
+                quorum.stopped(machine);
+                None
+            }
+            QuorumEvent::Stored { log_end, last_epoch } => {
+                quorum.logs.insert(machine, (last_epoch, log_end));
+                None
+            }
+            QuorumEvent::Snapshot { offset, last_epoch, crc } => {
+                let (known, first) = *quorum.snapshots.entry(offset).or_insert((crc, machine));
+                let committed = quorum.committed.get(&(offset + -1)).copied();
+                if known != crc {
+                    Some(Breach::SnapshotsDiffer { controller: machine, other: first, end: offset })
+                } else if committed != Some(last_epoch) {
+                    Some(Breach::SnapshotUncommitted { controller: machine, end: offset, epoch: last_epoch })
+                } else {
+                    None
+                }
+            }
+            QuorumEvent::Committed { offset, leader_epoch, as_leader } => {
+                let known = quorum.committed.insert(offset, leader_epoch);
+                if known == Some(leader_epoch) {
+                    quorum.repeating.insert(machine);
+                    return;
+                }
+                quorum.repeating.remove(&machine);
+                let named = quorum.named.get(&machine);
+                let logs = quorum.logs.iter().filter(|(of, _)| named.is_none_or(|voters| voters.contains(of)));
+                let holders = logs.filter(|(_, log)| **log >= (leader_epoch, offset + 1)).count();
+                if let Some(known) = known {
+                    Some(Breach::MetadataOverwritten {
+                        controller: machine,
+                        offset,
+                        epoch: leader_epoch,
+                        before: known,
+                    })
+                } else if as_leader && holders <= named.map_or(quorum.voters, Vec::len) / 2 {
+                    Some(Breach::CommittedByMinority { controller: machine, offset, holders })
+                } else {
+                    None
+                }
+            }
+        };
+        self.report(metadata(), wrong);
+    }
+}

@@ -1,0 +1,437 @@
+//! Applies what brokers report about their replicas: changes of logs, of roles and of high watermarks, and responses.
+
+use std::time::Duration;
+
+use faultline_protocol::observe::{BatchInfo, LogEvent, LogStartReason, ReplicaEvent, ResponseEvent};
+use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use faultline_scenario::{Action, AdminAction};
+use faultline_trace::{machine_of, range};
+use faultline_world::Time;
+
+use super::ClusterState;
+use super::partition::{Compacted, Partition, Replica, is_same_place};
+use crate::breach::Breach;
+use crate::ledger::UNBOUNDED;
+use crate::rules::producers::{producer_forgotten, producer_sequence, sequence_stuck};
+use crate::rules::replication::*;
+use crate::rules::storage::*;
+use crate::{Cause, Subject};
+
+impl ClusterState {
+    /// A partition and one of its replicas, which the current event has named.
+    #[inline]
+    fn view(&self, at: usize, broker: BrokerId) -> (&Partition, &Replica) {
+        let partition = &self.partitions[at];
+        (partition, partition.replica(broker).expect("each handler adds the replica of its event first"))
+    }
+
+    pub(super) fn observe_log(&mut self, broker: BrokerId, id: TopicPartition, event: &LogEvent) {
+        let at = self.index_of(id);
+        self.partitions[at].replica_mut(broker);
+        self.before_log_change(at, broker, event);
+        let partition = &mut self.partitions[at];
+        let deleted_to = partition.expired_to;
+        let replica = partition.replica_mut(broker);
+        replica.log.apply(event, deleted_to);
+        match *event {
+            LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
+                replica.leadership.appended_at = Some(self.now.at);
+                batches.iter().for_each(|batch| partition.producers.appended(batch, sequences, self.now.event));
+                let laggard =
+                    laggard_in_isr::check(partition, broker, self.now.at, self.settings.brokers.replica_lag_time_max);
+                self.report(id, laggard);
+                self.appended_in_transaction(id, batches, sequences);
+            }
+            LogEvent::Loaded { log_end, high_watermark, .. } => {
+                (replica.high_watermark, replica.compared) = (high_watermark, Offset::ZERO);
+                (replica.unflushed_from, replica.known_from) = (log_end, log_end);
+                (replica.leads, replica.truncations, replica.is_closed) = (None, 0, false);
+                self.note_producers_reloaded(at, broker);
+            }
+            LogEvent::Truncated { to, .. } => {
+                (replica.high_watermark, replica.compared) = (replica.high_watermark.min(to), replica.compared.min(to));
+                (replica.unflushed_from, replica.known_from) = (replica.unflushed_from.min(to), to);
+                replica.truncations += 1;
+                let endless = endless_truncation::check(replica);
+                self.note_producers_reloaded(at, broker);
+                self.report(id, endless);
+            }
+            LogEvent::StartMoved { to, reason, log_bytes, .. } => {
+                self.log_start_moved(at, broker, to, reason, log_bytes)
+            }
+            LogEvent::Flushed { offset } => replica.unflushed_from = replica.unflushed_from.max(offset),
+            LogEvent::ProducersExpired { ref producer_ids } => {
+                for producer in producer_ids {
+                    self.ledger.note(self.now, Subject::ProducerState(id, broker, *producer), Cause::ProducerForgotten);
+                }
+                self.report(id, producer_forgotten::check(self, &self.partitions[at], broker, producer_ids));
+            }
+            LogEvent::TransactionEnded { offset, producer_id, .. } => self.marker_written(id, producer_id, offset),
+            LogEvent::Appended { as_leader: false, .. } | LogEvent::Compacted { .. } | LogEvent::OfTopic { .. } => {}
+        }
+    }
+
+    /// Handles the part of a change that needs the log as it was before.
+    #[inline]
+    fn before_log_change(&mut self, at: usize, broker: BrokerId, event: &LogEvent) {
+        let (&Partition { id, .. }, replica) = self.view(at, broker);
+        match *event {
+            LogEvent::Appended { ref batches, .. } => {
+                self.report(id, leader_epoch_went_back::check_append(replica, batches))
+            }
+            LogEvent::Loaded { clean: true, log_start, .. } => {
+                let breach = false_clean_start::check(self, replica);
+                self.report(id, breach.or_else(|| log_start_went_back::check(replica, log_start)));
+            }
+            LogEvent::Loaded { clean: false, .. } => {
+                self.partitions[at].replica_mut(broker).recovered = Some((self.now.event, replica.log.flushed()));
+            }
+            // It continues at `to`, and never fetches what lies below (`UnifiedLog.truncateFullyAndStartAt`).
+            LogEvent::Truncated { to, .. } if to < replica.log.log_start() => {
+                self.ledger
+                    .note(self.now, Subject::Replica(id, broker), Cause::BegunAnew)
+                    .over(Offset::ZERO..to)
+                    .lasting();
+            }
+            LogEvent::Compacted { from, to, ref batches, delete_retention_ms, ref tombstones } => {
+                let too_far = compacted_uncommitted::check(replica, to);
+                let too_early = tombstone_too_early::check(self, &self.partitions[at], broker, tombstones);
+                let invented = self.compacted(at, broker, from, to, batches);
+                let retention = Duration::from_millis(delete_retention_ms.unsigned_abs().min(u32::MAX.into()));
+                self.partitions[at].compactions.push((from..to, self.now.at + retention));
+                [too_far, invented, too_early].into_iter().for_each(|breach| self.report(id, breach));
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes which batches compaction has changed. It must add nothing and move nothing.
+    fn compacted(
+        &mut self,
+        at: usize,
+        broker: BrokerId,
+        from: Offset,
+        to: Offset,
+        left: &[BatchInfo],
+    ) -> Option<Breach> {
+        let (_, replica) = self.view(at, broker);
+        let before: Vec<BatchInfo> =
+            replica.range(from, to).iter().filter(|old| old.base_offset >= from).copied().collect();
+        let (partition, mut left) = (&mut self.partitions[at], left.iter().peekable());
+        let mut changed = UNBOUNDED..Offset::ZERO;
+        for old in &before {
+            match left.next_if(|new| is_same_place(new, old)) {
+                None => {
+                    partition.compacted.insert(old.base_offset, Compacted::Removed);
+                }
+                Some(new) if new != old => {
+                    partition.compacted.entry(old.base_offset).or_insert(Compacted::Rewritten);
+                }
+                Some(_) => continue,
+            }
+            changed = changed.start.min(old.base_offset)..old.last_offset + 1;
+        }
+        if !changed.is_empty() {
+            self.ledger.note(self.now, Subject::Records(partition.id), Cause::Compacted).over(changed);
+        }
+        left.next().map(|invented| Breach::InventedBatch { broker, offset: invented.base_offset })
+    }
+
+    fn log_start_moved(&mut self, at: usize, broker: BrokerId, to: Offset, reason: LogStartReason, log_bytes: u64) {
+        let sent_by = self.deletable(self.partitions[at].id, broker, to, reason, log_bytes);
+        let partition = &mut self.partitions[at];
+        let replica = partition.replica_mut(broker);
+        replica.unflushed_from = replica.unflushed_from.max(to);
+        if partition.leader == broker {
+            partition.led_from = partition.led_from.max(to);
+        }
+        if reason != LogStartReason::Leader {
+            partition.expired_to = partition.expired_to.max(to);
+            partition.expiries.extend(sent_by.map(|sent_by| (self.now.event, sent_by)));
+            self.ledger.note(self.now, Subject::Records(partition.id), Cause::Expired).over(Offset::ZERO..to);
+        } else if log_bytes == 0 {
+            // A follower that starts again with an empty log knows no producer (`truncateFullyAndStartAt`).
+            self.note_producers_reloaded(at, broker);
+        }
+    }
+
+    /// The latest time at which a record may have been sent to be deleted now, or `None` if none may be. Retention by
+    /// size leaves `retention.bytes` (`UnifiedLog.deleteRetentionSizeBreachedSegments`). DeleteRecords needs a request.
+    fn deletable(
+        &self,
+        id: TopicPartition,
+        broker: BrokerId,
+        to: Offset,
+        reason: LogStartReason,
+        log_bytes: u64,
+    ) -> Option<Time> {
+        let (now, topic) = (self.now.at, self.settings.topic(id)?);
+        let by_age = || {
+            // Timestamps are whole milliseconds.
+            let apparent = now + self.clocks.extra_age(&machine_of(broker), now) + Duration::from_millis(1);
+            let retention_ns = u64::try_from(topic.retention_ms).ok()?.saturating_mul(1_000_000);
+            apparent.as_nanos().checked_sub(retention_ns).map(Time::from_nanos)
+        };
+        let asks_for_it = |action: &Action| {
+            matches!(action, Action::Admin(AdminAction::DeleteRecords { of, before })
+                if id.plain().is_of(of) && before.is_none_or(|before| to.0.unsigned_abs() <= before))
+        };
+        match reason {
+            LogStartReason::RetentionSize
+                if u64::try_from(topic.retention_bytes).is_ok_and(|bytes| bytes <= log_bytes) =>
+            {
+                Some(now)
+            }
+            LogStartReason::RetentionSize | LogStartReason::RetentionTime => by_age(),
+            LogStartReason::DeleteRecords => self.settings.started.iter().any(asks_for_it).then_some(now),
+            LogStartReason::Leader => None,
+        }
+    }
+
+    pub(super) fn observe_replica(&mut self, broker: BrokerId, id: TopicPartition, event: &ReplicaEvent) {
+        let at = self.index_of(id);
+        match *event {
+            ReplicaEvent::HighWatermark { offset, as_leader, .. } => self.high_watermark(at, broker, offset, as_leader),
+            ReplicaEvent::BecameFollower { leader_epoch, log_end, .. } => {
+                self.change_role(at, broker, leader_epoch, log_end, false)
+            }
+            ReplicaEvent::BecameLeader { leader_epoch, log_end, .. } => {
+                self.change_role(at, broker, leader_epoch, log_end, true);
+                self.became_leader(at, broker, leader_epoch);
+            }
+            ReplicaEvent::IsrView { ref isr, ref maximal_isr, pending, refused } => {
+                self.partitions[at].proposals.viewed(isr, maximal_isr, pending, refused);
+                self.isr_viewed(at, broker, isr, maximal_isr, pending);
+            }
+            ReplicaEvent::BeyondSegment | ReplicaEvent::BeforeLogEnd => {
+                if let Some(reason) = liveness::why_follower_stops(self, id, event) {
+                    self.ledger.follow(self.now, Subject::Replica(id, broker), reason).lasting();
+                }
+            }
+        }
+    }
+
+    fn change_role(&mut self, at: usize, broker: BrokerId, epoch: LeaderEpoch, log_end: Offset, leads: bool) {
+        let partition = &mut self.partitions[at];
+        let led = partition.replica_mut(broker).leads;
+        let mut between =
+            partition.elections.iter().filter(|other| led.is_some_and(|led| led < other.epoch) && other.epoch < epoch);
+        let has_missed_deposition = between.any(|other| other.leader != broker);
+        let replica = partition.replica_mut(broker);
+        // A replica makes a new log where it finds none, because the old directory went with the power.
+        if log_end == Offset::ZERO && replica.log.log_end() > Offset::ZERO {
+            replica.start_over();
+        }
+        replica.log.begin(epoch, leads, log_end);
+        let went_back = leader_epoch_went_back::check_replica(replica, epoch);
+        (replica.leader_epoch, replica.leads, replica.truncations) = (Some(epoch), leads.then_some(epoch), 0);
+        if leads {
+            let leadership = &mut replica.leadership;
+            (leadership.high_watermark, leadership.has_missed_deposition) = (None, has_missed_deposition);
+            leadership.maximal_isr.clear();
+        }
+        let id = partition.id;
+        self.report(id, went_back);
+    }
+
+    fn became_leader(&mut self, at: usize, broker: BrokerId, epoch: LeaderEpoch) {
+        let partition = &mut self.partitions[at];
+        let (id, end) = (partition.id, partition.high_watermark);
+        let second = one_leader_per_epoch::check(partition, broker, epoch);
+        partition.leaders.insert(epoch, broker);
+        // A log may begin where retention or a client made some replica's begin, and no later.
+        let log_start = partition.replica_mut(broker).log.log_start();
+        partition.led_from = partition.led_from.max(partition.expired_to.min(log_start));
+        self.report(id, second);
+        self.coordinator_moved(at, broker);
+        let (partition, leader) = self.view(at, broker);
+        if epoch < partition.elected_epoch() {
+            // It was deposed before it heard of its election. Nothing is lost, but clients with old metadata believe it.
+            let elected = partition.elections.iter().find(|election| election.epoch == epoch);
+            let search = |event| self.ledger.search(event, Subject::Partition(id), &[Cause::UncleanElection]).find();
+            if let Some(unclean) = elected.and_then(|election| search(election.event)) {
+                let from = partition.first_lacking(leader, Offset::ZERO).unwrap_or(end);
+                self.ledger.follow(self.now, Subject::Offsets(id), unclean).over(from..end);
+            }
+            return;
+        }
+        let lacks = partition.first_lacking(leader, Offset::ZERO);
+        let breach = leader_completeness::check(partition, broker, epoch, lacks);
+        if let Some((loss, offsets)) = leader_completeness::loss(self, partition, leader, lacks) {
+            let reused = lacks.unwrap_or(end)..end.min(offsets.end);
+            self.ledger.follow(self.now, Subject::Offsets(id), loss).over(reused);
+            self.ledger.follow(self.now, Subject::Records(id), loss).over(offsets);
+        }
+        self.ledger.note(self.now, Subject::Records(id), Cause::LeadershipMoved);
+        self.ledger.end(self.now, Subject::Partition(id), Cause::UncleanElection);
+        if lacks.is_some() {
+            self.ledger.end(self.now, Subject::Partition(id), Cause::MissedDeposition);
+        }
+        self.partitions[at].take_over(self.now, broker, epoch, lacks);
+        self.report(id, breach);
+    }
+
+    fn isr_viewed(
+        &mut self,
+        at: usize,
+        broker: BrokerId,
+        isr: &[BrokerId],
+        maximal_isr: &[BrokerId],
+        is_pending: bool,
+    ) {
+        let (now, partition) = (self.now.at, &mut self.partitions[at]);
+        let (id, counts_all) = (partition.id, partition.isr.iter().all(|member| maximal_isr.contains(member)));
+        let view = &mut partition.replica_mut(broker).leadership;
+        let asks_now = is_pending && !view.asks_for_isr;
+        if view.maximal_isr.is_empty() && !is_pending {
+            // A new leader treats the members of its ISR as caught up (`Replica.resetReplicaState`).
+            (view.appended_at, view.replicated_at) = (Some(now), Some(now));
+        } else if maximal_isr.iter().any(|member| !view.maximal_isr.contains(member)) {
+            // A new member may not have fetched the last append.
+            (view.appended_at, view.replicated_at) = (None, None);
+        }
+        (view.isr_size, view.maximal_isr, view.asks_for_isr) = (isr.len(), maximal_isr.to_vec(), is_pending);
+        // It wants to remove a follower. If an older request is still under way, it asks again at its next check.
+        let shrinks = is_pending && isr == maximal_isr;
+        if shrinks && partition.is_led_by(broker) {
+            partition.lags.keep(&[]);
+        }
+        if counts_all {
+            self.ledger.end(self.now, Subject::Partition(id), Cause::GrantedLate);
+        }
+        if shrinks && asks_now {
+            self.report(id, isr_shrunk_early::check(self, self.view(at, broker).1));
+        }
+        self.report(id, quorum_superset::check(&self.partitions[at]));
+    }
+
+    fn high_watermark(&mut self, at: usize, broker: BrokerId, offset: Offset, as_leader: bool) {
+        let partition = &mut self.partitions[at];
+        let (id, committed_to) = (partition.id, partition.high_watermark);
+        let replica = partition.replica_mut(broker);
+        let (before, compared) = (std::mem::replace(&mut replica.high_watermark, offset), replica.compared);
+        // A follower that only followed its log down shows nothing new, because truncation can take several rounds.
+        if !as_leader && offset <= before {
+            return;
+        }
+        replica.compared = compared.max(offset.min(committed_to));
+        if as_leader {
+            let went_back = high_watermark_went_back::check(replica, before);
+            replica.leadership.high_watermark = Some(offset);
+            if offset == replica.log.log_end() {
+                replica.leadership.replicated_at = replica.leadership.appended_at;
+            }
+            if offset > before {
+                let (partition, leader) = self.view(at, broker);
+                self.report(id, committed_under_min_isr::check(self, partition, leader));
+            }
+            self.report(id, went_back);
+        }
+        let (partition, replica) = self.view(at, broker);
+        self.report(id, log_matching::check(partition, replica, compared));
+        if as_leader && offset > committed_to {
+            self.commit(at, broker, before, offset);
+        }
+    }
+
+    /// Extends the committed log, because a leader has moved its high watermark from `before` to `offset`.
+    fn commit(&mut self, at: usize, broker: BrokerId, before: Offset, offset: Offset) {
+        let (partition, leader) = self.view(at, broker);
+        let (id, from) = (partition.id, partition.high_watermark);
+        let end = partition.lacked_by_successor(leader, offset).unwrap_or(offset);
+        if leader.leadership.has_missed_deposition {
+            let is_short = |member: &BrokerId| partition.replica(*member).is_some_and(|of| of.log.sure_end() < offset);
+            if partition.isr.iter().any(is_short) {
+                self.ledger
+                    .note(self.now, Subject::Partition(id), Cause::MissedDeposition)
+                    .over(from..offset)
+                    .lasting();
+            }
+        }
+        let partition = &mut self.partitions[at];
+        partition.high_watermark = end;
+        let leader = partition.logs.iter_mut().find(|replica| replica.broker == broker).expect("it has just reported");
+        leader.compared = end;
+        // The high watermark may have stood within a batch, which is committed only once.
+        let known_to = partition.committed.last().map_or(from, |last| from.max(last.last_offset + 1));
+        let news = range(&leader.log.batches, known_to, end);
+        partition.committed.extend_from_slice(news);
+        for (since, breach) in partition.producers.commit(news) {
+            self.report_since(since, id.into(), breach);
+        }
+        let (partition, leader) = self.view(at, broker);
+        let (from, expected) =
+            if end < offset { (from.max(before), &leader.log.batches) } else { (from, &partition.committed) };
+        let weak = candidate_completeness::check_commit(partition, broker, range(expected, from, offset), from..offset);
+        weak.into_iter().for_each(|breach| self.report(id, Some(breach)));
+        if end < offset {
+            let partition = &self.partitions[at];
+            let successor = partition.takeovers.last().map_or(broker, |takeover| takeover.leader);
+            if let Some(loss) = candidate_completeness::why_lacking(self, partition, broker, successor, offset + -1) {
+                self.ledger.follow(self.now, Subject::Offsets(id), loss).over(end..offset);
+            }
+        }
+    }
+
+    pub(super) fn observe_response(&mut self, broker: BrokerId, id: TopicPartition, event: &ResponseEvent) {
+        let at = self.index_of(id);
+        let partition = &mut self.partitions[at];
+        partition.replica_mut(broker);
+        match *event {
+            ResponseEvent::Acknowledged { required_acks, base_offset, last_offset } => {
+                partition.acknowledged_at = Some(self.now.at);
+                if required_acks == -1 {
+                    let (partition, leader) = self.view(at, broker);
+                    let incomplete = acknowledged_incomplete::check(partition, leader, base_offset, last_offset);
+                    self.report(id, unflushed::check(self, partition, leader));
+                    self.report(id, incomplete);
+                }
+            }
+            ResponseEvent::Served { from, to } => {
+                if let Some(corruption) = self.corruption(id, broker) {
+                    self.ledger.follow(self.now, Subject::Partition(id), corruption).over(from..UNBOUNDED);
+                    if self.brokers.get(broker).has_holes {
+                        self.ledger.follow(self.now, Subject::Offsets(id), corruption);
+                    }
+                }
+                self.report(id, served_uncommitted::check(self.view(at, broker).1, to));
+            }
+            ResponseEvent::OutOfSequence { crc } => {
+                let stuck = sequence_stuck::check(&mut partition.producers, crc);
+                self.ledger.note(self.now, Subject::Partition(id), Cause::SequenceNotReset);
+                self.report(id, stuck);
+                let (partition, leader) = self.view(at, broker);
+                if let Some((since, breach)) = producer_sequence::check_refusal(partition, leader, crc) {
+                    self.report_since(since, id.into(), breach);
+                }
+            }
+            ResponseEvent::Refused { error_code } if error_code == ErrorCode::RecordListTooLarge.code() => {
+                self.ledger.note(self.now, Subject::Partition(id), Cause::BatchTooLarge);
+            }
+            ResponseEvent::Refused { .. } => {}
+            ResponseEvent::ReferredTo { replica, .. } => {
+                self.report(id, referred_outside_isr::check(self.view(at, broker).1, replica))
+            }
+            ResponseEvent::NotWoken => self.report(id, Some(Breach::FetchNotWoken { broker })),
+            ResponseEvent::LatestOffset { offset } => {
+                self.report(id, latest_offset_went_back::check(&self.partitions[at], broker, offset))
+            }
+        }
+    }
+
+    /// The offset that a consumer reaches from the beginning of a partition, or zero if nothing is left to read.
+    pub fn readable_end(&self, id: &TopicPartition) -> Offset {
+        let Some(&Partition { expired_to, high_watermark, .. }) = self.partitions.get(id) else { return Offset::ZERO };
+        // After a loss, new records can have offsets that another replica had already deleted.
+        let is_refilled = high_watermark < expired_to && !self.has_nothing_from(id, Offset::ZERO);
+        if expired_to < high_watermark || is_refilled { high_watermark } else { Offset::ZERO }
+    }
+
+    /// Whether the leader holds nothing at `from` or later. A consumer there gets no further, whatever the high
+    /// watermark is.
+    pub fn has_nothing_from(&self, id: &TopicPartition, from: Offset) -> bool {
+        let partition = self.partitions.get(id).filter(|partition| partition.is_led() && !self.is_outside);
+        let leader = partition.and_then(|partition| partition.replica(partition.leader));
+        leader.is_some_and(|leader| leader.log.batches.last().is_none_or(|last| last.last_offset < from))
+    }
+}

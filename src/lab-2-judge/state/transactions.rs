@@ -1,0 +1,244 @@
+//! Transactions as their coordinators report them, as their applications mean them, and as the logs have them.
+//!
+//! With `transaction.version` 0 a producer keeps its epoch from one transaction to the next. So a late request or batch
+//! of one transaction can hit the next (KIP-890). [`Legacy`] finds those events, and files them as precedents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use faultline_protocol::coordinators::{BUMPS_EPOCH, TRANSACTION_TOPIC};
+use faultline_protocol::observe::{BatchInfo, EndedBy, Sequences, TransactionEvent};
+use faultline_protocol::{BrokerId, Offset, TopicPartition};
+use faultline_trace::TransactionCall;
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use crate::ledger::Moment;
+use crate::rules::transactions::{marker_not_awaited, stuck_transaction, timed_out_early};
+use crate::{Cause, EventId, Subject};
+
+#[derive(Default)]
+pub(crate) struct Transactions {
+    /// The last transaction of each transactional id.
+    pub all: BTreeMap<String, Transaction>,
+    /// The lowest offset of a marker for a producer's last transaction in a partition.
+    pub markers: BTreeMap<(TopicPartition, i64), Offset>,
+    /// When the outcome of a producer's last transaction in a partition was decided. Its marker is no older.
+    pub ended: BTreeMap<(TopicPartition, i64), Time>,
+    legacy: Legacy,
+}
+
+#[derive(Default)]
+pub(crate) struct Transaction {
+    pub producer_id: Option<i64>,
+    /// When the producer got its id, or its previous transaction was decided. This one began later.
+    pub not_before: Option<Time>,
+    /// The partitions that have not confirmed a marker.
+    pub unmarked: BTreeSet<TopicPartition>,
+    pub is_open: bool,
+    pub decided: Option<Moment>,
+    /// A deposed coordinator has spoken of it, perhaps about a transaction that ended long ago.
+    pub is_uncertain: bool,
+}
+
+#[derive(Default)]
+struct Legacy {
+    /// The transaction that each application has begun last, by client.
+    begun: BTreeMap<Name, Begun>,
+    /// The client that has begun last with each transactional id.
+    clients: BTreeMap<Name, Name>,
+    /// By CRC: the client that sent a batch, the beginning of its transaction, and its values.
+    batches: BTreeMap<u32, (Name, EventId, Vec<u64>)>,
+    /// The partitions of each producer id's open transaction.
+    open: BTreeMap<i64, BTreeSet<TopicPartition>>,
+}
+
+#[derive(Default)]
+struct Begun {
+    event: EventId,
+    records: Vec<Subject>,
+    is_committing: bool,
+    /// Whether the producer has sent a request to commit it or to abort it.
+    wants_commit: Option<bool>,
+    /// The coordinator decided its outcome before the application did.
+    is_ended_by_late_request: bool,
+    /// The client's last abort, also of an earlier transaction.
+    aborted: Option<EventId>,
+}
+
+impl ClusterState {
+    pub(super) fn observe_transaction(&mut self, broker: BrokerId, id: &str, event: &TransactionEvent) {
+        let is_deposed = self.coordinator_log(TRANSACTION_TOPIC, id).is_some_and(|log| !log.is_led_by(broker));
+        self.transactions.all.entry(id.to_owned()).or_default().is_uncertain |= is_deposed;
+        let (early, unawaited) = (timed_out_early::check(self, id, event), marker_not_awaited::check(self, id, event));
+        let late = match event {
+            TransactionEvent::Marked { partitions } => stuck_transaction::check(self, id, partitions),
+            _ => Vec::new(),
+        };
+        self.report(TopicPartition::new(TRANSACTION_TOPIC, 0), early);
+        unawaited.into_iter().for_each(|(partition, breach)| self.report(partition, Some(breach)));
+        late.into_iter().for_each(|(since, partition, breach)| self.report_since(since, partition.into(), breach));
+        self.advance_transaction(id, event, is_deposed);
+        if self.has_legacy_transactions() {
+            self.observe_legacy(id, event);
+        }
+    }
+
+    fn advance_transaction(&mut self, id: &str, event: &TransactionEvent, is_deposed: bool) {
+        let Transactions { all, markers, ended, .. } = &mut self.transactions;
+        let transaction = all.get_mut(id).expect("the caller has added it");
+        match event {
+            TransactionEvent::Initialized { producer_id, .. } => {
+                let (producer_id, not_before) = (Some(*producer_id), Some(self.now.at));
+                *transaction = Transaction { producer_id, not_before, ..Transaction::default() };
+            }
+            TransactionEvent::Added { producer_id, partitions, begins, .. } => {
+                // A coordinator that fails does not report its last decision, so the next transaction ends this one.
+                if transaction.decided.take().is_some() || *begins {
+                    (transaction.unmarked, transaction.is_uncertain) = (BTreeSet::new(), is_deposed);
+                }
+                transaction.is_open = true;
+                for partition in partitions.iter().filter(|partition| transaction.unmarked.insert(**partition)) {
+                    markers.remove(&(*partition, *producer_id));
+                }
+            }
+            TransactionEvent::Decided { .. } => {
+                (transaction.is_open, transaction.decided) = (false, Some(self.now));
+                transaction.not_before = transaction.not_before.map(|_| self.now.at);
+            }
+            TransactionEvent::Marked { partitions } => {
+                transaction.unmarked.retain(|partition| !partitions.contains(partition));
+                let Some((producer, decided_at)) = transaction.producer_id.zip(transaction.not_before) else { return };
+                ended.extend(partitions.iter().map(|partition| ((*partition, producer), decided_at)));
+            }
+            TransactionEvent::Completed => {
+                (transaction.unmarked, transaction.is_open, transaction.decided) = (BTreeSet::new(), false, None);
+            }
+            // The coordinator's word counts only if some clock has been wrong.
+            TransactionEvent::AwaitsClock { .. } if self.clocks.spread(self.now.at).is_zero() => {}
+            TransactionEvent::AwaitsClock { partitions } => {
+                for partition in partitions {
+                    let subject = Subject::Transactions(*partition, transaction.producer_id.unwrap_or(-1));
+                    self.ledger.begin(self.now, subject, Cause::BeganInFuture);
+                }
+            }
+        }
+    }
+
+    pub(super) fn marker_written(&mut self, partition: TopicPartition, producer_id: i64, offset: Offset) {
+        let lowest = self.transactions.markers.entry((partition, producer_id)).or_insert(offset);
+        *lowest = offset.min(*lowest);
+        for cause in [Cause::BeganInFuture, Cause::NotVerified] {
+            self.ledger.end(self.now, Subject::Transactions(partition, producer_id), cause);
+        }
+    }
+
+    /// Reports the markers that are still missing at the end of a run.
+    pub fn check_markers(&mut self, at: Time) {
+        self.now.at = at;
+        let waiting =
+            self.transactions.all.iter().flat_map(|(id, of)| stuck_transaction::check(self, id, &of.unmarked));
+        for (since, partition, breach) in waiting.collect::<Vec<_>>() {
+            self.report_since(since, partition.into(), breach);
+        }
+    }
+
+    /// Every producer id that a coordinator has given out, as far as its transactions may still matter.
+    pub(crate) fn producer_ids(&self) -> impl Iterator<Item = i64> {
+        let current = self.transactions.all.values().map(|transaction| transaction.producer_id.unwrap_or(-1));
+        current.chain(self.transactions.legacy.open.keys().copied())
+    }
+
+    #[inline]
+    fn has_legacy_transactions(&self) -> bool {
+        self.settings.brokers.transactions.transaction_version < BUMPS_EPOCH
+    }
+
+    pub(super) fn transaction_called(&mut self, client: Name, id: Name, call: TransactionCall) {
+        if !self.has_legacy_transactions() {
+            return;
+        }
+        let legacy = &mut self.transactions.legacy;
+        let begun = legacy.begun.entry(client).or_default();
+        match call {
+            TransactionCall::Begin => {
+                *begun = Begun { event: self.now.event, aborted: begun.aborted, ..Begun::default() };
+                legacy.clients.insert(id, client);
+            }
+            TransactionCall::Commit => begun.is_committing = true,
+            TransactionCall::CommitSent => begun.wants_commit = Some(true),
+            TransactionCall::Abort => {
+                (begun.wants_commit, begun.aborted) = (Some(false), Some(self.now.event));
+                if begun.is_committing {
+                    self.ledger.begin(self.now, Subject::Client(client), Cause::SequenceNotReset);
+                }
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) fn sent_in_transaction(&mut self, client: Name, partition: Name, value: u64) {
+        if self.transactions.legacy.begun.is_empty() {
+            return;
+        }
+        let Some(record) = self.partition_named(partition).map(|id| Subject::Record(id, value)) else { return };
+        let Some(begun) = self.transactions.legacy.begun.get_mut(&client) else { return };
+        begun.records.push(record);
+        if begun.is_ended_by_late_request {
+            self.ledger.begin(self.now, record, Cause::EndedByLateRequest);
+        }
+    }
+
+    pub(super) fn batch_sent_in_transaction(&mut self, client: Name, crc: u32, values: &[u64]) {
+        let Legacy { begun, batches, .. } = &mut self.transactions.legacy;
+        batches.extend(begun.get(&client).map(|begun| (crc, (client, begun.event, values.to_vec()))));
+    }
+
+    fn observe_legacy(&mut self, id: &str, event: &TransactionEvent) {
+        let Legacy { begun, clients, open, .. } = &mut self.transactions.legacy;
+        match event {
+            TransactionEvent::Initialized { producer_id, .. } => drop(open.insert(*producer_id, BTreeSet::new())),
+            TransactionEvent::Added { producer_id, partitions, .. } => {
+                open.entry(*producer_id).or_default().extend(partitions)
+            }
+            TransactionEvent::Decided { by, is_commit } => {
+                open.extend(self.transactions.all[id].producer_id.map(|producer| (producer, BTreeSet::new())));
+                let Some(begun) = clients.get(id).and_then(|client| begun.get_mut(client)) else { return };
+                if *by == EndedBy::Producer && begun.wants_commit != Some(*is_commit) {
+                    begun.is_ended_by_late_request = true;
+                    begun
+                        .records
+                        .iter()
+                        .for_each(|record| self.ledger.begin(self.now, *record, Cause::EndedByLateRequest));
+                }
+            }
+            TransactionEvent::AwaitsClock { .. } | TransactionEvent::Marked { .. } | TransactionEvent::Completed => {}
+        }
+    }
+
+    /// A leader has appended a batch, perhaps after the end of its transaction.
+    #[inline]
+    pub(super) fn appended_in_transaction(
+        &mut self,
+        id: TopicPartition,
+        appended: &[BatchInfo],
+        sequences: Option<Sequences>,
+    ) {
+        let Legacy { begun, batches, open, .. } = &self.transactions.legacy;
+        let Some((producer, open)) = sequences.and_then(|of| open.get_key_value(&of.producer_id)) else { return };
+        if !open.contains(&id) {
+            // Verification must reject such a batch. It only shows that some transaction is open, though.
+            if self.settings.brokers.log.transaction_verification {
+                return;
+            }
+            self.ledger.begin(self.now, Subject::Transactions(id, *producer), Cause::NotVerified);
+        }
+        if let Some((client, began, values)) = appended.first().and_then(|batch| batches.get(&batch.crc))
+            && begun.get(client).is_some_and(|begun| begun.aborted > Some(*began))
+        {
+            values.iter().for_each(|value| {
+                self.ledger.begin(self.now, Subject::Record(id, *value), Cause::JoinedNextTransaction)
+            });
+        }
+    }
+}
