@@ -115,7 +115,7 @@ fn former_false_alarms_stay_silent() {
     for file in find_files(&["tests/fixtures/no-bugs".into()]).expect("fixtures exist").into_iter().step_by(sweep(8, 1))
     {
         let scenario = load(&file).expect("fixtures are valid");
-        let (variant, outcome) = (&scenario.variants[0], run_one(&scenario, 0, scenario.seed));
+        let outcome = run_one(&scenario, 0, scenario.seed);
         assert_eq!(examine(&outcome), None, "{}", file.display());
     }
 }

@@ -1,7 +1,7 @@
 //! The reports of a hand-made run: a leader loses power with records that only it had.
 
 use faultline_judge::breach::Breach;
-use faultline_judge::{RunOutcome, Violation};
+use faultline_judge::{ClusterState, RunOutcome};
 use faultline_protocol::defect::Asked;
 use faultline_protocol::observe::{
     BatchInfo, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
@@ -62,7 +62,8 @@ struct RunOf {
 
 impl RunOf {
     fn outcome(&self) -> RunOutcome {
-        let trace = self.trace();
+        let (trace, scenario) = (self.trace(), scenario());
+        let state = ClusterState::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace);
         RunOutcome {
             contents: faultline_trace::outcome::Contents::new(),
             seed: 7,
@@ -78,6 +79,7 @@ impl RunOf {
                 refused: None,
             }],
             violations: Vec::new(),
+            state: state.into(),
             groups: None,
             digest: 0xfa17_11fe,
             started_at: Time::from_millis(1_000),
@@ -229,6 +231,13 @@ fn truncated(from: i64, to: i64) -> TraceKind {
     TraceKind::Observed(Observation::Log(orders(), LogEvent::Truncated { from: Offset(from), to: Offset(to), reason }))
 }
 
+/// Adds a breach that nothing allows.
+fn violate(outcome: &mut RunOutcome, ms: u64, breach: Breach) {
+    let (at, mut state) = (Time::from_millis(ms), ClusterState::default());
+    state.violate(at, orders(), breach);
+    outcome.violations.append(&mut state.violations);
+}
+
 fn judged(acks: &'static str, loses_tail: bool) -> RunReport {
     let scenario = scenario();
     RunReport::of(&scenario, variant_of(&scenario, acks), &RunOf { acks, loses_tail }.outcome())
@@ -325,7 +334,9 @@ fn retention_excuses_what_it_deleted_and_no_other_loss() {
         let moved = Observation::Log(partition, LogEvent::StartMoved { from, to: Offset(to), reason, log_bytes: 0 });
         outcome.trace.insert(2, at(1_050, "broker-2", TraceKind::Observed(moved)));
         outcome.trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
-        let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
+        let variant = variant_of(&scenario, "all");
+        outcome.state = ClusterState::replay(&scenario.variants[variant], &outcome.trace).into();
+        let report = RunReport::of(&scenario, variant, &outcome);
         (report.problems, report.accounts[0].value.clone())
     };
     assert_eq!(read_beyond_the_first_five_with_log_start_at(5), (Vec::new(), 0.into()));
@@ -340,7 +351,7 @@ fn a_violation_and_a_fault_that_never_fired_are_unexpected() {
     let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
     outcome.faults.clear();
     let breach = Breach::InventedBatch { broker: BrokerId(2), offset: Offset(4) };
-    outcome.violations.push(Violation::new(Time::from_millis(2_000), "orders-0", breach));
+    violate(&mut outcome, 2_000, breach);
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!(
         report.problems,
@@ -364,7 +375,7 @@ fn a_claimed_loss_explains_what_follows_from_it() {
         }
     }
     let breach = Breach::LeaderLacks { broker: BrokerId(2), epoch: LeaderEpoch(1), from: Offset(3), end: Offset(4) };
-    outcome.violations.push(Violation::new(Time::from_millis(4_900), "orders-0", breach));
+    violate(&mut outcome, 4_900, breach);
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);
     assert_eq!((report.verdict, report.problems), (Verdict::AsExpected, Vec::new()));
 }

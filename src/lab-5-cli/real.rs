@@ -438,13 +438,14 @@ fn markdown(done: &[&Done], name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use faultline_judge::Violation;
     use faultline_judge::breach::Breach;
+    use faultline_judge::{ClusterState, Rule, Subject, Violation};
+    use faultline_protocol::BrokerId;
 
     use super::*;
 
     /// A run without faults stands in for both runs. `broken` is the invariant that its observer reports.
-    fn done(expect: &str, broken: Option<&'static str>) -> DoneVariant {
+    fn done(expect: &str, broken: Option<Rule>) -> DoneVariant {
         let text = format!(
             "# A claim.\n[[topic]]\nname = 'orders'\nreplication-factor = 3\n\
              [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 1\nacks = 'all'\n\
@@ -453,8 +454,9 @@ mod tests {
         let scenario =
             faultline_scenario::parse("mine", "", &text).unwrap_or_else(|e| panic!("{}", e.render(false, 100)));
         let mut outcome = run_one(&scenario, 0, 1);
-        let any = Violation::new(outcome.ended_at, "orders-0", Breach::SequenceStuck { times: 1 });
-        outcome.violations.extend(broken.map(|name| Violation { name, ..any }));
+        let mut state = ClusterState::default();
+        state.violate(outcome.ended_at, Subject::Broker(BrokerId(1)), Breach::FetchNotWoken { broker: BrokerId(1) });
+        outcome.violations.extend(broken.map(|rule| Violation { rule, ..state.violations.remove(0) }));
         let simulated = RunReport::of(&scenario, 0, &outcome);
         let real = RunReport::on_real_processes(&scenario, 0, &outcome, &simulated, "Kafka".to_owned());
         Pair { simulated, real: Ok(real) }.done()
@@ -462,7 +464,8 @@ mod tests {
 
     #[test]
     fn a_finding_that_real_processes_cannot_show_is_named_and_not_counted() {
-        let variants = vec![done("lost = 0, quorum-superset = '> 0'", Some("quorum-superset")), done("lost = 0", None)];
+        let variants =
+            vec![done("lost = 0, quorum-superset = '> 0'", Some(Rule::QuorumSuperset)), done("lost = 0", None)];
         let lines = closing_lines(&variants, "Kafka");
         assert!(lines.contains("1 of 2 variants\n  not observable: quorum-superset\n"), "{lines}");
         let done = Done { scenario: "mine".to_owned(), hash: String::new(), on: "Kafka".to_owned(), variants };

@@ -73,6 +73,7 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         error: None,
         seek_to_beginning: name.ends_with('!').then_some(true),
         group,
+        after_event: 0,
         committed: (!committed.is_empty()).then_some(committed),
         rebalance_log: (!rebalanced.is_empty()).then(|| vec![Rebalance { keys: strings(&rebalanced) }]),
     }

@@ -1,7 +1,7 @@
 //! Hand-made runs for what no shipped scenario does: broken rules, wrong reads, and where an explanation ends.
 
-use faultline_judge::Cause;
 use faultline_judge::breach::Breach;
+use faultline_judge::{Cause, ClusterState};
 use faultline_protocol::defect::Asked;
 use faultline_protocol::observe::{
     BatchInfo, GroupEvent, LogEvent, LogStartReason, Observation, ReplicaEvent, ResponseEvent, TruncationReason,
@@ -124,6 +124,7 @@ impl Run {
             rebalance_log,
             group: None,
             committed: None,
+            after_event: self.trace.len() - 1,
         });
         self
     }
@@ -188,9 +189,14 @@ impl Run {
 
     /// The observer saw an invariant broken by the event before.
     fn violates(mut self, breach: Breach) -> Run {
-        let (name, detail) = (breach.rule().to_owned(), breach.to_string());
-        self.violations.push(Violation::new(self.now(), "orders-0", breach));
+        let (name, detail, mut state) = (breach.rule().to_string(), breach.to_string(), self.state());
+        state.violate(self.now(), orders(), breach);
+        self.violations.extend(state.violations.pop());
         self.event("lab", TraceKind::Violated { name, partition: "orders-0".to_owned(), detail })
+    }
+
+    fn state(&self) -> ClusterState {
+        ClusterState::replay(&self.scenario.variants[0], &self.trace)
     }
 
     fn explain(&self, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
@@ -202,6 +208,7 @@ impl Run {
             trace: self.trace.clone(),
             faults: Vec::new(),
             violations: self.violations.clone(),
+            state: self.state().into(),
             groups: None,
             digest: 0,
             started_at: Time::ZERO,
@@ -286,10 +293,7 @@ fn a_record_of_a_deposed_leader_is_decided_by_the_election_that_it_missed() {
     let run = run.truncates(1, 2, 1, TruncationReason::DivergingEpoch).reads_back(&[(0, 6)]);
     let lost = run.only("unseen");
     let remedies: Vec<String> = lost.remedies.iter().map(Remedy::settings_text).collect();
-    assert_eq!(
-        (lost.ruling.clone(), remedies),
-        (Some(Ruling::Expected(Cause::LeadershipMoved)), vec!["acks=all".to_owned()])
-    );
+    assert_eq!((lost.cause(), remedies), (Some(Cause::LeadershipMoved), vec!["acks=all".to_owned()]));
     insta::assert_snapshot!(text(&lost));
 }
 
@@ -320,10 +324,7 @@ fn a_skip_after_a_reset_is_explained_by_the_reset() {
     let run = run.polls(1, &[(2, 8)]).reads_back(&[(0, 6), (1, 7), (2, 8)]);
     let skip = run.only("poll-skip");
     let remedies: Vec<String> = skip.remedies.iter().map(Remedy::settings_text).collect();
-    assert_eq!(
-        (skip.ruling.clone(), remedies),
-        (Some(Ruling::Expected(Cause::Expired)), vec!["auto.offset.reset=earliest".to_owned()])
-    );
+    assert_eq!((skip.cause(), remedies), (Some(Cause::Expired), vec!["auto.offset.reset=earliest".to_owned()]));
     insta::assert_snapshot!(text(&skip));
 }
 
@@ -404,7 +405,7 @@ fn two_owners_are_traced_to_the_coordinator_that_gave_the_partition_away_or_to_t
         (decisive.machine.clone(), decisive.text.clone())
     };
     let by_coordinator = told(true);
-    assert_eq!(by_coordinator.ruling, Some(Ruling::Expected(Cause::NotLetGo)));
+    assert_eq!(by_coordinator.cause(), Some(Cause::NotLetGo));
     assert_eq!(cause(&by_coordinator).0, "broker-1");
     assert_eq!(by_coordinator.timeline.len(), 3);
     let broken = told(false);
