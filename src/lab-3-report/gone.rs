@@ -55,7 +55,7 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
                 let is_lost = wanted
                     .get(&(&**partition, *offset))
                     .is_some_and(|record| record.acked_at == event.at && record.value.as_u64() == Some(*value));
-                let Some(name) = TopicPartition::parse(partition).filter(|_| is_lost) else { continue };
+                let Some(name) = is_lost.then(|| TopicPartition::parse(partition)).flatten() else { continue };
                 let of = partitions.entry(name).or_default();
                 let offset = Offset(*offset);
                 match of.replicas.values().find_map(|replica| covering(&replica.batches, offset)) {

@@ -158,6 +158,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
         None => Focus { partition, offset, at: story.decided_at(outcome) },
     };
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
+    let lost_at = if run.counts.lost > 0 { lost_times(outcome) } else { Vec::new() };
     Some(Tab {
         label: run.label.clone(),
         name: None,
@@ -166,7 +167,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
         faults: faults.collect(),
         stops: story.stops,
         opens: story.decisive,
-        rates: Some(rates(outcome, &lost_times(outcome), part)),
+        rates: Some(rates(outcome, &lost_at, part)),
     })
 }
 

@@ -1,7 +1,9 @@
 //! Builds the report on one run: the outcome of the records, the findings with the judge's rulings, and the verdict
 //! against the scenario's expectations.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 
 use faultline_config::{Acks, ReplicaSelector};
 use faultline_judge::check::{self, Anomalies, Evidence};
@@ -9,11 +11,11 @@ use faultline_judge::{Keys, Ruling};
 use faultline_judge::{RunOutcome, Violation};
 use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_scenario::{Expectation, Scenario, Variant, Workload, metric};
-use faultline_trace::history::{EventType, MicroOp};
+use faultline_trace::history::{EventType, MicroOp, RecordMap};
 use faultline_trace::outcome::{ABORTED, End, FINAL_READER};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
-use rustc_hash::FxHashMap;
+use faultline_world::name::Name;
 
 use super::gone;
 use super::model::{Account, Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
@@ -68,14 +70,16 @@ impl RunReport {
         let anomalies = anomalies_of(outcome);
         let findings = faultline_judge::findings(outcome, &anomalies);
         let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
-        report.add_accounts(variant, outcome);
+        let case = LazyCell::new(|| Case::of_run(variant, outcome));
+        let facts = LazyCell::new(|| Facts::of(&case, &anomalies));
+        report.add_accounts(outcome, &facts);
         report.conclude(outcome, &variant.expect);
         // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
         let needs_account = variant.has_transactions() && report.destroyed() == 0;
         let needs_account = needs_account && report.accounts.iter().all(|account| account.title != SKIPPED);
         let skipped = report.findings.iter().find(|finding| needs_account && finding.rule == "skipped-record");
         if let Some(rule) = report.broken_rule().or(skipped).map(|finding| finding.rule) {
-            let first = explain::broken(&Facts::of(&Case::of_run(variant, outcome)), rule);
+            let first = explain::broken(&facts, rule);
             report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
         }
         report
@@ -198,18 +202,16 @@ impl RunReport {
     }
 
     /// Adds the accounts of harm to records and clients.
-    fn add_accounts(&mut self, variant: &Variant, outcome: &RunOutcome) {
+    fn add_accounts<'a>(&mut self, outcome: &RunOutcome, facts: &impl Deref<Target = Facts<'a>>) {
         let has_lost = outcome.end == End::Complete && self.counts.lost > 0;
         let has_harmed_clients = self.has_harmed_clients();
         if has_lost || has_harmed_clients {
-            let case = Case::of_run(variant, outcome);
-            let facts = Facts::of(&case);
             if has_lost {
-                self.counts.deleted = explain::deleted(&facts).min(self.counts.lost);
-                self.accounts.extend(account(&facts));
+                self.counts.deleted = explain::deleted(facts).min(self.counts.lost);
+                self.accounts.extend(account(facts));
             }
             if has_harmed_clients {
-                self.accounts.extend(explain::noticed(&facts).into_iter().map(Account::of));
+                self.accounts.extend(explain::noticed(facts).into_iter().map(Account::of));
             }
             // Records that were deleted on purpose matter less than those that a group skipped.
             let has_skipped = self.groups.is_some_and(|groups| groups.skipped > 0);
@@ -401,9 +403,7 @@ fn written(name: &str, value: u64) -> String {
 
 /// The outcome of each value.
 struct Values<'a> {
-    /// The index in `all` of each key and value.
-    known: FxHashMap<(&'a str, &'a serde_json::Value), usize>,
-    all: Vec<ValueOutcome<'a>>,
+    all: RecordMap<ValueOutcome<'a>>,
     /// The record keys, if something was compacted in the run.
     keys: Option<Keys<'a>>,
 }
@@ -431,14 +431,14 @@ impl<'a> Values<'a> {
     /// If there was no final read, every ok poll counts as read back.
     fn of(outcome: &'a RunOutcome) -> Values<'a> {
         let keys = was_compacted(&outcome.trace).then(|| Keys::of(&outcome.history));
-        let mut values = Values { known: FxHashMap::default(), all: Vec::new(), keys };
+        let mut values = Values { all: RecordMap::with_capacity(outcome.history.len() / 2), keys };
         let read_from = final_read_at(&outcome.trace).unwrap_or(Time::ZERO);
         for event in &outcome.history {
             let at = Time::from_nanos(event.time);
             for op in event.ops() {
                 match op {
                     MicroOp::Send { key, value, offset, .. } => {
-                        let outcome = values.entry(key, value);
+                        let outcome = values.entry(*key, value);
                         outcome.sent = true;
                         let is_aborted = event.error.as_deref() == Some(ABORTED);
                         outcome.failed |= event.kind == EventType::Fail && !is_aborted;
@@ -450,7 +450,7 @@ impl<'a> Values<'a> {
                     MicroOp::Poll { records } if event.kind == EventType::Ok && at >= read_from => {
                         for (key, records) in records {
                             for (_, value) in records {
-                                values.entry(key, value).read_back = true;
+                                values.entry(*key, value).read_back = true;
                             }
                         }
                     }
@@ -466,19 +466,22 @@ impl<'a> Values<'a> {
         self.keys.as_ref().is_some_and(|keys| keys.may_be_compacted(outcome.key, outcome.value))
     }
 
-    fn entry(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
-        let all = &mut self.all;
-        let at = *self.known.entry((key, value)).or_insert_with(|| {
-            let (sent, failed, aborted, read_back) = Default::default();
-            all.push(ValueOutcome { key, value, sent, failed, aborted, acked: None, read_back });
-            all.len() - 1
-        });
-        &mut self.all[at]
+    fn entry(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
+        let (sent, failed, aborted, read_back) = Default::default();
+        self.all.entry(key, value, || ValueOutcome {
+            key: key.as_str(),
+            value,
+            sent,
+            failed,
+            aborted,
+            acked: None,
+            read_back,
+        })
     }
 
     fn counts(&self, complete: bool) -> Counts {
         let mut counts = Counts::default();
-        for outcome in &self.all {
+        for outcome in self.all.iter() {
             let is_unknown = outcome.sent && outcome.acked.is_none() && !outcome.failed && !outcome.aborted;
             counts.sent += u64::from(outcome.sent);
             counts.acked += u64::from(outcome.acked.is_some());

@@ -9,7 +9,7 @@ use faultline_judge::check::{self, Percentiles};
 use faultline_protocol::BrokerId;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_trace::TraceKind;
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, HistoryEvent, MicroOp, RecordMap};
 use faultline_world::Time;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
@@ -47,17 +47,18 @@ pub fn produce_latency(history: &[HistoryEvent]) -> Option<Percentiles> {
 /// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time before
 /// that consumer began does not count.
 pub fn read_delay(history: &[HistoryEvent]) -> u64 {
-    let mut acked: FxHashMap<(&str, &serde_json::Value), u64> = FxHashMap::default();
+    let mut acked: RecordMap<Option<u64>> = RecordMap::default();
     let mut began: FxHashMap<i64, u64> = FxHashMap::default();
     let mut longest = 0;
     for event in history {
         let began = *began.entry(event.process).or_insert(event.time);
         for op in event.ops().iter().filter(|_| event.kind == EventType::Ok) {
             match op {
-                MicroOp::Send { key, value, .. } => drop(acked.insert((key, value), event.time)),
+                MicroOp::Send { key, value, .. } => *acked.entry(*key, value, || None) = Some(event.time),
                 MicroOp::Poll { records } => {
                     for (key, (_, value)) in records.iter().flat_map(|(key, of)| of.iter().map(move |r| (key, r))) {
-                        let since = acked.remove(&(&**key, value)).map_or(event.time, |acked| acked.max(began));
+                        let acked = acked.find_mut(*key, value).and_then(Option::take);
+                        let since = acked.map_or(event.time, |acked| acked.max(began));
                         longest = longest.max(event.time - since);
                     }
                 }
@@ -69,16 +70,15 @@ pub fn read_delay(history: &[HistoryEvent]) -> u64 {
 
 /// Returns the time and the latency of each acknowledgement, both in nanoseconds.
 fn latencies(history: &[HistoryEvent]) -> Vec<(u64, u64)> {
-    let mut sent: FxHashMap<(&str, &serde_json::Value), u64> = FxHashMap::default();
-    let mut took = Vec::new();
+    let mut sent: RecordMap<Option<u64>> = RecordMap::with_capacity(history.len() / 2);
+    let mut took = Vec::with_capacity(history.len() / 2);
     for event in history {
         for op in event.ops() {
             let MicroOp::Send { key, value, .. } = op else { continue };
+            let sent = sent.entry(*key, value, || None);
             match event.kind {
-                EventType::Invoke => {
-                    sent.insert((key, value), event.time);
-                }
-                EventType::Ok => took.extend(sent.remove(&(&**key, value)).map(|at| (event.time, event.time - at))),
+                EventType::Invoke => *sent = Some(event.time),
+                EventType::Ok => took.extend(sent.take().map(|at| (event.time, event.time - at))),
                 EventType::Fail | EventType::Info => {}
             }
         }

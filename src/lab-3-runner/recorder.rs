@@ -22,14 +22,14 @@ use tokio::sync::Notify;
 use super::topics::Topics;
 use super::workload::number_of;
 
-/// Each record has two events in the history: its invocation and its completion.
-const HISTORY_PER_RECORD: usize = 2;
+/// Each record has two events in the history, its invocation and its completion. Polls rarely add more than two.
+const HISTORY_PER_RECORD: usize = 4;
 /// The trace events of a record in its own batch, with three replicas and a reader.
 const TRACE_PER_RECORD: usize = 11;
 /// The events that belong to no record, such as assignments, polls and the start of brokers.
 const OTHER_EVENTS: usize = 500;
-/// Memory is reserved for at most this many records. The trace grows on demand after that.
-const RECORDS_RESERVED_MAX: usize = 100_000;
+/// Addresses are reserved for at most this many records, and cost no memory until they are used. A browser has few.
+const RECORDS_RESERVED_MAX: usize = if usize::BITS < 64 { 50_000 } else { 10_000_000 };
 
 /// Shared between the supervisor, the workloads and the product's observers.
 #[derive(Clone)]
@@ -202,7 +202,8 @@ impl Write {
 impl Sent {
     fn micro_op(&self, key: Name, offset: Option<i64>) -> MicroOp {
         let Sent { at: _, value, record_key, tombstone } = self;
-        MicroOp::Send { key, value: Json::from(*value), offset, record_key: record_key.clone(), tombstone: *tombstone }
+        let record_key = record_key.as_deref().map(Box::from);
+        MicroOp::Send { key, value: Json::from(*value), offset, record_key, tombstone: *tombstone }
     }
 }
 
@@ -210,12 +211,11 @@ impl RunState {
     /// Memory is reserved for the events of `records` records, because a vector that doubles copies everything.
     pub fn new(cluster: ClusterState, records: usize) -> RunState {
         let records = records.min(RECORDS_RESERVED_MAX);
-        RunState {
-            history: Vec::with_capacity(records * HISTORY_PER_RECORD + OTHER_EVENTS),
-            trace: Vec::with_capacity(records * TRACE_PER_RECORD + OTHER_EVENTS),
-            cluster,
-            ..RunState::default()
-        }
+        let mut state = RunState { cluster, ..RunState::default() };
+        // If the system rejects a reservation, the vector grows on demand.
+        _ = state.history.try_reserve(records * HISTORY_PER_RECORD + OTHER_EVENTS);
+        _ = state.trace.try_reserve(records * TRACE_PER_RECORD + OTHER_EVENTS);
+        state
     }
 
     /// Adds an event to the trace, and applies it to the state of the cluster.
@@ -338,8 +338,7 @@ impl RunState {
         };
         self.push(at, process.machine, trace);
         let op = sent.micro_op(key, None);
-        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error =
-            Some(error.to_owned());
+        self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error = Some(error.into());
     }
 
     /// Records that a send now goes to another partition, because its topic was deleted and recreated. `may_be_there`
@@ -408,7 +407,7 @@ impl RunState {
         }
         let offset_of = |write: &Write| write.offset.map(|offset| offset.0);
         let ops = writes.iter().map(|write| write.sent.micro_op(write.partition.name, offset_of(write))).collect();
-        self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops))).error = error;
+        self.event(at, process, kind, Function::Txn, Some(Value::Ops(ops))).error = error.map(Name::from);
     }
 
     pub fn assigned(&mut self, at: Time, process: ProcessId, partitions: &[TopicPartition], seek_to_beginning: bool) {
@@ -421,23 +420,31 @@ impl RunState {
 
     pub fn polled(&mut self, at: Time, process: ProcessId, records: &[(TopicPartition, Offset, Json)]) {
         let mut by_key: Records = Records::new();
-        for (partition, offset, value) in records {
-            if self.contents.is_none() {
-                by_key.entry(partition.name).or_default().push((Some(offset.0), value.clone()));
-                continue;
+        for of_partition in records.chunk_by(|a, b| a.0 == b.0) {
+            let key = of_partition[0].0.name;
+            let mut seen = Vec::with_capacity(of_partition.len());
+            for (_, offset, value) in of_partition {
+                seen.extend(self.value_in_history(key, *offset, value).map(|value| (Some(offset.0), value)));
             }
-            // A program may write a value twice on purpose, so only its first copy enters the history.
-            let number = number_of(value);
-            let written = self.of_programs.get(&(partition.name, number));
-            if written.is_some_and(|written| written.is_repeated && written.offset.is_some_and(|at| at != *offset)) {
-                continue;
+            if !seen.is_empty() {
+                by_key.entry(key).and_modify(|known| known.append(&mut seen)).or_insert(seen);
             }
-            let value = Json::from(number);
-            by_key.entry(partition.name).or_default().push((Some(offset.0), value));
         }
         self.event(at, process, EventType::Invoke, Function::Poll, None);
         let op = MicroOp::Poll { records: by_key };
         self.event(at, process, EventType::Ok, Function::Poll, Some(Value::Ops(Ops::from_buf([op]))));
+    }
+
+    /// A program may write a value twice on purpose, so only its first copy enters the history.
+    fn value_in_history(&self, key: Name, offset: Offset, value: &Json) -> Option<Json> {
+        if self.contents.is_none() {
+            return Some(value.clone());
+        }
+        let number = number_of(value);
+        let written = self.of_programs.get(&(key, number));
+        let is_copy =
+            written.is_some_and(|written| written.is_repeated && written.offset.is_some_and(|at| at != offset));
+        (!is_copy).then(|| Json::from(number))
     }
 
     /// Keeps the records of the final read, if a test needs them.
@@ -455,14 +462,14 @@ impl RunState {
         let keys: Vec<Name> = partitions.iter().map(|p| p.name).collect();
         for kind in [EventType::Invoke, EventType::Ok] {
             let event = self.event(at, process, kind, Function::Subscribe, Some(Value::Keys(keys.clone())));
-            event.group = Some(group.to_owned());
+            event.group = Some(group.into());
         }
     }
 
     pub fn polled_as_member(&mut self, at: Time, process: ProcessId, poll: GroupPoll<'_>) {
         let GroupPoll { records, rebalanced, committed } = poll;
         self.polled(at, process, records);
-        let rebalanced: Vec<Rebalance> = rebalanced
+        let rebalanced: Box<[Rebalance]> = rebalanced
             .iter()
             .map(|partitions| Rebalance { keys: partitions.iter().map(|p| p.name).collect() })
             .collect();
@@ -470,7 +477,7 @@ impl RunState {
             committed.iter().map(|(partition, offset)| (partition.name, offset.0)).collect();
         let event = self.history.last_mut().expect("the poll just recorded");
         event.rebalance_log = (!rebalanced.is_empty()).then_some(rebalanced);
-        event.committed = (!committed.is_empty()).then_some(committed);
+        event.committed = (!committed.is_empty()).then(|| Box::new(committed));
     }
 
     /// Sums the tallies of a topic (`orders`), or returns that of one partition (`orders-0`).

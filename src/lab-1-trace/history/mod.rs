@@ -6,6 +6,7 @@
 
 mod config;
 mod jsonl;
+mod record_map;
 mod tools;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 pub use config::HistoryConfig;
 use faultline_world::name::Name;
 pub use jsonl::{BadLines, HistoryError, read, write};
+pub use record_map::RecordMap;
 use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -59,7 +61,7 @@ pub enum MicroOp {
         offset: Option<i64>,
         /// The Kafka record key, by which compaction works. Jepsen does not have this field.
         #[serde(rename = "record_key", skip_serializing_if = "Option::is_none")]
-        record_key: Option<String>,
+        record_key: Option<Box<str>>,
         /// The record is a tombstone, which deletes the record key. `value` only identifies it in the history.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         tombstone: bool,
@@ -102,7 +104,7 @@ pub enum Value {
     Keys(Vec<Name>),
 }
 
-/// One line of a history.
+/// One line of a history. A run keeps two for each record, so the rare fields are pointers.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct HistoryEvent {
@@ -120,17 +122,17 @@ pub struct HistoryEvent {
     pub value: Option<Value>,
     /// The name of the Kafka error, if the operation failed or its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "error_text")]
-    pub error: Option<String>,
+    pub error: Option<Name>,
     #[serde(default, rename = "seek_to_beginning", skip_serializing_if = "Option::is_none")]
     pub seek_to_beginning: Option<bool>,
     #[serde(default, rename = "rebalance_log", skip_serializing_if = "Option::is_none")]
-    pub rebalance_log: Option<Vec<Rebalance>>,
+    pub rebalance_log: Option<Box<[Rebalance]>>,
     /// The consumer group that the process is a member of; one operation of the process naming it is enough.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
+    pub group: Option<Name>,
     /// Committed positions of the group that the operation made or saw: key -> offset of the next record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub committed: Option<BTreeMap<Name, i64>>,
+    pub committed: Option<Box<BTreeMap<Name, i64>>>,
     /// The index of the last event in the trace before this one. A saved history has no trace, and so no index.
     #[serde(skip)]
     pub after_event: usize,
@@ -188,7 +190,7 @@ struct RawOp {
     value: Option<serde_json::Value>,
     offset: Option<i64>,
     records: Option<Records>,
-    record_key: Option<String>,
+    record_key: Option<Box<str>>,
     #[serde(default)]
     tombstone: bool,
 }
@@ -302,10 +304,10 @@ fn nanoseconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Err
 }
 
 /// Jepsen's errors are any data; ours are strings.
-fn error_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+fn error_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Name>, D::Error> {
     Ok(match serde_json::Value::deserialize(deserializer)? {
         serde_json::Value::Null => None,
-        serde_json::Value::String(text) => Some(text),
-        other => Some(other.to_string()),
+        serde_json::Value::String(text) => Some(text.into()),
+        other => Some(other.to_string().into()),
     })
 }

@@ -404,7 +404,7 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
                 };
                 let kind = if offset.is_some() { EventType::Ok } else { EventType::Info };
                 let sent = Value::Ops(Ops::from_buf([MicroOp::send(key, payload, offset)]));
-                events.push(HistoryEvent { error, ..event(kind, Function::Send, Some(sent)) });
+                events.push(HistoryEvent { error: error.map(Name::from), ..event(kind, Function::Send, Some(sent)) });
             }
             What::Polled(seen) => {
                 let mut records = Records::new();
@@ -418,7 +418,7 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
             }
             What::Committed(offsets) => {
                 let committed = event(EventType::Ok, Function::Poll, Some(Value::Ops(Ops::new())));
-                events.push(HistoryEvent { committed: Some(offsets), ..committed });
+                events.push(HistoryEvent { committed: Some(Box::new(offsets)), ..committed });
             }
         }
         if lines.peek().is_none_or(|next| matches!(next.what, What::Started)) && first < events.len() {
@@ -426,7 +426,7 @@ fn printed(tool: Tool, lines: Vec<Line>, known: &Known, group: Option<&str>, pro
             if subscribes && !keys.is_empty() {
                 let time = events[first].time;
                 let joined = HistoryEvent::new(*process, EventType::Ok, Function::Subscribe, Some(Value::Keys(keys)));
-                events.insert(first, HistoryEvent { time, group: group.map(str::to_owned), ..joined });
+                events.insert(first, HistoryEvent { time, group: group.map(Name::of), ..joined });
             }
             first = events.len();
             *process += 1;
@@ -510,7 +510,8 @@ mod tests {
                 Some(value) => serde_json::to_string(value).expect("JSON"),
                 None => String::new(),
             };
-            let committed = event.committed.iter().flatten().map(|(key, offset)| format!(" {key}:{offset}"));
+            let committed =
+                event.committed.as_deref().into_iter().flatten().map(|(key, offset)| format!(" {key}:{offset}"));
             format!("{} {:?} {what}{}", event.process, event.kind, committed.collect::<String>())
         };
         joined.events.iter().map(text).collect()

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, RecordMap};
 use faultline_world::Time;
-use rustc_hash::FxHashSet;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
 
 /// A time without a successful send.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,17 +33,17 @@ pub fn pauses(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Outage>> {
 
 /// The pending sends of one key, and its current stretch without a success.
 #[derive(Default)]
-struct Partition<'a> {
-    pending: FxHashSet<&'a serde_json::Value>,
+struct Partition {
+    pending: usize,
     pending_since: Time,
     tried: Duration,
     since: Option<Time>,
     stretches: Vec<Outage>,
 }
 
-impl Partition<'_> {
+impl Partition {
     fn stop_trying(&mut self, at: Time) {
-        if !self.pending.is_empty() {
+        if self.pending > 0 {
             self.since.get_or_insert(self.pending_since);
             self.tried += at.since(self.pending_since);
             self.pending_since = at;
@@ -61,28 +62,23 @@ impl Partition<'_> {
 /// Key -> the stretches between two successful sends (or the first attempt and the first success, or the last
 /// success and the end). Without invocations nothing is known to be pending.
 pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<Outage>> {
-    let mut partitions: BTreeMap<&str, Partition<'_>> = BTreeMap::new();
+    let mut partitions: FxHashMap<Name, Partition> = FxHashMap::default();
+    let mut is_pending = RecordMap::with_capacity(history.len() / 2);
     // A transaction lasts as long as its application wants.
     for event in history.iter().filter(|event| event.f != Function::Txn) {
         let at = Time::from_nanos(event.time);
         for op in event.ops() {
             let MicroOp::Send { key, value, .. } = op else { continue };
-            let partition = partitions.entry(key).or_default();
+            let partition = partitions.entry(*key).or_default();
             partition.stop_trying(at);
-            match event.kind {
-                EventType::Invoke => {
-                    if partition.pending.is_empty() {
-                        partition.pending_since = at;
-                    }
-                    partition.pending.insert(value);
-                }
-                EventType::Ok => {
-                    partition.pending.remove(value);
-                    partition.succeed(at);
-                }
-                EventType::Fail | EventType::Info => {
-                    partition.pending.remove(value);
-                }
+            if partition.pending == 0 {
+                partition.pending_since = at;
+            }
+            let begins = event.kind == EventType::Invoke;
+            let was_pending = std::mem::replace(is_pending.entry(*key, value, || false), begins);
+            partition.pending = partition.pending + usize::from(begins) - usize::from(was_pending);
+            if event.kind == EventType::Ok {
+                partition.succeed(at);
             }
         }
     }
@@ -91,5 +87,5 @@ pub fn without_successful_send(history: &[HistoryEvent]) -> BTreeMap<&str, Vec<O
         partition.stop_trying(end);
         partition.succeed(end);
     }
-    partitions.into_iter().map(|(key, partition)| (key, partition.stretches)).collect()
+    partitions.into_iter().map(|(key, partition)| (key.as_str(), partition.stretches)).collect()
 }

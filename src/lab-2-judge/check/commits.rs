@@ -35,7 +35,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
                 steps.push((op.began(), GroupProgress::Handed(records[0].key, highest), at));
             }
         }
-        for (key, offset) in op.event.committed.iter().flatten() {
+        for (key, offset) in op.event.committed.as_deref().into_iter().flatten() {
             if let Some(key) = facts.key_id(key) {
                 steps.push((op.position, GroupProgress::Committed(key, *offset), at));
             }

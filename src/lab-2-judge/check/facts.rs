@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, RecordMap};
+use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 /// Position of a key in [`Facts::keys`].
@@ -71,14 +72,13 @@ pub struct ValueFacts<'a> {
 #[derive(Default)]
 pub struct Facts<'a> {
     pub keys: Vec<&'a str>,
-    pub values: Vec<ValueFacts<'a>>,
+    pub values: RecordMap<ValueFacts<'a>>,
     pub ops: Vec<Op<'a>>,
     /// Per operation: it happened for certain (see checkers.md, "must have committed").
     committed: Vec<bool>,
     sends: Vec<SeenRecord>,
     polls: Vec<SeenRecord>,
-    key_ids: FxHashMap<&'a str, KeyId>,
-    value_ids: FxHashMap<(KeyId, &'a serde_json::Value), ValueId>,
+    key_ids: FxHashMap<Name, KeyId>,
 }
 
 /// Invocations of one process that have no completion yet, as positions in the history. A producer has
@@ -92,7 +92,11 @@ struct Open {
 
 impl<'a> Facts<'a> {
     pub fn of(history: &'a [HistoryEvent]) -> Facts<'a> {
-        let mut facts = Facts::default();
+        // Most records have two events. A vector that doubles would copy everything, and leave the old memory behind.
+        let records = history.len() / 2;
+        let (sends, polls) = (Vec::with_capacity(records), Vec::with_capacity(records));
+        let (values, ops) = (RecordMap::with_capacity(records), Vec::with_capacity(records));
+        let mut facts = Facts { values, ops, sends, polls, ..Facts::default() };
         let mut open: BTreeMap<i64, Open> = BTreeMap::new();
         for (position, event) in history.iter().enumerate() {
             if !is_transactional(event) {
@@ -232,8 +236,8 @@ impl<'a> Facts<'a> {
         for micro_op in micro_ops {
             match micro_op {
                 MicroOp::Send { key, value, offset, record_key, tombstone } => {
-                    let key = self.intern_key(key);
-                    let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
+                    let value = self.intern_value(*key, value);
+                    let record = SeenRecord { key: self.value(value).key, value, offset: *offset };
                     let facts = &mut self.values[record.value.0 as usize];
                     facts.sent_at.get_or_insert(position);
                     facts.record_key = record_key.as_deref();
@@ -242,10 +246,10 @@ impl<'a> Facts<'a> {
                     self.sends.push(record);
                 }
                 MicroOp::Poll { records } => {
-                    for (key, pairs) in records {
-                        let key = self.intern_key(key);
+                    for (name, pairs) in records {
+                        let key = intern_key(&mut self.keys, &mut self.key_ids, *name);
                         for (offset, value) in pairs {
-                            let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
+                            let record = SeenRecord { key, value: self.intern_value(*name, value), offset: *offset };
                             self.add_reader(record.value, id, event.kind);
                             self.polls.push(record);
                         }
@@ -260,8 +264,7 @@ impl<'a> Facts<'a> {
     }
 
     /// The facts about a value, which is interned if it is new.
-    fn value_mut(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
-        let key = self.intern_key(key);
+    fn value_mut(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
         let id = self.intern_value(key, value);
         &mut self.values[id.0 as usize]
     }
@@ -288,38 +291,34 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn intern_key(&mut self, key: &'a str) -> KeyId {
-        let keys = &mut self.keys;
-        *self.key_ids.entry(key).or_insert_with(|| {
-            keys.push(key);
-            KeyId(keys.len() as u32 - 1)
-        })
-    }
-
-    fn intern_value(&mut self, key: KeyId, value: &'a serde_json::Value) -> ValueId {
-        let values = &mut self.values;
-        *self.value_ids.entry((key, value)).or_insert_with(|| {
-            values.push(ValueFacts {
-                key,
-                value,
-                record_key: None,
-                is_tombstone: false,
-                writer: None,
-                sent_at: None,
-                invoked: None,
-                has_open_send: false,
-                reader: None,
-                any_reader: None,
-            });
-            ValueId(values.len() as u32 - 1)
-        })
+    fn intern_value(&mut self, key: Name, value: &'a serde_json::Value) -> ValueId {
+        let new = || ValueFacts {
+            key: intern_key(&mut self.keys, &mut self.key_ids, key),
+            value,
+            record_key: None,
+            is_tombstone: false,
+            writer: None,
+            sent_at: None,
+            invoked: None,
+            has_open_send: false,
+            reader: None,
+            any_reader: None,
+        };
+        ValueId(self.values.place(key, value, new) as u32)
     }
 }
 
+fn intern_key(keys: &mut Vec<&str>, ids: &mut FxHashMap<Name, KeyId>, key: Name) -> KeyId {
+    *ids.entry(key).or_insert_with(|| {
+        keys.push(key.as_str());
+        KeyId(keys.len() as u32 - 1)
+    })
+}
+
 /// The keys and values that an event sends.
-fn sent(event: &HistoryEvent) -> impl Iterator<Item = (&str, &serde_json::Value)> {
+fn sent(event: &HistoryEvent) -> impl Iterator<Item = (Name, &serde_json::Value)> {
     event.ops().iter().filter_map(|micro_op| match micro_op {
-        MicroOp::Send { key, value, .. } => Some((key.as_str(), value)),
+        MicroOp::Send { key, value, .. } => Some((*key, value)),
         MicroOp::Poll { .. } => None,
     })
 }

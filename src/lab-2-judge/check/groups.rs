@@ -67,7 +67,7 @@ pub fn figures(facts: &Facts<'_>) -> Vec<GroupFigures> {
                 read.entry((record.key, consumer)).or_default().push((record.value, offset));
             }
         }
-        for (key, offset) in op.event.committed.iter().flatten() {
+        for (key, offset) in op.event.committed.as_deref().into_iter().flatten() {
             if let (Some(group), Some(key)) = (group, facts.key_id(key)) {
                 let highest = committed.entry((key, group)).or_insert(*offset);
                 *highest = (*highest).max(*offset);

@@ -440,9 +440,9 @@ impl Simulation {
         let offset_of = |(key, position): (&usize, &usize)| (key_name(*key), self.offset(*position));
         let committed: BTreeMap<Name, i64> = self.committed.iter().map(offset_of).collect();
         if let Some(event) = self.tell(client, kind, pending.f, is_told.then_some(Value::Ops(ops))) {
-            event.rebalance_log = Some(pending.rebalance_log).filter(|log| !log.is_empty());
-            event.group = is_member.then(|| "group".to_owned());
-            event.committed = is_member.then_some(committed);
+            event.rebalance_log = Some(pending.rebalance_log.into_boxed_slice()).filter(|log| !log.is_empty());
+            event.group = is_member.then(|| "group".into());
+            event.committed = is_member.then(|| Box::new(committed));
         }
     }
 

@@ -135,7 +135,7 @@ fn millis(nanos: u64) -> f64 {
 
 fn fates(facts: &Facts<'_>) -> Fates {
     let mut fates = Fates::default();
-    for value in &facts.values {
+    for value in facts.values.iter() {
         let kind = value.writer.map(|writer| facts.op(writer).event.kind);
         let is_sent = value.sent_at.is_some();
         let is_unknown = is_sent && kind != Some(EventType::Ok) && kind != Some(EventType::Fail);

@@ -16,7 +16,8 @@ pub struct KeyOrder {
 
 impl KeyOrder {
     fn from_entries(mut entries: Vec<(i64, ValueId)>) -> KeyOrder {
-        entries.sort_unstable();
+        // The sends and the polls are each nearly sorted, and the stable sort merges such runs.
+        entries.sort();
         entries.dedup();
         let mut offsets: Vec<i64> = entries.iter().map(|entry| entry.0).collect();
         offsets.dedup();

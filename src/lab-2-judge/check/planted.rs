@@ -196,7 +196,7 @@ fn name_record_key(history: &mut [HistoryEvent], site: &Site, is_tombstone: bool
     for op in ops_mut(&mut history[site.event]) {
         match op {
             MicroOp::Send { key, value, record_key, tombstone, .. } if *key == site.key && *value == site.value => {
-                *record_key = Some("user-1".to_owned());
+                *record_key = Some("user-1".into());
                 *tombstone = is_tombstone;
             }
             MicroOp::Send { .. } | MicroOp::Poll { .. } => {}

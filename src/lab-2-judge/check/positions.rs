@@ -88,7 +88,7 @@ impl Detector<'_, '_> {
             .op_ids()
             .filter(|id| matches!(self.facts.op(*id).event.kind, EventType::Ok | EventType::Info))
             .collect();
-        in_order.sort_by_key(|id| self.facts.op(*id).began());
+        in_order.sort_by_cached_key(|id| self.facts.op(*id).began());
         let mut positions = Positions::default();
         for id in in_order {
             let op = self.facts.op(id);

@@ -72,10 +72,10 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         value: Some(value),
         error: None,
         seek_to_beginning: name.ends_with('!').then_some(true),
-        group,
+        group: group.map(Name::from),
+        committed: (!committed.is_empty()).then(|| Box::new(committed)),
+        rebalance_log: (!rebalanced.is_empty()).then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
         after_event: 0,
-        committed: (!committed.is_empty()).then_some(committed),
-        rebalance_log: (!rebalanced.is_empty()).then(|| vec![Rebalance { keys: strings(&rebalanced) }]),
     }
 }
 
@@ -95,7 +95,7 @@ fn micro_ops(f: Function, words: &[&str]) -> Ops {
                     None => (record, None),
                 };
                 let tombstone = record_key.is_some_and(|record_key| record_key.ends_with('!'));
-                let record_key = record_key.map(|record_key| record_key.trim_end_matches('!').to_owned());
+                let record_key = record_key.map(|record_key| record_key.trim_end_matches('!').into());
                 let (key, rest) = record.split_once(':').expect("key:value");
                 let (value, offset) = rest.split_once('@').unwrap_or((rest, "?"));
                 let (value, offset) = (serde_json::Value::from(value), offset.parse().ok());

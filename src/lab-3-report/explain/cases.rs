@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use faultline_judge::check::{AbortedRead, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen};
+use faultline_judge::check::{
+    self, AbortedRead, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen,
+};
 use faultline_judge::{Cause, Ruling};
-use faultline_trace::history::{EventType, MicroOp};
+use faultline_trace::history::{EventType, MicroOp, RecordMap};
+use faultline_world::name::Name;
 use serde_json::Value as Json;
 
 use super::loss::NamedRecord;
@@ -51,7 +54,8 @@ struct Found {
 /// # Errors
 /// For a record or transaction that the run does not know; names the nearest.
 pub fn explain(case: &Case<'_>, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
-    let facts = Facts::of(case);
+    let anomalies = check::analyze(case.history);
+    let facts = Facts::of(case, &anomalies);
     match wanted {
         Wanted::First => Ok(first_of_each(facts.all())),
         Wanted::All => Ok(facts.all()),
@@ -71,10 +75,11 @@ pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
     let first = found.iter().find(|found| !is_deleted(found)).or(found.first())?;
     let explanation = facts.name_defects(vec![facts.explain_record(first.kind, &first.record, None)?]).remove(0);
     let is_loss = |kind: &str| LOSSES.contains(&kind);
+    let is_first_deleted = is_deleted(first);
     let alike = |other: &&Found| {
         is_loss(other.kind) == is_loss(first.kind)
-            && is_deleted(other) == is_deleted(first)
             && other.record.partition == first.record.partition
+            && is_deleted(other) == is_first_deleted
     };
     let all = group(found.iter().filter(alike).map(|other| other.offset));
     Some((explanation, all))
@@ -99,7 +104,7 @@ pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
         let unwanted = cases.iter().find(|case| !facts.case.judge.anomaly(kind, case).is_wanted_move());
         all.extend(unwanted.into_iter().flat_map(|case| facts.explain_anomalies(kind, std::slice::from_ref(case))));
     }
-    all.extend(facts.explain_unavailability());
+    all.extend(facts.explain_unavailability().next());
     let mut known = BTreeSet::new();
     all.into_iter().filter(|explanation| known.insert(explanation.kind.clone())).collect()
 }
@@ -231,32 +236,27 @@ impl Facts<'_> {
     /// certain outcome and are missing.
     fn losses(&self) -> Vec<Found> {
         let read_back = self.read_back();
-        let (mut lost_writes, mut unseen_values) = (BTreeSet::new(), BTreeSet::new());
+        let mut kinds: RecordMap<&str> = RecordMap::default();
         for case in self.anomalies.iter().flat_map(|(_, cases)| cases) {
             if let Evidence::LostWrite(LostWrite { key, value, .. }) = case {
-                lost_writes.insert((key.to_string(), value.to_string()));
+                *kinds.entry(Name::of(key), value, || "") = "lost-write";
             } else if let Evidence::Unseen(Unseen { key, value, .. }) = case {
-                unseen_values.insert((key.to_string(), value.to_string()));
+                kinds.entry(Name::of(key), value, || "unseen");
             }
         }
         let (mut lost, mut missing) = (Vec::new(), Vec::new());
         for event in self.case.history {
             for op in event.ops() {
                 let MicroOp::Send { key, value, offset, record_key: _, tombstone: _ } = op else { continue };
-                let name = (key.to_string(), value.to_string());
-                let is_back = read_back.as_ref().is_none_or(|back| back.contains(&name));
-                let record = NamedRecord { partition: key.to_string(), value: value.clone() };
+                let is_back = || read_back.as_ref().is_none_or(|back| back.find(*key, value).is_some());
+                let found = |kind| {
+                    let record = NamedRecord { partition: key.to_string(), value: value.clone() };
+                    Found { kind, record, offset: *offset }
+                };
                 match event.kind {
-                    EventType::Ok if lost_writes.contains(&name) => {
-                        lost.push(Found { kind: "lost-write", record, offset: *offset });
-                    }
-                    EventType::Ok if unseen_values.contains(&name) => {
-                        lost.push(Found { kind: "unseen", record, offset: *offset });
-                    }
-                    EventType::Ok if !is_back => lost.push(Found { kind: "lost", record, offset: *offset }),
-                    EventType::Info if !is_back => {
-                        missing.push(Found { kind: "sent-and-missing", record, offset: *offset });
-                    }
+                    EventType::Ok if let Some(kind) = kinds.find(*key, value) => lost.push(found(kind)),
+                    EventType::Ok if !is_back() => lost.push(found("lost")),
+                    EventType::Info if !is_back() => missing.push(found("sent-and-missing")),
                     EventType::Ok | EventType::Info | EventType::Invoke | EventType::Fail => {}
                 }
             }
@@ -266,14 +266,14 @@ impl Facts<'_> {
     }
 
     /// (partition, value) of everything that the final read returned; `None` without a final read.
-    fn read_back(&self) -> Option<BTreeSet<(String, String)>> {
+    fn read_back(&self) -> Option<RecordMap<()>> {
         let from = self.final_read_at?.as_nanos();
-        let mut back = BTreeSet::new();
+        let mut back = RecordMap::default();
         for event in self.case.history.iter().filter(|e| e.kind == EventType::Ok && e.time >= from) {
             for op in event.ops() {
                 let MicroOp::Poll { records } = op else { continue };
                 for (key, values) in records {
-                    back.extend(values.iter().map(|(_, value)| (key.to_string(), value.to_string())));
+                    values.iter().for_each(|(_, value)| *back.entry(*key, value, || ()));
                 }
             }
         }

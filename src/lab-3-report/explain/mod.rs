@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
 pub use clients::out_of_order;
-use faultline_judge::check::{self, Anomalies};
+use faultline_judge::check::Anomalies;
 use faultline_judge::{Cause, Judge, Ruling};
 use faultline_judge::{RunOutcome, Violation};
 use faultline_scenario::{Action, Variant, Workload};
@@ -182,18 +182,19 @@ impl Explanation {
 pub struct Facts<'a> {
     case: &'a Case<'a>,
     records: Records<'a>,
-    anomalies: Anomalies,
+    anomalies: &'a Anomalies,
     started_at: Time,
     final_read_at: Option<Time>,
 }
 
 impl<'a> Facts<'a> {
-    pub fn of(case: &'a Case<'a>) -> Facts<'a> {
+    /// `anomalies` are those of the case's history.
+    pub fn of(case: &'a Case<'a>, anomalies: &'a Anomalies) -> Facts<'a> {
         let phase = |phase: Phase| case.trace.iter().find(|e| e.what == TraceKind::Phase(phase)).map(|e| e.at);
         Facts {
             case,
             records: Records::of(case.trace, case.history),
-            anomalies: check::analyze(case.history),
+            anomalies,
             started_at: phase(Phase::Workload).unwrap_or(Time::ZERO),
             final_read_at: phase(Phase::FinalRead),
         }

@@ -1,10 +1,13 @@
 //! Which batch holds which value: the attempts to send it, the leaders' appends, the acknowledgement, who read it.
 //! Positions are indexes into the trace, or into the history where they say so.
 
+use std::cell::OnceCell;
+
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation};
 use faultline_protocol::{Offset, TopicPartition};
-use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, HistoryEvent, MicroOp, RecordMap};
 use faultline_trace::{TraceEvent, TraceKind};
+use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 use serde_json::Value as Json;
 
@@ -42,25 +45,28 @@ pub struct Read {
 /// Built in one pass over the trace and one over the history; looked up, never iterated.
 #[derive(Default)]
 pub struct Records<'a> {
-    partitions: FxHashMap<&'a str, u32>,
-    sendings: FxHashMap<(u32, u64), Sending>,
+    history: &'a [HistoryEvent],
+    partitions: FxHashMap<Name, u32>,
+    sendings: RecordMap<Sending>,
     /// Batches with the records of an earlier one, whose idempotent producer has begun a new epoch: its CRC.
     restated: FxHashMap<(u32, u32), u32>,
     /// By partition and CRC: the sends of a batch, and the failures that led to another.
     attempts: FxHashMap<(u32, u32), Vec<usize>>,
     /// By partition and CRC.
     appends: FxHashMap<(u32, u32), Vec<Append>>,
-    reads: FxHashMap<(&'a str, &'a Json), Read>,
+    /// Few explanations need these.
+    reads: OnceCell<RecordMap<Read>>,
     clients: FxHashMap<i64, &'a str>,
 }
 
 impl<'a> Records<'a> {
     pub fn of(trace: &'a [TraceEvent], history: &'a [HistoryEvent]) -> Records<'a> {
-        let mut records = Records::default();
+        let mut records =
+            Records { history, sendings: RecordMap::with_capacity(history.len() / 2), ..Records::default() };
         for event in trace {
             if let TraceKind::Sent { partition, .. } = &event.what {
                 let next = records.partitions.len() as u32;
-                records.partitions.entry(partition).or_insert(next);
+                records.partitions.entry(*partition).or_insert(next);
             }
         }
         let mut ids: FxHashMap<&TopicPartition, Option<u32>> = FxHashMap::default();
@@ -80,7 +86,6 @@ impl<'a> Records<'a> {
                 records.note(at, event);
             }
         }
-        records.note_reads(history);
         records
     }
 
@@ -89,37 +94,40 @@ impl<'a> Records<'a> {
         self.id(partition).is_some_and(|id| self.attempts.contains_key(&(id, self.first_crc(id, crc))))
     }
 
-    fn note_reads(&mut self, history: &'a [HistoryEvent]) {
-        for (index, event) in history.iter().enumerate().filter(|(_, event)| event.kind == EventType::Ok) {
+    fn first_reads(&self) -> RecordMap<Read> {
+        let mut reads = RecordMap::default();
+        for (index, event) in self.history.iter().enumerate().filter(|(_, event)| event.kind == EventType::Ok) {
             for op in event.ops() {
                 let MicroOp::Poll { records: polled } = op else { continue };
                 for (key, values) in polled {
                     for (offset, value) in values {
                         let read = Read { event: index, process: event.process, offset: *offset };
-                        self.reads.entry((key, value)).or_insert(read);
+                        reads.entry(*key, value, || read);
                     }
                 }
             }
         }
+        reads
     }
 
     fn note(&mut self, at: usize, event: &'a TraceEvent) {
         match &event.what {
             TraceKind::Sent { partition, value } => {
-                let Some(id) = self.id(partition) else { return };
-                self.sendings.insert((id, *value), Sending { sent: at, ..Sending::default() });
+                let sending = self.sendings.entry(*partition, &Json::from(*value), Sending::default);
+                *sending = Sending { sent: at, ..Sending::default() };
             }
             TraceKind::BatchSent { partition, crc, values, restated, .. } => {
                 let Some(id) = self.id(partition) else { return };
                 if *restated
-                    && let Some(before) = values.iter().find_map(|value| self.sendings.get(&(id, *value))?.batch)
+                    && let Some(before) =
+                        values.iter().find_map(|value| self.sendings.find(*partition, &Json::from(*value))?.batch)
                 {
                     self.restated.insert((id, *crc), before.0);
                 }
                 let crc = self.first_crc(id, *crc);
                 self.attempts.entry((id, crc)).or_default().push(at);
                 for (place, value) in values.iter().enumerate() {
-                    if let Some(sending) = self.sendings.get_mut(&(id, *value)) {
+                    if let Some(sending) = self.sendings.find_mut(*partition, &Json::from(*value)) {
                         sending.batch = Some((crc, place));
                     }
                 }
@@ -129,9 +137,9 @@ impl<'a> Records<'a> {
                 let crc = self.first_crc(id, *crc);
                 self.attempts.entry((id, crc)).or_default().push(at);
             }
-            TraceKind::Acked { partition, value, offset } => self.ended(partition, *value, at, true, *offset),
+            TraceKind::Acked { partition, value, offset } => self.ended(*partition, *value, at, true, *offset),
             TraceKind::Failed { partition, value, .. } | TraceKind::Unknown { partition, value, .. } => {
-                self.ended(partition, *value, at, false, None);
+                self.ended(*partition, *value, at, false, None);
             }
             TraceKind::Process { process } => {
                 self.clients.insert(*process, &event.machine);
@@ -154,9 +162,8 @@ impl<'a> Records<'a> {
         }
     }
 
-    fn ended(&mut self, partition: &str, value: u64, at: usize, is_acknowledged: bool, offset: Option<i64>) {
-        let Some(id) = self.id(partition) else { return };
-        if let Some(sending) = self.sendings.get_mut(&(id, value)) {
+    fn ended(&mut self, partition: Name, value: u64, at: usize, is_acknowledged: bool, offset: Option<i64>) {
+        if let Some(sending) = self.sendings.find_mut(partition, &Json::from(value)) {
             (sending.outcome, sending.is_acknowledged, sending.offset) = (Some(at), is_acknowledged, offset);
         }
     }
@@ -171,7 +178,7 @@ impl<'a> Records<'a> {
     }
 
     pub fn sending(&self, partition: &str, value: &Json) -> Option<&Sending> {
-        self.sendings.get(&(self.id(partition)?, value.as_u64()?))
+        self.sendings.find(Name::of(partition), value)
     }
 
     /// Attempts to send the batch that carries a value, in order: `BatchSent` and `BatchRetried`.
@@ -189,8 +196,8 @@ impl<'a> Records<'a> {
         appends.map(|append| (*append, append.batch.base_offset + place as i64)).collect()
     }
 
-    pub fn read(&self, partition: &'a str, value: &'a Json) -> Option<Read> {
-        self.reads.get(&(partition, value)).copied()
+    pub fn read(&self, partition: &str, value: &Json) -> Option<Read> {
+        self.reads.get_or_init(|| self.first_reads()).find(Name::of(partition), value).copied()
     }
 
     /// The machine that a process of the history runs on.

@@ -102,8 +102,8 @@ impl Facts<'_> {
         Explanation { timeline: self.slice(moments, Some(marked)), decision, detected_after, ..told }
     }
 
-    /// The longest pause of each partition: when sends waited and none was acknowledged.
-    pub fn explain_unavailability(&self) -> Vec<Explanation> {
+    /// The longest pause of each partition: when sends waited and none was acknowledged. The longest comes first.
+    pub fn explain_unavailability(&self) -> impl Iterator<Item = Explanation> {
         let explain = |(partition, pauses): (&str, Vec<Outage>)| {
             let longest = pauses.iter().max_by_key(|pause| (pause.tried, std::cmp::Reverse(pause.since)))?;
             let trace = self.case.trace;
@@ -120,11 +120,11 @@ impl Facts<'_> {
                 let sum = seconds(u64::try_from(sum.as_nanos()).unwrap_or(u64::MAX));
                 let _ = write!(explanation.summary, " It was the longest of {} pauses, {sum} in all.", pauses.len());
             }
-            Some((longest.tried, explanation))
+            Some(explanation)
         };
-        let mut explained: Vec<_> = check::pauses(self.case.history).into_iter().filter_map(explain).collect();
-        explained.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
-        explained.into_iter().map(|(_, explanation)| explanation).collect()
+        let mut all: Vec<_> = check::pauses(self.case.history).into_iter().collect();
+        all.sort_by_key(|(_, pauses)| std::cmp::Reverse(pauses.iter().map(|pause| pause.tried).max()));
+        all.into_iter().filter_map(explain)
     }
 
     fn explain_span(&self, partition: &str, from: usize, to: usize, length: Duration) -> Explanation {
@@ -408,7 +408,7 @@ impl Facts<'_> {
     }
 
     pub fn any_moment(&self, partition: &str, at: usize) -> Option<Ranked> {
-        let is_it = |p: &TopicPartition| p.to_string() == partition;
+        let is_it = |p: &TopicPartition| *p.name == *partition;
         let (rank, text) = match &self.case.trace[at].what {
             TraceKind::Observed(observation) => match observation {
                 Observation::Controller(ControllerEvent::PartitionChanged {
