@@ -44,7 +44,7 @@ const FAMILIES: [Family; 2] = [
 
 /// Finds cycles. With `ww_deps`, neighbours in a version order also depend on each other.
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalies: &mut Anomalies) {
-    let mut edges = Vec::new();
+    let mut edges = Vec::with_capacity(facts.values.len());
     if ww_deps {
         write_write_edges(facts, orders, &mut edges);
     }

@@ -31,8 +31,8 @@ pub struct SeenRecord {
 /// A completion. Its records are grouped by key, in the operation's order within a key.
 pub struct Op<'a> {
     pub event: &'a HistoryEvent,
-    sends: Range<usize>,
-    polls: Range<usize>,
+    sends: Range<u32>,
+    polls: Range<u32>,
     /// The completion's position in the history.
     pub position: usize,
     /// The invocation's position, if the history has one.
@@ -56,10 +56,10 @@ pub struct ValueFacts<'a> {
     pub is_tombstone: bool,
     /// The completion that sent it: an ok one if there is any, then an info one, then a failed one.
     pub writer: Option<OpId>,
-    /// First event that mentions sending it, invocations included: a position in the history.
-    pub sent_at: Option<usize>,
-    /// Last invocation that mentions sending it.
-    invoked: Option<usize>,
+    /// Some event mentions sending it, invocations included.
+    pub is_sent: bool,
+    /// Last invocation that mentions sending it: a position in the history.
+    invoked: Option<u32>,
     /// An invocation that sends it has no completion, so the outcome is unknown.
     pub has_open_send: bool,
     /// First ok operation that read it.
@@ -156,11 +156,11 @@ impl<'a> Facts<'a> {
     }
 
     pub fn sends(&self, op: &Op<'a>) -> &[SeenRecord] {
-        &self.sends[op.sends.clone()]
+        &self.sends[op.sends.start as usize..op.sends.end as usize]
     }
 
     pub fn polls(&self, op: &Op<'a>) -> &[SeenRecord] {
-        &self.polls[op.polls.clone()]
+        &self.polls[op.polls.start as usize..op.polls.end as usize]
     }
 
     /// An ok operation; or an info operation of which at least one sent record was read by an ok one.
@@ -199,8 +199,8 @@ impl<'a> Facts<'a> {
         let mut invocations = &mut open.polling;
         for (key, value) in sent(event) {
             let facts = self.value_mut(key, value);
-            facts.sent_at.get_or_insert(position);
-            facts.invoked = Some(position);
+            facts.is_sent = true;
+            facts.invoked = Some(position as u32);
             invocations = &mut open.sending;
         }
         invocations.insert(position);
@@ -210,7 +210,7 @@ impl<'a> Facts<'a> {
     /// open poll. A completion that names no value belongs to the only open invocation.
     fn invocation_of(&mut self, event: &'a HistoryEvent, open: &mut Open, history: &[HistoryEvent]) -> Option<usize> {
         let first_sent = sent(event).next();
-        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked);
+        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked).map(|at| at as usize);
         if named.is_some_and(|position| open.sending.remove(&position)) {
             return named;
         }
@@ -239,7 +239,7 @@ impl<'a> Facts<'a> {
                     let value = self.intern_value(*key, value);
                     let record = SeenRecord { key: self.value(value).key, value, offset: *offset };
                     let facts = &mut self.values[record.value.0 as usize];
-                    facts.sent_at.get_or_insert(position);
+                    facts.is_sent = true;
                     facts.record_key = record_key.as_deref();
                     facts.is_tombstone = *tombstone;
                     self.add_writer(record.value, id, event.kind);
@@ -259,7 +259,8 @@ impl<'a> Facts<'a> {
         }
         group_by_key(&mut self.sends[sends_from..]);
         group_by_key(&mut self.polls[polls_from..]);
-        let (sends, polls) = (sends_from..self.sends.len(), polls_from..self.polls.len());
+        let sends = sends_from as u32..self.sends.len() as u32;
+        let polls = polls_from as u32..self.polls.len() as u32;
         self.ops.push(Op { event, sends, polls, position, invoked });
     }
 
@@ -298,7 +299,7 @@ impl<'a> Facts<'a> {
             record_key: None,
             is_tombstone: false,
             writer: None,
-            sent_at: None,
+            is_sent: false,
             invoked: None,
             has_open_send: false,
             reader: None,

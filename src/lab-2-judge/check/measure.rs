@@ -137,7 +137,7 @@ fn fates(facts: &Facts<'_>) -> Fates {
     let mut fates = Fates::default();
     for value in facts.values.iter() {
         let kind = value.writer.map(|writer| facts.op(writer).event.kind);
-        let is_sent = value.sent_at.is_some();
+        let is_sent = value.is_sent;
         let is_unknown = is_sent && kind != Some(EventType::Ok) && kind != Some(EventType::Fail);
         fates.sent += u64::from(is_sent);
         fates.acknowledged += u64::from(kind == Some(EventType::Ok));

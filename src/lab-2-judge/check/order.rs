@@ -65,7 +65,10 @@ impl VersionOrders {
     /// Sends count if they must have committed and their offset is known; polls count from every
     /// completion, failed ones too: a consumer must never be handed bad data.
     pub fn of(facts: &Facts<'_>) -> VersionOrders {
-        let mut entries: Vec<Vec<(i64, ValueId)>> = vec![Vec::new(); facts.keys.len()];
+        // Most values are sent once and polled once.
+        let mut expected = vec![0; facts.keys.len()];
+        facts.values.iter().for_each(|value| expected[value.key.0 as usize] += 2);
+        let mut entries: Vec<Vec<(i64, ValueId)>> = expected.into_iter().map(Vec::with_capacity).collect();
         let mut add = |record: &SeenRecord| {
             if let Some(offset) = record.offset {
                 entries[record.key.0 as usize].push((offset, record.value));

@@ -136,7 +136,7 @@ fn precommitted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
 
 /// A value read that nobody sent.
 fn phantoms(facts: &Facts<'_>, anomalies: &mut Anomalies) {
-    for (position, value) in facts.values.iter().enumerate().filter(|(_, value)| value.sent_at.is_none()) {
+    for (position, value) in facts.values.iter().enumerate().filter(|(_, value)| !value.is_sent) {
         let Some(reader) = value.any_reader.map(|op| facts.op(op)) else { continue };
         let read = facts.polls(reader).iter().find(|record| record.value.0 as usize == position);
         let evidence = Phantom {

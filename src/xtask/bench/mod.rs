@@ -1,6 +1,7 @@
 //! `cargo xtask bench`: measures the figures of docs/performance.md.
 
 mod checkers;
+mod load;
 mod log;
 mod simulation;
 
@@ -13,10 +14,10 @@ use serde::Serialize;
 
 /// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
 ///
-/// This takes about half a minute. The figures are wall time on one core, so nothing else should run.
+/// This takes about a minute. The figures are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// Only rows whose names contain one of these: `records/s`, `log:`, `checkers`, `fuzz`.
+    /// Only rows whose names contain one of these: `load`, `records/s`, `log:`, `checkers`, `fuzz`.
     #[arg(value_name = "NAME")]
     only: Vec<String>,
     /// What to print on stdout.
@@ -54,6 +55,7 @@ impl Ledger {
 
 pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
+    load::measure(&mut ledger);
     simulation::measure(&mut ledger);
     ledger.measure(&log::NAMES, || log::rows(log::BATCHES));
     checkers::measure(&mut ledger);
