@@ -13,7 +13,8 @@ use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
 use faultline_trace::{TraceEvent, TraceKind, broker_of};
 use faultline_world::Time;
 use faultline_world::name::Name;
-use rustc_hash::{FxHashMap, FxHashSet};
+use indexmap::IndexMap;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use crate::ledger::{Ledger, Moment};
@@ -36,7 +37,8 @@ pub(crate) struct Log<'a> {
     pub id: TopicPartition,
     /// `None` if no broker or controller has reported anything about it.
     pub partition: Option<&'a Partition>,
-    pub records: FxHashMap<u64, Record<'a>>,
+    /// By value. Records that were sent together lie together in memory, which a plain hash map would scatter.
+    pub records: IndexMap<u64, Record<'a>, FxBuildHasher>,
     /// The appends by leaders, ordered by base offset and then by event.
     pub appends: Vec<Append>,
     longest_batch: i64,
@@ -153,7 +155,7 @@ impl<'a> Judge<'a> {
                 self.log_mut(*partition)?.records.entry(*value).or_default().sends.push(send);
             }
             TraceKind::Acked { partition, value, .. } => {
-                settled.insert(client, self.log(partition)?.records.get(value)?.sends.last()?.event);
+                settled.insert(client, self.logs.get(partition)?.records.get(value)?.sends.last()?.event);
             }
             TraceKind::BatchSent { partition, crc, values, broker, .. } => {
                 let log = self.log_mut(*partition)?;

@@ -69,7 +69,7 @@ pub fn explain(case: &Case<'_>, wanted: &Wanted) -> Result<Vec<Explanation>, Unk
 pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
     let found = facts.losses();
     let is_deleted = |found: &Found| {
-        let ruling = facts.case.judge.lost(&found.record.partition, found.offset, &found.record.value);
+        let ruling = facts.judge().lost(&found.record.partition, found.offset, &found.record.value);
         matches!(ruling.cause(), Some(Cause::Expired | Cause::Compacted | Cause::TopicDeleted))
     };
     let first = found.iter().find(|found| !is_deleted(found)).or(found.first())?;
@@ -88,7 +88,7 @@ pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
 /// How many acknowledged records are gone because retention or a client deleted them, or their topic.
 pub fn deleted(facts: &Facts<'_>) -> u64 {
     let is_deleted = |found: &&Found| {
-        let ruling = facts.case.judge.lost(&found.record.partition, found.offset, &found.record.value);
+        let ruling = facts.judge().lost(&found.record.partition, found.offset, &found.record.value);
         found.kind != "sent-and-missing" && matches!(ruling.cause(), Some(Cause::Expired | Cause::TopicDeleted))
     };
     facts.losses().iter().filter(is_deleted).count() as u64
@@ -101,7 +101,7 @@ pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
     let duplicates = duplicates.flat_map(|(kind, cases)| facts.explain_anomalies(kind, cases)).collect();
     all.splice(0..0, by_fate(duplicates));
     for (kind, cases) in facts.anomalies.iter().filter(|(kind, _)| *kind == "nonmonotonic-poll") {
-        let unwanted = cases.iter().find(|case| !facts.case.judge.anomaly(kind, case).is_wanted_move());
+        let unwanted = cases.iter().find(|case| !facts.judge().anomaly(kind, case).is_wanted_move());
         all.extend(unwanted.into_iter().flat_map(|case| facts.explain_anomalies(kind, std::slice::from_ref(case))));
     }
     all.extend(facts.explain_unavailability().next());
@@ -195,7 +195,7 @@ impl Facts<'_> {
     fn explain_anomalies(&self, kind: &str, cases: &[Evidence]) -> Vec<Explanation> {
         let record = |key: &str, value: &Json| NamedRecord { partition: key.to_owned(), value: value.clone() };
         let explain = |case: &Evidence| {
-            let ruling = self.case.judge.anomaly(kind, case);
+            let ruling = self.judge().anomaly(kind, case);
             match case {
                 Evidence::Duplicate(Duplicate { key, value, offsets, .. }) => {
                     self.explain_duplicate(&record(key, value), offsets, ruling)

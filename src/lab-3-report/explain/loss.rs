@@ -102,7 +102,7 @@ impl<'a> Facts<'a> {
     /// Why an acknowledged record is gone, or one without an acknowledgement is missing.
     fn ruling_on_loss(&self, record: &NamedRecord, sending: &Sending, acks: &str) -> Ruling {
         match (sending.is_acknowledged, acks) {
-            (true, _) => self.case.judge.lost(&record.partition, sending.offset, &record.value),
+            (true, _) => self.judge().lost(&record.partition, sending.offset, &record.value),
             (false, "0") => faultline_judge::Setting::NothingPromised.into(),
             (false, _) => faultline_judge::Setting::NotAcknowledged.into(),
         }
@@ -132,7 +132,7 @@ impl<'a> Facts<'a> {
                 decision: "compaction, which removed the record from its batch".to_owned(),
                 why: ruled(ruling, "compaction keeps the latest record of every key"),
             },
-            Some(ruling) if self.case.judge.is_aborted(partition, offset) => Unread {
+            Some(ruling) if self.judge().is_aborted(partition, offset) => Unread {
                 summary: "The last leader has it. Consumers with read_committed skip it.",
                 cause: None,
                 decision: "the marker that aborted its transaction".to_owned(),

@@ -22,6 +22,7 @@ mod settings;
 mod transactions;
 mod trouble;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
@@ -53,7 +54,7 @@ pub struct Case<'a> {
     transactional_ids: BTreeMap<String, String>,
     /// Consumers with `isolation.level=read_committed`, and their topics.
     committed_readers: BTreeMap<String, String>,
-    judge: Judge<'a>,
+    outcome: &'a RunOutcome,
 }
 
 impl<'a> Case<'a> {
@@ -68,7 +69,7 @@ impl<'a> Case<'a> {
             actions: variant.faults.iter().map(|fault| fault.action.clone()).collect(),
             transactional_ids: of_clients(variant, Workload::transactional_id),
             committed_readers: of_clients(variant, |client| client.reads_committed().map(str::to_owned)),
-            judge: Judge::of(outcome),
+            outcome,
         }
     }
 }
@@ -183,6 +184,8 @@ pub struct Facts<'a> {
     case: &'a Case<'a>,
     records: Records<'a>,
     anomalies: &'a Anomalies,
+    /// The judge indexes every record, and the explanation of a pause does not need that.
+    judge: OnceCell<Judge<'a>>,
     started_at: Time,
     final_read_at: Option<Time>,
 }
@@ -195,9 +198,14 @@ impl<'a> Facts<'a> {
             case,
             records: Records::of(case.trace, case.history),
             anomalies,
+            judge: OnceCell::new(),
             started_at: phase(Phase::Workload).unwrap_or(Time::ZERO),
             final_read_at: phase(Phase::FinalRead),
         }
+    }
+
+    fn judge(&self) -> &Judge<'a> {
+        self.judge.get_or_init(|| Judge::of(self.case.outcome))
     }
 
     fn moment(&self, at: usize, text: String) -> Moment {
