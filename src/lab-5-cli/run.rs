@@ -80,6 +80,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     pool::run_until(&tasks, args.jobs, stop, |index, task| {
         let scenario = &scenarios[task.scenario];
         let outcome = run_one(scenario, task.variant, task.seed);
+        faultline_allocator::release_memory(outcome.events);
         let report = RunReport::of(scenario, task.variant, &outcome);
         writer.take(index, report, &outcome);
     });

@@ -40,8 +40,19 @@ unsafe impl GlobalAlloc for Allocator {
 /// Keeps the memory of a run for the next run. Returning it to the system and having it cleared again costs a tenth of
 /// a short run. Call this first, while there is only one thread.
 pub fn keep_memory() {
-    /// `mi_option_purge_delay` of mimalloc.h, in milliseconds; -1 is never.
+    /// `mi_option_purge_delay` of mimalloc.h, in milliseconds. With -1 (never), [`release_memory`] would do nothing.
     const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
     // SAFETY: two threads may not set options at once, and no other thread exists yet.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, -1) };
+    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, 3_600_000) };
+}
+
+/// Returns unused memory to the system after a run with this many events, if the run was large. Its simulated disks are
+/// free then, but in pieces that are too small for the tables of its report.
+pub fn release_memory(events: u64) {
+    /// A run of this size takes about a second, so the cost of fresh memory does not matter.
+    const LARGE_RUN: u64 = 1_000_000;
+    if events >= LARGE_RUN {
+        // SAFETY: any thread may call this at any time.
+        unsafe { libmimalloc_sys::mi_collect(true) };
+    }
 }

@@ -27,6 +27,7 @@ fn timed(name: &'static str, rate: u64) -> Row {
     let scenario = parse("bench", "", &text).expect("the benchmark's scenario is valid");
     let clock = stopwatch();
     let outcome = run_one(&scenario, 0, 1);
+    faultline_allocator::release_memory(outcome.events);
     let simulated = clock.elapsed().as_secs_f64();
     let report = RunReport::of(&scenario, 0, &outcome);
     Kept::of(&report, &outcome, Keep::default()).expect("nothing is written");
