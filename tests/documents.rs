@@ -128,6 +128,13 @@ fn links_lead_somewhere() {
 }
 
 #[test]
+fn every_known_defect_has_its_page() {
+    let pages: Vec<String> = faultline_judge::Cause::ALL.iter().filter_map(|cause| cause.page()).collect();
+    let missing: Vec<&String> = pages.iter().filter(|page| !Path::new(ROOT).join(page).is_file()).collect();
+    assert!(!pages.is_empty() && missing.is_empty(), "{missing:?}");
+}
+
+#[test]
 fn the_source_files_that_documents_name_exist() {
     for (path, document) in documents() {
         for file in document.split('`').filter(|code| code.starts_with("src/") && !code.contains(['*', ' '])) {

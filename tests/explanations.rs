@@ -10,7 +10,8 @@ use faultline_config::MetadataVersion;
 use faultline_fuzz::shrink::unexcused;
 use faultline_fuzz::{Profile, campaign};
 use faultline_judge::RunOutcome;
-use faultline_judge::{Ruling, examine};
+use faultline_judge::check::Anomaly;
+use faultline_judge::{Cause, Finding, Ruling, examine};
 use faultline_protocol::BrokerId;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observation, ReplicaEvent};
@@ -20,9 +21,6 @@ use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
 use faultline_testkit::sweep;
 use faultline_trace::{TraceEvent, TraceKind};
-
-/// Names for an acknowledged record that is gone.
-const LOSSES: [&str; 4] = ["lost-write", "unseen", "lost", "compacted"];
 
 /// With `FAULTLINE_LONG=1` the sweeps take all scenarios and more seeds, and many minutes. `.ci/long` sets it.
 fn is_long() -> bool {
@@ -40,6 +38,26 @@ fn explained(scenario: &Scenario, variant: usize, outcome: &RunOutcome, wanted: 
     explain::explain(&case, wanted).expect("nothing in particular is asked for")
 }
 
+/// Every record that a finding calls lost is in the count that its ruling demands, and no ruling is worse than the report's.
+fn assert_counts_agree(report: &RunReport, place: &str) {
+    let unseen = || report.findings.iter().filter(|finding| finding.rule == Anomaly::Unseen.into());
+    let ruled = |causes: &[Cause]| -> u64 {
+        let has_cause = |finding: &&Finding| finding.ruling.cause().is_some_and(|cause| causes.contains(&cause));
+        unseen().filter(has_cause).map(|finding| finding.count).sum()
+    };
+    let (compacted, deleted) = (ruled(&[Cause::Compacted]), ruled(&[Cause::Expired, Cause::TopicDeleted]));
+    let destroyed = report.metric("unseen") - compacted - deleted;
+    let place = format!("{place}: {:?} beside {:?}", report.counts, unseen().collect::<Vec<_>>());
+    // The counts may be higher, because they include records that a consumer read before they were gone.
+    assert!(compacted <= report.counts.compacted && deleted <= report.counts.deleted, "{place}");
+    assert!(destroyed <= report.destroyed(), "{place}");
+    let losses = report.findings.iter().filter(|finding| finding.rule.is_loss());
+    let worst = losses.filter_map(|finding| finding.ruling.severity()).max();
+    assert!(worst <= report.loss.as_ref().and_then(Ruling::severity), "{place}");
+    let worst = report.findings.iter().filter_map(|finding| finding.ruling.severity()).max();
+    assert!(worst <= report.accounts.first().and_then(|account| account.severity), "the worst account leads: {place}");
+}
+
 /// `run`, `fuzz`, `shrink` and `explain` name the same broken rules.
 fn assert_one_ruling(
     report: &RunReport,
@@ -48,16 +66,17 @@ fn assert_one_ruling(
     explanations: &[Explanation],
     place: &str,
 ) {
+    assert_counts_agree(report, place);
     let failure = examine(outcome);
     let alone = Scenario { variants: vec![scenario.variants[variant].clone()], ..scenario.clone() };
     assert_eq!(unexcused(&alone, outcome), failure, "{place}: fuzz and shrink");
     let bugs = report.findings.iter().filter(|finding| finding.ruling.is_bug());
-    let by_run: BTreeSet<&str> = bugs.map(|finding| finding.rule).collect();
+    let by_run: BTreeSet<&str> = bugs.map(|finding| finding.rule.name()).collect();
     let by_fuzz = failure.iter().flat_map(|failure| failure.broken.keys().map(String::as_str)).collect();
     assert_eq!(by_run, by_fuzz, "{place}: run and fuzz");
     let bugs = explanations.iter().filter(|explanation| explanation.is_bug());
     let by_explain: BTreeSet<&str> =
-        bugs.flat_map(|bug| std::iter::once(&bug.kind).chain(&bug.also).map(String::as_str)).collect();
+        bugs.flat_map(|bug| std::iter::once(&bug.kind).chain(&bug.also).map(|kind| kind.name())).collect();
     // It tells one story under one of its names; `lost` is the report's count and no rule.
     let is_named = |rule: &str| rule == "lost" || by_run.contains(rule);
     assert!(by_explain.iter().all(|rule| is_named(rule)), "{place}: run says {by_run:?}, explain {by_explain:?}");
@@ -106,6 +125,20 @@ fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
     }
 }
 
+#[test]
+fn a_known_defect_fails_a_scenario_that_does_not_name_it() {
+    let mut scenario = shipped().into_iter().find(|it| it.name == "lost-revocation").expect("it is shipped");
+    let report = |scenario: &Scenario, at| RunReport::of(scenario, at, &run_one(scenario, at, scenario.seed));
+    let is_known = |report: &RunReport| report.findings.iter().any(|finding| finding.page.is_some());
+    let at = (0..scenario.variants.len()).find(|at| is_known(&report(&scenario, *at))).expect("a variant shows it");
+    assert_eq!(report(&scenario, at).problems, [""; 0]);
+    scenario.variants[at].expect.clear();
+    let unnamed = report(&scenario, at);
+    assert_eq!(unnamed.headline(), "known defect: owned-twice");
+    assert!(unnamed.problems[0].ends_with("docs/findings/lost-revocation.md"), "{:?}", unnamed.problems);
+    assert_eq!(examine(&run_one(&scenario, at, scenario.seed)), None, "a campaign does not fail for it");
+}
+
 /// All shipped scenarios in a long sweep, and otherwise some that lose records.
 fn looked_at() -> Vec<Scenario> {
     shipped()
@@ -121,8 +154,7 @@ fn check(scenario: &Scenario, seed: u64) -> usize {
     for (variant, outcome) in outcomes.iter().enumerate() {
         let place = format!("{}, {}, seed {seed}", scenario.name, scenario.variants[variant].label());
         let explanations = explained(scenario, variant, outcome, &Wanted::All);
-        let losses: Vec<&Explanation> =
-            explanations.iter().filter(|explanation| LOSSES.contains(&explanation.kind.as_str())).collect();
+        let losses: Vec<&Explanation> = explanations.iter().filter(|explanation| explanation.kind.is_loss()).collect();
         let report = RunReport::of(scenario, variant, outcome);
         assert_one_ruling(&report, (scenario, variant), outcome, &explanations, &place);
         let told: u64 = losses.iter().map(|loss| loss.same_fate.records).sum();
@@ -149,7 +181,7 @@ fn check(scenario: &Scenario, seed: u64) -> usize {
 
 fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
     // The trace has batches. If compaction keeps a part of one, it does not say which cleaning removed which record.
-    if loss.kind == "compacted" && loss.holders.is_none() {
+    if loss.kind.name() == "compacted" && loss.holders.is_none() {
         return;
     }
     let decisive = loss.decisive_event().unwrap_or_else(|| panic!("{place}: has a decisive event"));
@@ -302,7 +334,7 @@ fn check_remedies(
         let other = scenario.variants.iter().position(|other| other.point == point);
         let Some(other) = other.filter(|other| is_axis && *other != variant) else { continue };
         let saved = explained(scenario, other, &outcomes[other], &Wanted::All);
-        for lost in saved.iter().filter(|e| LOSSES.contains(&e.kind.as_str())) {
+        for lost in saved.iter().filter(|e| e.kind.is_loss()) {
             let ranges = &lost.same_fate.offsets;
             let has = |value: i64| ranges.iter().any(|(first, last)| (*first..=*last).contains(&value));
             assert!(
@@ -403,7 +435,7 @@ fn a_cause_names_what_happened() {
         let scenario = scenarios.iter().find(|scenario| scenario.name == name).expect("it is shipped");
         let of_variant = |at| explained(scenario, at, &run_one(scenario, at, scenario.seed), &Wanted::All);
         let mut all = (0..scenario.variants.len()).flat_map(of_variant);
-        assert!(all.any(|told| told.kind == kind && told.decision.contains(cause)), "{name}: {cause}");
+        assert!(all.any(|told| told.kind.name() == kind && told.decision.contains(cause)), "{name}: {cause}");
     }
 }
 
@@ -433,7 +465,7 @@ fn the_stories_of_transactions_that_end_badly() {
         let (report, mut explanations) = told_of(name, variant);
         assert_eq!(report.headline(), headline, "{name}");
         let mut kinds = BTreeSet::new();
-        explanations.retain(|told| told.kind != "poll-skip" && kinds.insert(told.kind.clone()));
+        explanations.retain(|told| told.kind.name() != "poll-skip" && kinds.insert(told.kind));
         let account = &report.accounts[0];
         let explained = explain::human(&explanations, false, 110);
         insta::assert_snapshot!(name, format!("run tells of {}: {}\n\n{explained}", account.title, account.lines[0]));
@@ -443,7 +475,7 @@ fn the_stories_of_transactions_that_end_badly() {
 #[test]
 fn the_story_of_a_removed_member_blames_no_setting() {
     let (_, explanations) = told_of("removed-member-commits", 0);
-    let of_kind = |kind: &str| explanations.iter().find(|told| told.kind == kind).expect("it is explained");
+    let of_kind = |kind: &str| explanations.iter().find(|told| told.kind.name() == kind).expect("it is explained");
     let (failed, again) = (of_kind("failed"), of_kind("reprocessed"));
     assert!(failed.why.contains("rejected the offsets of its transaction"), "{}", failed.why);
     assert_eq!(failed.remedies, []);
@@ -453,7 +485,7 @@ fn the_story_of_a_removed_member_blames_no_setting() {
 #[test]
 fn the_story_of_a_long_backoff_blames_no_broker() {
     let (_, explanations) = told_of("retry-after-retention", 0);
-    let pause = explanations.iter().find(|told| told.kind == "unavailable").expect("the producer paused");
+    let pause = explanations.iter().find(|told| told.kind.name() == "unavailable").expect("the producer paused");
     assert!(pause.why.contains("waited retry.backoff.ms=8000"), "{}", pause.why);
     assert_eq!(pause.remedies, []);
 }

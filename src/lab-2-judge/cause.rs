@@ -1,9 +1,9 @@
 //! The ways in which Kafka may lose, repeat, reorder or delay records, each with its class and its sentence.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The four classes of damage.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
     /// The settings allow it after these faults.
@@ -25,7 +25,7 @@ enum Origin {
 macro_rules! causes {
     ($($(#[$doc:meta])* $cause:ident: $origin:ident($text:literal), $reason:literal;)*) => {
         /// The reason why some damage is no bug of the simulated Kafka.
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         pub enum Cause {
             $(#[doc = concat!("Here ", $reason, ".")] $(#[$doc])* $cause),*
@@ -180,11 +180,11 @@ causes! {
         "the consumer forgot the leader epoch when it lost its metadata, and then believed a deposed leader";
     /// The leader's log begins within a batch, and so do its epochs. A follower whose log diverged below is not told, and
     /// stops at a batch from before its log end (`UnexpectedAppendOffsetException`).
-    BeginsWithinBatch: KnownDefect("log-starts-within-batch"),
+    BeginsWithinBatch: KnownDefect("unconfirmed"),
         "the leader's log begins within a batch, and the follower diverged before that";
     /// The leader sent AlterPartition twice, and gave the change up when the second copy was rejected
     /// (`Partition.handleAlterPartitionError`). The first copy arrived later.
-    GrantedLate: KnownDefect("late-isr-change"),
+    GrantedLate: KnownDefect("unconfirmed"),
         "the controller accepted a late copy of an ISR change that the leader had given up";
 }
 

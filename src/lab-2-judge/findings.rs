@@ -7,8 +7,8 @@ use faultline_trace::outcome::End;
 use faultline_trace::seconds;
 use serde::{Deserialize, Serialize};
 
-use crate::check::{self, Anomalies};
-use crate::{Allowance, Cause, Class, Judge, RunOutcome};
+use crate::check::{self, Anomalies, Anomaly, Evidence};
+use crate::{Allowance, Cause, Class, Damage, Judge, RunOutcome, Violation};
 
 /// The judge's decision on one case of damage.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -47,6 +47,11 @@ impl Ruling {
         if self.is_bug() { Some(Class::Bug) } else { self.cause().map(Cause::class) }
     }
 
+    /// Returns the class if it fails a scenario. A bug is greater than a known defect, and both are greater than `None`.
+    pub fn severity(&self) -> Option<Class> {
+        self.class().filter(|class| *class >= Class::KnownDefect)
+    }
+
     pub fn is_bug(&self) -> bool {
         matches!(self, Ruling::Bug(_))
     }
@@ -62,6 +67,24 @@ impl Ruling {
     }
 }
 
+/// Prints a sentence without a full stop.
+impl fmt::Display for Ruling {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self, self.cause()) {
+            (Ruling::Bug(site), _) if site.is_empty() => f.write_str("a bug"),
+            (Ruling::Bug(site), _) => write!(f, "a bug ({site})"),
+            (_, Some(cause)) => match (cause.page(), cause.class()) {
+                (Some(page), _) => write!(f, "a known defect of Kafka: {} ({page})", cause.reason()),
+                (None, Class::Operator) => {
+                    write!(f, "caused by the operator, with {}: {}", cause.setting(), cause.reason())
+                }
+                (None, _) => write!(f, "expected with {}: {}", cause.setting(), cause.reason()),
+            },
+            (_, None) => f.write_str("not known, because the run does not show enough"),
+        }
+    }
+}
+
 impl From<crate::Setting> for Ruling {
     fn from(setting: crate::Setting) -> Ruling {
         Ruling::Expected(setting.into())
@@ -71,40 +94,56 @@ impl From<crate::Setting> for Ruling {
 /// The cases of one rule that got the same ruling.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Finding {
-    /// Name of an anomaly or a violation.
-    pub rule: &'static str,
+    pub rule: Damage,
     pub count: u64,
     pub ruling: Ruling,
+    /// `null` if the ruling is not known.
+    pub class: Option<Class>,
+    /// The event that allows the first case, as its line in the saved trace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub event: Option<usize>,
+    /// The page on a known defect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
     /// The first case, in a sentence.
     pub first: String,
 }
 
-/// Anomalies that mean that an acknowledged record is gone. They name a failure before all others.
-const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost-latest"];
-
 /// Rules on every violation, in the order of time, and every anomaly, losses first.
 pub fn findings(outcome: &RunOutcome, anomalies: &Anomalies) -> Vec<Finding> {
     let judge = std::cell::LazyCell::new(|| Judge::of(outcome));
+    findings_by(outcome, anomalies, |violation| violation.ruling.clone(), |anomaly, case| judge.anomaly(anomaly, case))
+}
+
+/// Like [`findings`], with the caller's rulings.
+pub fn findings_by(
+    outcome: &RunOutcome,
+    anomalies: &Anomalies,
+    on_violation: impl Fn(&Violation) -> Ruling,
+    on_anomaly: impl Fn(Anomaly, &Evidence) -> Ruling,
+) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
-    let mut add = |rule: &'static str, ruling: Ruling, first: &dyn Fn() -> String| match findings
-        .iter_mut()
-        .find(|known| known.rule == rule && known.ruling.is_like(&ruling))
-    {
-        Some(known) => known.count += 1,
-        None => findings.push(Finding { rule, count: 1, ruling, first: first() }),
+    let mut add = |rule: Damage, ruling: Ruling, first: &dyn Fn() -> String| {
+        if let Some(known) = findings.iter_mut().find(|known| known.rule == rule && known.ruling.is_like(&ruling)) {
+            known.count += 1;
+            return;
+        }
+        let event = ruling.allowance().and_then(Allowance::event).map(|event| event.0 + 1);
+        let (class, page) = (ruling.class(), ruling.cause().and_then(Cause::page));
+        findings.push(Finding { rule, count: 1, ruling, class, event, page, first: first() });
     };
     for violation in &outcome.violations {
         let told = || {
             let ms = u64::try_from(violation.at.since(outcome.started_at).as_millis()).unwrap_or(u64::MAX);
             format!("at {} in {}: {}", seconds(ms), violation.subject, violation.breach)
         };
-        add(violation.rule.name(), violation.ruling.clone(), &told);
+        add(violation.rule.into(), on_violation(violation), &told);
     }
-    let losses = LOSSES.map(|name| (name, anomalies.evidence(name)));
-    let others = anomalies.iter().filter(|(name, _)| !LOSSES.contains(name));
-    for (name, cases) in losses.into_iter().chain(others) {
+    let losses = Anomaly::LOSSES.map(|anomaly| (anomaly, anomalies.evidence(anomaly)));
+    let others = anomalies.iter().filter(|(anomaly, _)| !anomaly.is_loss());
+    for (anomaly, cases) in losses.into_iter().chain(others) {
         for case in cases {
-            add(name, judge.anomaly(name, case), &|| case.to_string());
+            add(anomaly.into(), on_anomaly(anomaly, case), &|| case.to_string());
         }
     }
     findings
@@ -117,6 +156,16 @@ pub struct Signature {
     pub rule: String,
     /// What sealed it; empty where the rule says all.
     pub site: String,
+}
+
+impl Signature {
+    const PANICKED: &str = "panicked";
+    const UNFINISHED: &str = "unfinished";
+
+    /// Whether the run reached its end, and so was judged.
+    pub fn is_complete(&self) -> bool {
+        ![Signature::PANICKED, Signature::UNFINISHED].contains(&self.rule.as_str())
+    }
 }
 
 impl fmt::Display for Signature {
@@ -158,21 +207,30 @@ impl Failure {
             Ruling::Expected(_) | Ruling::KnownDefect(_) | Ruling::Unknown => None,
         });
         let (first, site) = bugs.next()?;
-        let mut failure = Failure::of(first.rule, site.clone(), &first.first);
+        let mut failure = Failure::of(first.rule.name(), site.clone(), &first.first);
         for (bug, _) in bugs {
-            failure.broken.entry(bug.rule.to_owned()).or_insert_with(|| bug.first.clone());
+            failure.broken.entry(bug.rule.to_string()).or_insert_with(|| bug.first.clone());
         }
         Some(failure)
     }
 }
 
-/// How a run fails. `None`: it reached its end, and whatever went wrong is what Kafka may do.
+/// Returns how a run fails, or `None` if it reached its end without a bug. A known defect of Kafka is no failure here.
 pub fn examine(outcome: &RunOutcome) -> Option<Failure> {
-    match &outcome.end {
-        End::Panicked(message) => Some(Failure::of("panicked", place_of(message), message)),
-        End::Unfinished(waiting) => Some(Failure::of("unfinished", waiting.clone(), waiting)),
-        End::Complete => Failure::among(&findings(outcome, &check::analyze(&outcome.history))),
-    }
+    examine_all(outcome).0
+}
+
+/// Like [`examine`], and also returns the findings of a run that reached its end.
+pub fn examine_all(outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
+    let failure = match &outcome.end {
+        End::Panicked(message) => Failure::of(Signature::PANICKED, place_of(message), message),
+        End::Unfinished(waiting) => Failure::of(Signature::UNFINISHED, waiting.clone(), waiting),
+        End::Complete => {
+            let findings = findings(outcome, &check::analyze(&outcome.history));
+            return (Failure::among(&findings), findings);
+        }
+    };
+    (Some(failure), Vec::new())
 }
 
 /// `src/kafka-3-log/segment.rs:120` out of a panic's message.

@@ -12,8 +12,8 @@
 pub mod breach;
 mod cause;
 pub mod check;
+mod damage;
 mod findings;
-mod keys;
 mod ledger;
 mod outcome;
 mod outside;
@@ -22,8 +22,8 @@ mod rules;
 pub mod state;
 
 pub use cause::{Cause, Class, Setting};
-pub use findings::{Failure, Finding, Ruling, Signature, examine, findings};
-pub use keys::Keys;
+pub use damage::Damage;
+pub use findings::{Failure, Finding, Ruling, Signature, examine, examine_all, findings, findings_by};
 pub use ledger::{Allowance, EventId, Subject};
 pub use outcome::{RunOutcome, Violation};
 pub use outside::{findings_from_outside, is_seen_from_outside};

@@ -1,10 +1,11 @@
-//! Rulings on a run on real processes. Nobody saw inside the cluster, so the life of a record is not known. What went wrong is
-//! expected if the simulated run of the same scenario expects it too, or if the settings and what happened to the cluster allow
-//! it ([`check::allowed`]).
+//! Rulings on a run on real processes, of which only the clients and the decisions of the controller are seen.
+//!
+//! The judge's rules apply as far as that goes. If they find no allowance, an event inside the brokers may still be one.
+//! The ruling is then "not known". Damage that nothing could allow with these settings and faults is a bug.
 
 use faultline_scenario::{MetricKind, Variant, metric};
 
-use super::{Finding, Rule, Ruling, RunOutcome};
+use super::{Damage, Finding, Judge, Rule, Ruling, RunOutcome, Violation, findings_by};
 use crate::check::{self, Anomalies, Context};
 
 /// Whether the value of a metric can be known without looking into brokers.
@@ -16,38 +17,22 @@ pub fn is_seen_from_outside(name: &str) -> bool {
     }
 }
 
-/// Rules on what went wrong. `simulated`: the rulings of the simulated run.
-pub fn findings_from_outside(
-    variant: &Variant,
-    outcome: &RunOutcome,
-    anomalies: &Anomalies,
-    simulated: &[Finding],
-) -> Vec<Finding> {
-    let allowed = check::allowed(&Context::of_run(variant, outcome));
-    let expected = |rule: &str| simulated.iter().find(|finding| finding.rule == rule && !finding.ruling.is_bug());
-    let ruling = |rule: &str| expected(rule).map_or(Ruling::Bug(String::new()), |finding| finding.ruling.clone());
-    let mut findings: Vec<Finding> = Vec::new();
-    for violation in outcome.violations.iter().filter(|violation| is_seen_from_outside(violation.rule.name())) {
-        match findings.iter_mut().find(|finding| finding.rule == violation.rule.name()) {
-            Some(known) => known.count += 1,
-            None => findings.push(Finding {
-                rule: violation.rule.name(),
-                count: 1,
-                ruling: ruling(violation.rule.name()),
-                first: format!("{}: {}", violation.subject, violation.breach),
-            }),
-        }
-    }
-    for (name, cases) in anomalies.iter() {
-        let finding = Finding {
-            rule: name,
-            count: cases.len() as u64,
-            ruling: ruling(name),
-            first: cases.first().map(ToString::to_string).unwrap_or_default(),
-        };
-        if !finding.ruling.is_bug() || allowed.iter().all(|row| row.anomaly != name) {
-            findings.push(finding);
-        }
-    }
+/// Rules on the damage that clients can see.
+pub fn findings_from_outside(variant: &Variant, outcome: &RunOutcome, anomalies: &Anomalies) -> Vec<Finding> {
+    let (judge, possible) = (Judge::of(outcome), check::allowed(&Context::of_run(variant, outcome)));
+    let seen = |ruling: Ruling, may_be_allowed: bool| match ruling {
+        Ruling::Bug(_) if may_be_allowed => Ruling::Unknown,
+        // The decision behind a bug is not seen either.
+        Ruling::Bug(_) => Ruling::Bug(String::new()),
+        Ruling::Expected(_) | Ruling::KnownDefect(_) | Ruling::Unknown => ruling,
+    };
+    let on_violation = |violation: &Violation| {
+        let concerns_brokers = !matches!(violation.rule, Rule::GaveUpEarly | Rule::KeyMoved);
+        seen(violation.ruling.clone(), concerns_brokers && !variant.faults.is_empty())
+    };
+    let mut findings = findings_by(outcome, anomalies, on_violation, |anomaly, case| {
+        seen(judge.anomaly(anomaly, case), possible.iter().any(|row| row.anomaly == anomaly))
+    });
+    findings.retain(|finding| !matches!(finding.rule, Damage::Violation(rule) if !rule.is_seen_by_clients()));
     findings
 }

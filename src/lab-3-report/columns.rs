@@ -67,7 +67,7 @@ const COLUMNS: &[Column] = &[
         |run| run.counts.sent_and_missing,
         "sent without a certain outcome (acks=0, a timeout), and not there at the final read",
     ),
-    count("duplicated", |run| run.anomalies.get("duplicate").copied().unwrap_or(0), "at more than one offset"),
+    count("duplicated", RunReport::duplicated, "at more than one offset"),
     count("failed", |run| run.counts.failed, "sends that the producer reported as failed"),
     count("aborted", |run| run.counts.aborted, "records of transactions that their application aborted"),
     // With acks=0 every send is unknown. `missing` counts those that are gone.

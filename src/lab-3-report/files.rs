@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use faultline_judge::RunOutcome;
+use faultline_judge::{Damage, RunOutcome};
 use faultline_trace::history::{self, HistoryConfig};
 
 use super::html::{Row, html, index, tab};
@@ -76,11 +76,15 @@ pub fn write_combined(directory: &Path, json: &str, scenarios: &[Row]) -> io::Re
 
 /// Records the anomalies that the judge expected, so that `check` agrees when it reads the saved history.
 fn config_of(report: &RunReport) -> HistoryConfig {
-    let expected = report.findings.iter().filter(|finding| !report.is_bug(finding.rule));
+    let expected = report.findings.iter().filter(|finding| report.severity(finding.rule).is_none());
     let reasons: serde_json::Map<String, serde_json::Value> =
-        expected.map(|finding| (finding.rule.to_owned(), report.ruling_text(finding.rule).into())).collect();
+        expected.map(|finding| (finding.rule.to_string(), report.ruling_text(finding.rule).into())).collect();
+    let not_known: Vec<&str> = report.not_known().map(Damage::name).collect();
     let mut config = HistoryConfig::default();
     config.set("expected", reasons);
+    if !not_known.is_empty() {
+        config.set("not_known", not_known);
+    }
     config
 }
 

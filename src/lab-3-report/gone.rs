@@ -38,12 +38,12 @@ impl Partition {
 }
 
 /// Returns the times of the losses in ascending order. A record that no log ever had is lost when it is acknowledged.
-pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
-    let mut wanted: FxHashMap<(&str, i64), &LostRecord<'_>> = FxHashMap::default();
+pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<Time> {
+    let mut wanted: FxHashMap<(&str, i64), &LostRecord> = FxHashMap::default();
     let mut times = Vec::new();
     for record in lost {
         match record.offset {
-            Some(offset) => drop(wanted.insert((record.key, offset), record)),
+            Some(offset) => drop(wanted.insert((record.key.as_str(), offset), record)),
             None => times.push(record.acked_at),
         }
     }
@@ -54,7 +54,7 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord<'_>]) -> Vec<Time> {
             (TraceKind::Acked { partition, value, offset: Some(offset) }, _) => {
                 let is_lost = wanted
                     .get(&(&**partition, *offset))
-                    .is_some_and(|record| record.acked_at == event.at && record.value.as_u64() == Some(*value));
+                    .is_some_and(|record| record.acked_at == event.at && record.value == Some(*value));
                 let Some(name) = is_lost.then(|| TopicPartition::parse(partition)).flatten() else { continue };
                 let of = partitions.entry(name).or_default();
                 let offset = Offset(*offset);

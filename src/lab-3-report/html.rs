@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use faultline_judge::RunOutcome;
+use faultline_judge::{Damage, RunOutcome};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_trace::seconds;
 use faultline_world::Time;
@@ -10,8 +10,8 @@ use minijinja::{Environment, context};
 use serde::{Deserialize, Serialize};
 
 use super::columns::{Column, columns};
+use super::gone::lost_times;
 use super::model::{FaultReport, Report, RunReport, Verdict};
-use super::run::lost_times;
 use super::service::rates;
 use crate::player::{self, About, Focus, Scene, Story, Tab, Texts};
 use crate::{modules, script};
@@ -158,7 +158,7 @@ pub fn tab(run: &RunReport, outcome: &RunOutcome, at: Option<Time>) -> Option<Ta
         None => Focus { partition, offset, at: story.decided_at(outcome) },
     };
     let part = outcome.ended_at.since(outcome.started_at) / PARTS + Duration::from_nanos(1);
-    let lost_at = if run.counts.lost > 0 { lost_times(outcome) } else { Vec::new() };
+    let lost_at = if run.counts.lost > 0 { lost_times(outcome, &run.lost) } else { Vec::new() };
     Some(Tab {
         label: run.label.clone(),
         name: None,
@@ -182,23 +182,26 @@ fn fault_rows(run: &RunReport) -> Vec<FaultRow<'_>> {
 
 /// Anomalies and violations that were found, each with how it is judged.
 fn found_rows(run: &RunReport) -> Vec<FoundRow<'_>> {
-    let judged = |name: &str| {
-        let expected = run.expectations.iter().find(|expectation| expectation.metric == name);
+    let judged = |name: Damage| {
+        let expected = run.expectations.iter().find(|expectation| expectation.damage == Some(name));
         match expected {
-            Some(e) => format!("claimed {}: {}", e.expected, if e.passed { "holds" } else { "does not hold" }),
+            Some(e) => {
+                let result = if e.passed { "holds" } else { "does not hold" };
+                format!("claimed {}: {result}; {}", e.expected, run.ruling_text(name))
+            }
             None => run.ruling_text(name),
         }
     };
     let anomalies = run.anomalies.iter().filter(|(_, count)| **count > 0).map(|(name, count)| FoundRow {
-        name,
+        name: name.name(),
         count: *count,
-        judged: judged(name),
+        judged: judged(Damage::Anomaly(*name)),
         detail: run.evidence.get(name).and_then(|cases| cases.first()).map(ToString::to_string).unwrap_or_default(),
     });
     let violations = run.violations.iter().map(|violation| FoundRow {
-        name: violation.name,
+        name: violation.name.name(),
         count: violation.count,
-        judged: judged(violation.name),
+        judged: judged(violation.name.into()),
         detail: format!("{} in {}: {}", seconds(violation.at_ms), violation.partition, violation.detail),
     });
     anomalies.chain(violations).collect()

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use comfy_table::{CellAlignment, LineStyle, Table, presets};
-use faultline_judge::Cause;
+use faultline_judge::{Cause, Class};
 use indexmap::{IndexMap, IndexSet};
 
 use super::columns::columns;
@@ -180,7 +180,14 @@ fn write_worst_account<'a>(text: &mut String, runs: impl Iterator<Item = &'a Run
     let with_account: Vec<&RunReport> = runs.filter(|run| !run.accounts.is_empty()).collect();
     let harm = |run: &RunReport| {
         let skipped = run.groups.map(|groups| groups.skipped);
-        (run.verdict, run.destroyed(), skipped, run.broken_rule().is_some(), run.counts.failed)
+        (
+            run.verdict,
+            run.accounts[0].severity,
+            run.destroyed(),
+            skipped,
+            run.broken_rule().is_some(),
+            run.counts.failed,
+        )
     };
     let Some(worst) = with_account.iter().rev().max_by_key(|run| harm(run)) else { return false };
     // These lines follow the account: the note on omissions, the command to reproduce it, and the summary.
@@ -358,30 +365,31 @@ fn write_account(text: &mut String, run: &RunReport, account: &Account, look: Lo
     text.push('\n');
 }
 
-/// Writes one line for each allowed cause, with the variants and rules that share it.
+/// Writes one line for each cause, with the variants and rules that share it, under the heading of its class.
 fn write_findings(text: &mut String, variants: &[(&str, Vec<&RunReport>)], look: Look) {
-    let mut causes: Vec<(Cause, IndexSet<&str>, IndexSet<&str>)> = Vec::new();
+    let mut causes: IndexMap<Cause, (IndexSet<&str>, IndexSet<&str>)> = IndexMap::new();
     for (label, runs) in variants {
         for finding in runs.iter().flat_map(|run| &run.findings) {
             let Some(cause) = finding.ruling.cause() else { continue };
-            let at = causes.iter().position(|(known, ..)| *known == cause).unwrap_or_else(|| {
-                causes.push((cause, IndexSet::new(), IndexSet::new()));
-                causes.len() - 1
-            });
-            let (_, labels, rules) = &mut causes[at];
+            let (labels, rules) = causes.entry(cause).or_default();
             labels.insert(label);
-            rules.insert(finding.rule);
+            rules.insert(finding.rule.name());
         }
     }
-    if causes.is_empty() {
-        return;
-    }
-    let _ = writeln!(text, "{}", look.bold("Found, and expected"));
-    for (cause, labels, rules) in causes {
-        let (labels, rules) = (Vec::from_iter(labels), Vec::from_iter(rules));
-        let who = if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
-        let (setting, reason) = (cause.setting(), cause.reason());
-        wrap(text, &format!("{who}{}, with {setting}: {reason}", rules.join(", ")), "  - ", look);
+    let headings = [
+        (Class::KnownDefect, "Found, and caused by a known defect of Kafka"),
+        (Class::Settings, "Found, and expected"),
+        (Class::Operator, "Found, and caused by the operator"),
+    ];
+    for (class, heading) in headings.into_iter().filter(|(class, _)| causes.keys().any(|cause| cause.class() == *class))
+    {
+        let _ = writeln!(text, "{}", look.bold(heading));
+        for (cause, (labels, rules)) in causes.iter().filter(|(cause, _)| cause.class() == class) {
+            let (labels, rules) = (Vec::from_iter(labels.iter().copied()), Vec::from_iter(rules.iter().copied()));
+            let who = if labels == ["-"] { String::new() } else { format!("{}: ", labels.join(" and ")) };
+            let why = cause.page().map_or_else(|| format!("with {}", cause.setting()), |page| format!("see {page}"));
+            wrap(text, &format!("{who}{}, {why}: {}", rules.join(", "), cause.reason()), "  - ", look);
+        }
     }
 }
 

@@ -1,18 +1,20 @@
 //! The contents of a report. The terminal, JSON, JUnit and HTML all show this plain data.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use faultline_judge::breach::Breach;
-use faultline_judge::check::{Evidence, Percentiles};
-use faultline_judge::{Finding, Ruling};
+use faultline_judge::check::{Anomaly, Evidence, Percentiles};
+use faultline_judge::{Class, Damage, Finding, Rule, Ruling};
 use faultline_trace::outcome::GroupFigures;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
+use super::run::LostRecord;
 use super::service::Pauses;
 use super::share::Outcome;
-use crate::explain::Settings;
+use crate::explain::{Kind, Settings};
 use crate::player::Story;
 
 /// Version of the JSON.
@@ -23,7 +25,7 @@ pub const SCHEMA: u32 = 1;
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     AsExpected,
-    /// An expectation failed, a bug was found that no expectation names, or a fault did not take effect.
+    /// An expectation failed, no expectation names a bug or a known defect, or a fault did not take effect.
     Unexpected,
     /// The run did not end within the limit of simulated time.
     Unfinished,
@@ -55,11 +57,11 @@ pub struct Counts {
     pub unknown: u64,
     /// Distinct values that the final read returned.
     pub read: u64,
-    /// Acknowledged records that the final read did not return, unless compaction explains that.
+    /// Acknowledged records that the final read did not return, unless the judge rules that compaction removed them.
     pub lost: u64,
     /// Lost records that were deleted by retention, by a client or with their topic.
     pub deleted: u64,
-    /// Acknowledged records that compaction may have removed: tombstones, and older values of a key.
+    /// Acknowledged records that compaction has removed: tombstones, and older values of a key.
     pub compacted: u64,
     /// Unknown sends that the final read did not return. With acks=0, these are all missing records.
     pub sent_and_missing: u64,
@@ -72,7 +74,7 @@ fn is_zero(count: &u64) -> bool {
 /// All violations of one name.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct ViolationReport {
-    pub name: &'static str,
+    pub name: Rule,
     pub count: u64,
     /// The time of the first one, in milliseconds since the workloads began.
     pub at_ms: u64,
@@ -86,6 +88,9 @@ pub struct ViolationReport {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct ExpectationReport {
     pub metric: String,
+    /// The metric, if it counts a violation or an anomaly.
+    #[serde(skip)]
+    pub damage: Option<Damage>,
     /// `> 0`
     pub expected: String,
     pub actual: u64,
@@ -118,6 +123,11 @@ pub struct FaultReport {
 pub struct Account {
     /// `the first lost record`, `sends that failed`, …
     pub title: &'static str,
+    #[serde(skip)]
+    pub kind: Kind,
+    /// See [`Ruling::severity`].
+    #[serde(skip)]
+    pub severity: Option<Class>,
     pub partition: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<i64>,
@@ -153,14 +163,23 @@ pub struct RunReport {
     /// The reasons for a verdict other than `as-expected`, one sentence each.
     pub problems: Vec<String>,
     pub counts: Counts,
+    /// The records that `counts.lost` counts, in the order of acknowledgement.
+    #[serde(skip)]
+    pub(crate) lost: Vec<LostRecord>,
+    /// The worst ruling on a lost record that nobody deleted.
+    #[serde(skip)]
+    pub loss: Option<Ruling>,
     /// The anomalies that were found, and those that an expectation names.
-    pub anomalies: BTreeMap<String, u64>,
+    pub anomalies: BTreeMap<Anomaly, u64>,
     /// The first cases of each anomaly.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub evidence: BTreeMap<String, Vec<Evidence>>,
+    pub evidence: BTreeMap<Anomaly, Vec<Evidence>>,
     pub violations: Vec<ViolationReport>,
     /// The judge's ruling on each anomaly and violation.
     pub findings: Vec<Finding>,
+    /// If the run shows a bug: the defects that were on, and that a decision reached. They need not have caused it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub defects_reached: Vec<&'static str>,
     /// Records that consumers fetched from a follower (KIP-392).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_from_followers: Option<u64>,
@@ -230,61 +249,85 @@ impl RunReport {
         self.counts.lost - self.counts.deleted
     }
 
-    /// Whether Kafka should have kept some of the lost records with these settings.
-    pub fn has_lost_by_bug(&self) -> bool {
-        self.is_bug("lost-write") || self.is_bug("unseen")
+    /// Records that are at more than one offset.
+    pub fn duplicated(&self) -> u64 {
+        self.anomalies.get(&Anomaly::Duplicate).copied().unwrap_or(0)
     }
 
-    /// Whether the judge calls a finding with this name a bug.
-    pub(crate) fn is_bug(&self, rule: &str) -> bool {
-        self.findings.iter().any(|finding| finding.rule == rule && finding.ruling.is_bug())
+    /// The worst class of the findings on this damage, if it fails a scenario.
+    pub(crate) fn severity(&self, rule: Damage) -> Option<Class> {
+        self.findings
+            .iter()
+            .filter(|finding| finding.rule == rule)
+            .filter_map(|finding| finding.ruling.severity())
+            .max()
+    }
+
+    /// The damage on which the judge could not rule.
+    pub fn not_known(&self) -> impl Iterator<Item = Damage> {
+        self.findings.iter().filter(|finding| finding.ruling == Ruling::Unknown).map(|finding| finding.rule)
     }
 
     /// Says what happened to the data, and whether that is expected: `33 lost, expected`.
     pub fn headline(&self) -> String {
-        match (self.verdict, self.unexpected_bug()) {
-            (_, Some(bug)) => format!("bug: {}", bug.rule),
+        match (self.verdict, self.unexpected_defect()) {
+            (_, Some(bug)) if bug.ruling.is_bug() => format!("bug: {}", bug.rule),
+            (_, Some(known)) => format!("known defect: {}", known.rule),
             (Verdict::Unexpected | Verdict::Unfinished | Verdict::Panicked, _) => self.verdict.text().to_owned(),
             (Verdict::AsExpected, _) => self.harm().unwrap_or_else(|| "nothing lost".to_owned()),
         }
     }
 
-    /// The first bug that made the run unexpected.
-    pub fn unexpected_bug(&self) -> Option<&Finding> {
-        self.unnamed_bugs().next().filter(|_| self.verdict == Verdict::Unexpected)
+    /// The first bug that made the run unexpected, or else the first known defect that did.
+    pub fn unexpected_defect(&self) -> Option<&Finding> {
+        self.unnamed_defects().first().copied().filter(|_| self.verdict == Verdict::Unexpected)
     }
 
     /// Whether all missing records are in partitions that could not be read to the end.
     pub fn is_unread(&self) -> bool {
-        let mut losses =
-            self.findings.iter().filter(|finding| ["lost-write", "unseen"].contains(&finding.rule)).peekable();
-        losses.peek().is_some() && losses.all(|finding| finding.ruling == Ruling::Unknown)
+        self.on.is_none() && self.loss == Some(Ruling::Unknown)
+    }
+
+    /// The records that were lost, skipped and duplicated, each with the worst ruling on them. The worst come first.
+    pub(crate) fn harmed_records(&self) -> Vec<(u64, &'static str, Option<&Ruling>)> {
+        let worst = |rule: Damage| {
+            let rulings = self.findings.iter().filter(|finding| finding.rule == rule).map(|finding| &finding.ruling);
+            rulings.max_by_key(|ruling| ruling.class())
+        };
+        let mut harm = vec![
+            (self.destroyed(), "lost", self.loss.as_ref()),
+            (self.groups.unwrap_or_default().skipped, "skipped", worst(Rule::SkippedRecord.into())),
+            (self.duplicated(), "duplicated", worst(Anomaly::Duplicate.into())),
+        ];
+        harm.retain(|(count, ..)| *count > 0);
+        harm.sort_by_key(|(.., ruling)| Reverse(ruling.and_then(Ruling::severity)));
+        harm
     }
 
     /// The worst thing that happened to the data, if anything did.
     fn harm(&self) -> Option<String> {
-        let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
-        let groups = self.groups.unwrap_or_default();
-        let lost = match (self.has_lost_by_bug(), self.is_unread()) {
-            (true, _) => "lost by a bug",
-            (false, true) => "unreadable",
-            (false, false) => "lost, expected",
+        let ruled = |ruling: Option<&Ruling>, before_defect: &str| match ruling {
+            Some(Ruling::Bug(_)) => format!("{before_defect} a bug"),
+            Some(Ruling::KnownDefect(_)) => format!("{before_defect} a known defect"),
+            Some(Ruling::Unknown) => ", cause not known".to_owned(),
+            Some(Ruling::Expected(_)) | None => ", expected".to_owned(),
         };
         if let Some(finding) = self.broken_rule() {
-            return Some(format!("{}, {}", finding.rule, if finding.ruling.is_bug() { "a bug" } else { "expected" }));
+            return Some(format!("{}{}", finding.rule, ruled(Some(&finding.ruling), ",")));
         }
-        let harm = [
-            (self.destroyed(), lost),
-            (self.counts.sent_and_missing, "missing, expected"),
-            (groups.skipped, if self.is_bug("skipped-record") { "skipped by a bug" } else { "skipped, expected" }),
-            (duplicated, if self.is_bug("duplicate") { "duplicated by a bug" } else { "duplicated, expected" }),
+        let (worst, Counts { sent, sent_and_missing, failed, .. }) =
+            (self.harmed_records().first().copied(), self.counts);
+        let is_severe = worst.and_then(|(.., ruling)| ruling?.severity()).is_some();
+        match worst {
+            _ if self.is_unread() && !is_severe => Some(format!("{} unreadable", self.destroyed())),
+            _ if sent_and_missing > 0 && self.destroyed() == 0 && !is_severe => {
+                Some(format!("{sent_and_missing} missing, expected"))
+            }
+            Some((count, what, ruling)) => Some(format!("{count} {what}{}", ruled(ruling, " by"))),
             // An application knows of a send that failed, so that is the smaller harm.
-            (self.counts.failed, "failed"),
-            (self.out_of_order, "out of order"),
-        ];
-        match harm.iter().find(|(count, _)| *count > 0) {
-            Some((count, what)) => Some(format!("{count} {what}")),
-            None if self.counts.sent == 0 => Some("nothing sent".to_owned()),
+            None if failed > 0 => Some(format!("{failed} failed")),
+            None if self.out_of_order > 0 => Some(format!("{} out of order", self.out_of_order)),
+            None if sent == 0 => Some("nothing sent".to_owned()),
             None => self.has_rewound().then(|| "records read again".to_owned()),
         }
     }
@@ -295,14 +338,11 @@ impl RunReport {
     }
 
     /// Describes the judge's rulings on the findings with this name.
-    pub fn ruling_text(&self, name: &str) -> String {
+    pub fn ruling_text(&self, name: Damage) -> String {
         let rulings = self.findings.iter().filter(|finding| finding.rule == name);
-        let texts = rulings.map(|finding| match &finding.ruling {
-            Ruling::Expected(why) => format!("expected with {}: {}", why.cause().setting(), why.cause().reason()),
-            Ruling::KnownDefect(why) => format!("a known defect of Kafka: {}", why.cause().reason()),
-            Ruling::Bug(site) if site.is_empty() => "a bug".to_owned(),
-            Ruling::Bug(site) => format!("a bug ({site})"),
-            Ruling::Unknown => "unknown, because its partition could not be read to the end".to_owned(),
+        let texts = rulings.map(|Finding { ruling, event, .. }| match event {
+            Some(event) => format!("{ruling}, after event {event} of the trace"),
+            None => ruling.to_string(),
         });
         texts.collect::<Vec<_>>().join("; ")
     }

@@ -2,14 +2,14 @@
 //! against the scenario's expectations.
 
 use std::cell::LazyCell;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use faultline_config::{Acks, ReplicaSelector};
-use faultline_judge::check::{self, Anomalies, Evidence};
-use faultline_judge::{Keys, Ruling};
+use faultline_judge::check::{self, Anomalies, Anomaly, Evidence};
+use faultline_judge::{Cause, Damage, Finding, Judge, Rule, Ruling};
 use faultline_judge::{RunOutcome, Violation};
-use faultline_protocol::observe::{LogEvent, Observation};
 use faultline_scenario::{Expectation, Scenario, Variant, Workload, metric};
 use faultline_trace::history::{EventType, MicroOp, RecordMap};
 use faultline_trace::outcome::{ABORTED, End, FINAL_READER};
@@ -17,10 +17,9 @@ use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
 
-use super::gone;
 use super::model::{Account, Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
 use super::service::{self, Pauses};
-use crate::explain::{self, Case, Explanation, Facts, Settings};
+use crate::explain::{self, Case, Explanation, Facts, Kind, Settings};
 use crate::player::Story;
 
 /// The most cases that are kept of each anomaly.
@@ -32,76 +31,49 @@ const ACCOUNT_EVENTS_MAX: usize = 8;
 /// Trace lines shown before a violation or the point where a run got stuck.
 const LEADING_EVENTS_MAX: usize = 12;
 
-/// The title of the account of records that a group skipped.
-const SKIPPED: &str = "records that nobody processed";
-
-/// Metrics that say that acknowledged records are gone.
-const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
-
-/// These findings follow when a bug has lost committed records. A scenario that claims the loss need not name them.
-const FOLLOWS_FROM_LOSS: [&str; 17] = [
-    "candidate-completeness",
-    "committed-too-far",
-    "high-watermark-went-back",
-    "inconsistent-offsets",
-    "latest-offset-went-back",
-    "leader-completeness",
-    "log-matching",
-    "lost-latest",
-    "lost-write",
-    "nonmonotonic-poll",
-    "nonmonotonic-send",
-    "offset-rewind",
-    "owned-twice",
-    "poll-skip",
-    "skipped-record",
-    "strong-isr",
-    "unseen",
-];
-
 impl RunReport {
     /// Reports on run `outcome` of `scenario`'s variant number `variant`.
     ///
     /// A metric that an expectation names is judged by the expectation alone. Every other anomaly or violation that the
-    /// judge calls a bug makes the run unexpected. So does a fault that never took effect or that the cluster refused,
-    /// because the scenario did not happen as written.
+    /// judge calls a bug or a known defect makes the run unexpected. So does a fault that never took effect or that the
+    /// cluster refused, because the scenario did not happen as written.
     pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> RunReport {
         let variant = &scenario.variants[variant];
-        let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings(outcome, &anomalies);
-        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
-        let case = LazyCell::new(|| Case::of_run(variant, outcome));
-        let facts = LazyCell::new(|| Facts::of(&case, &anomalies));
-        report.add_accounts(outcome, &facts);
-        report.conclude(outcome, &variant.expect);
-        // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
-        let needs_account = variant.has_transactions() && report.destroyed() == 0;
-        let needs_account = needs_account && report.accounts.iter().all(|account| account.title != SKIPPED);
-        let skipped = report.findings.iter().find(|finding| needs_account && finding.rule == "skipped-record");
-        if let Some(rule) = report.broken_rule().or(skipped).map(|finding| finding.rule) {
-            let first = explain::broken(&facts, rule);
-            report.accounts.splice(0..0, first.map(|explanation| Account { title: rule, ..Account::of(explanation) }));
+        let (anomalies, case) = (anomalies_of(outcome), Case::of_run(variant, outcome));
+        let judge = LazyCell::new(|| Judge::of(outcome));
+        let judge = || &*judge;
+        let findings = faultline_judge::findings_by(
+            outcome,
+            &anomalies,
+            |violation| violation.ruling.clone(),
+            |anomaly, evidence| judge().anomaly(anomaly, evidence),
+        );
+        let fates = Fates::of(outcome, |key, offset, value| judge().lost(key, offset, value));
+        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
+        if report.findings.iter().any(|finding| finding.ruling.is_bug()) {
+            report.defects_reached = case.defects_reached.iter().map(|defect| defect.name()).collect();
         }
+        report.conclude(outcome, &variant.expect);
+        let facts = LazyCell::new(|| Facts::of(&case, &anomalies, &judge));
+        report.add_accounts(&facts);
+        report.lead_with_worst(variant, &facts);
         report
     }
 
     /// Reports on a run on real processes, which `on` names. Expectations that only a simulation can check are skipped
-    /// and listed. `simulated` is the report on the simulated run.
-    pub fn on_real_processes(
-        scenario: &Scenario,
-        variant: usize,
-        outcome: &RunOutcome,
-        simulated: &RunReport,
-        on: String,
-    ) -> RunReport {
+    /// and listed.
+    pub fn on_real_processes(scenario: &Scenario, variant: usize, outcome: &RunOutcome, on: String) -> RunReport {
         let variant = &scenario.variants[variant];
         let anomalies = anomalies_of(outcome);
-        let findings = faultline_judge::findings_from_outside(variant, outcome, &anomalies, &simulated.findings);
+        let findings = faultline_judge::findings_from_outside(variant, outcome, &anomalies);
         let is_seen = |expectation: &Expectation| faultline_judge::is_seen_from_outside(&expectation.metric);
         let (expect, hidden): (Vec<Expectation>, Vec<Expectation>) = variant.expect.iter().cloned().partition(is_seen);
-        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings);
+        let losses = findings.iter().filter(|finding| finding.rule.is_loss()).map(|finding| &finding.ruling);
+        let worst = losses.filter(|ruling| ruling.severity().is_some()).max_by_key(|ruling| ruling.class());
+        let mut fates = Fates::of(outcome, |_, _, _| worst.cloned().unwrap_or(Ruling::Unknown));
+        fates.counts.deleted = below_log_start(outcome, &fates.lost);
+        let mut report = RunReport::begin(scenario, variant, outcome, &anomalies, findings, fates);
         report.on = Some(on);
-        report.counts.deleted = below_log_start(outcome).min(report.counts.lost);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
         report.conclude(outcome, &expect);
         report
@@ -134,10 +106,13 @@ impl RunReport {
             "windows" => groups.windows,
             "broken-windows" => groups.broken_windows,
             "unowned" => groups.unowned_ms,
-            name => {
-                let violations = self.violations.iter().find(|violation| violation.name == name);
-                self.anomalies.get(name).copied().or(violations.map(|violation| violation.count)).unwrap_or(0)
-            }
+            name => match Damage::named(name) {
+                Some(Damage::Anomaly(anomaly)) => self.anomalies.get(&anomaly).copied().unwrap_or(0),
+                Some(Damage::Violation(rule)) => {
+                    self.violations.iter().find(|of| of.name == rule).map_or(0, |of| of.count)
+                }
+                None => 0,
+            },
         }
     }
 
@@ -147,7 +122,8 @@ impl RunReport {
         variant: &Variant,
         outcome: &RunOutcome,
         anomalies: &Anomalies,
-        findings: Vec<faultline_judge::Finding>,
+        findings: Vec<Finding>,
+        Fates { counts, lost, loss }: Fates,
     ) -> RunReport {
         let topics = variant.topics.iter().map(|topic| topic.name.as_str()).collect();
         let mut report = RunReport {
@@ -160,11 +136,14 @@ impl RunReport {
             seed: outcome.seed,
             verdict: Verdict::AsExpected,
             problems: Vec::new(),
-            counts: counts(outcome),
-            anomalies: anomalies.iter().map(|(name, evidence)| (name.to_owned(), evidence.len() as u64)).collect(),
+            counts,
+            lost,
+            loss,
+            anomalies: anomalies.iter().map(|(name, evidence)| (name, evidence.len() as u64)).collect(),
             evidence: first_evidence(anomalies),
             violations: group_violations(&outcome.violations, outcome.started_at),
             findings,
+            defects_reached: Vec::new(),
             read_from_followers: (variant.cluster.config.replica_selector != ReplicaSelector::Leader)
                 .then(|| check::read_from_followers(&outcome.trace)),
             groups: outcome.groups,
@@ -202,23 +181,46 @@ impl RunReport {
     }
 
     /// Adds the accounts of harm to records and clients.
-    fn add_accounts<'a>(&mut self, outcome: &RunOutcome, facts: &impl Deref<Target = Facts<'a>>) {
-        let has_lost = outcome.end == End::Complete && self.counts.lost > 0;
-        let has_harmed_clients = self.has_harmed_clients();
-        if has_lost || has_harmed_clients {
-            if has_lost {
-                self.counts.deleted = explain::deleted(facts).min(self.counts.lost);
-                self.accounts.extend(account(facts));
-            }
-            if has_harmed_clients {
-                self.accounts.extend(explain::noticed(facts).into_iter().map(Account::of));
-            }
-            // Records that were deleted on purpose matter less than those that a group skipped.
-            let has_skipped = self.groups.is_some_and(|groups| groups.skipped > 0);
-            if has_lost && self.destroyed() == 0 && has_skipped && !self.accounts.is_empty() {
-                self.accounts.rotate_left(1);
-            }
+    fn add_accounts<'a>(&mut self, facts: &impl Deref<Target = Facts<'a>>) {
+        let has_lost = self.counts.lost > 0;
+        if has_lost {
+            self.accounts.extend(account(facts));
         }
+        if self.has_harmed_clients() {
+            self.accounts.extend(explain::noticed(facts).into_iter().map(Account::of));
+        }
+        // Records that were deleted on purpose matter less than those that a group skipped.
+        let has_skipped = self.groups.is_some_and(|groups| groups.skipped > 0);
+        if has_lost && self.destroyed() == 0 && has_skipped && !self.accounts.is_empty() {
+            self.accounts.rotate_left(1);
+        }
+        self.accounts.sort_by_key(|account| Reverse(account.severity));
+    }
+
+    /// Puts the account of the rule that the run is about first. A bug always leads, whatever was lost beside it.
+    fn lead_with_worst<'a>(&mut self, variant: &Variant, facts: &impl Deref<Target = Facts<'a>>) {
+        // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
+        let needs_account = variant.has_transactions() && self.destroyed() == 0;
+        let needs_account = needs_account && self.accounts.iter().all(|account| account.kind != Kind::Skipped);
+        let skipped = self.findings.iter().find(|finding| needs_account && finding.rule == Rule::SkippedRecord.into());
+        let told = self.accounts.first().and_then(|account| account.severity);
+        let untold = self.worst_defect().filter(|worst| worst.ruling.severity() > told);
+        let Some(finding) = self.broken_rule().or(untold).or(skipped.filter(|it| it.ruling.severity() >= told)) else {
+            return;
+        };
+        let kind = Kind::Found(finding.rule);
+        // Some anomalies have no story of a record, only their evidence.
+        let bare = || Explanation {
+            kind,
+            summary: format!("{}.", finding.first),
+            why: format!("This is {}.", finding.ruling),
+            ruling: Some(finding.ruling.clone()),
+            ..Explanation::default()
+        };
+        let story = explain::broken(facts, finding.rule).filter(|story| story.severity() == finding.ruling.severity());
+        let account = Account::of(story.unwrap_or_else(bare));
+        self.accounts.retain(|other| other.kind != kind);
+        self.accounts.insert(0, account);
     }
 
     fn conclude(&mut self, outcome: &RunOutcome, expect: &[Expectation]) {
@@ -237,18 +239,12 @@ impl RunReport {
                 let found = written(&judged.metric, judged.actual);
                 problems.push(format!("expected {} {}, found {found}", judged.metric, judged.expected));
             }
-            if check::ANOMALIES.contains(&judged.metric.as_str()) {
-                self.anomalies.entry(judged.metric.clone()).or_insert(0);
+            if let Some(Damage::Anomaly(anomaly)) = judged.damage {
+                self.anomalies.entry(anomaly).or_insert(0);
             }
             self.expectations.push(judged);
         }
-        for finding in self.unnamed_bugs() {
-            let site = match &finding.ruling {
-                Ruling::Bug(site) if !site.is_empty() => format!(" ({site})"),
-                _ => String::new(),
-            };
-            problems.push(format!("a bug: {}{site}, found {}: {}", finding.rule, finding.count, finding.first));
-        }
+        problems.extend(self.defect_problems());
         for (index, fault) in self.faults.iter().enumerate() {
             let went_wrong = match (&fault.refused, fault.at_ms) {
                 (Some(error), _) => format!("was refused: {error}"),
@@ -259,7 +255,31 @@ impl RunReport {
             let what = [fault.action.as_str(), fault.target.as_str()].join(" ");
             problems.push(format!("fault {} ({}{place}) {went_wrong}", index + 1, what.trim_end()));
         }
+        if !problems.is_empty() && !self.defects_reached.is_empty() {
+            problems
+                .push(format!("defects that were on and that the run reached: {}", self.defects_reached.join(", ")));
+        }
         (if problems.is_empty() { Verdict::AsExpected } else { Verdict::Unexpected }, problems)
+    }
+
+    /// Describes the bugs and known defects that no expectation names.
+    fn defect_problems(&self) -> Vec<String> {
+        let describe = |Finding { rule, count, ruling, page, first, .. }: &Finding| match (
+            ruling,
+            ruling.cause().zip(page.as_ref()),
+        ) {
+            (_, Some((cause, page))) => {
+                format!("a known defect of Kafka: {rule}, found {count}: {first}. Here {}. See {page}", cause.reason())
+            }
+            (Ruling::Bug(site), _) if !site.is_empty() => format!("a bug: {rule} ({site}), found {count}: {first}"),
+            _ => format!("a bug: {rule}, found {count}: {first}"),
+        };
+        let mut problems: Vec<String> = self.unnamed_defects().into_iter().map(describe).collect();
+        // A record that a consumer has read before its loss is in no anomaly.
+        let found = self.worst_defect().and_then(|worst| worst.ruling.severity());
+        let loss = self.loss.as_ref().filter(|loss| loss.severity() > found && !self.claims_lost());
+        problems.extend(loss.map(|loss| format!("lost, found {}: {loss}", self.destroyed())));
+        problems
     }
 
     /// Formats the value of a metric of `[expect]`. The suffix `-s` gives a time in seconds: `unavailable-s`.
@@ -285,59 +305,86 @@ impl RunReport {
         harm.iter().any(|count| *count > 0) || self.has_rewound()
     }
 
-    /// The invariant that this run is about: a bug broke it, the scenario claims that it breaks, or nothing could be sent.
-    /// `None` if records were lost, skipped or duplicated, because that matters more. An aborted read always counts, unless its
-    /// consumer asked for uncommitted records.
-    pub fn broken_rule(&self) -> Option<&faultline_judge::Finding> {
-        let duplicated = self.anomalies.get("duplicate").copied().unwrap_or(0);
-        if self.destroyed() + self.groups.unwrap_or_default().skipped + duplicated > 0 {
-            return None;
+    /// The finding that this run is about: a bug or a known defect, an invariant that the scenario claims to break, or one
+    /// that kept everything from being sent. `None` if records were lost, skipped or duplicated for a reason at least as
+    /// bad. An aborted read always counts, unless its consumer asked for uncommitted records.
+    pub fn broken_rule(&self) -> Option<&Finding> {
+        let worst = self.worst_defect();
+        if let Some((.., ruling)) = self.harmed_records().first() {
+            return worst.filter(|worst| worst.ruling.severity() > ruling.and_then(Ruling::severity));
         }
-        let is_claimed = |rule| self.expectations.iter().any(|claim| claim.metric == rule && claim.is_positive);
-        let invariants = self.findings.iter().filter(|finding| !check::ANOMALIES.contains(&finding.rule));
-        let is_unwanted = |finding: &&faultline_judge::Finding| {
-            finding.ruling.cause() != Some(faultline_judge::Cause::ReadUncommitted)
+        let is_claimed = |rule| self.expectations.iter().any(|claim| claim.damage == Some(rule) && claim.is_positive);
+        let matters = |finding: &&Finding| match finding.rule {
+            Damage::Violation(_) => is_claimed(finding.rule) || self.counts.sent == 0,
+            Damage::Anomaly(anomaly) => {
+                anomaly == Anomaly::AbortedRead && finding.ruling.cause() != Some(Cause::ReadUncommitted)
+            }
         };
-        let aborted_reads = self.findings.iter().filter(|finding| finding.rule == "aborted-read").filter(is_unwanted);
-        invariants
-            .filter(|finding| finding.ruling.is_bug() || is_claimed(finding.rule) || self.counts.sent == 0)
-            .chain(aborted_reads)
-            .min_by_key(|finding| !finding.ruling.is_bug())
+        worst.or_else(|| self.findings.iter().find(matters))
+    }
+
+    /// The first bug, or else the first known defect.
+    fn worst_defect(&self) -> Option<&Finding> {
+        let defects = self.findings.iter().filter(|finding| finding.ruling.severity().is_some());
+        defects.min_by_key(|finding| Reverse(finding.ruling.severity()))
     }
 
     /// Whether a consumer went back in a partition on its own.
     pub fn has_rewound(&self) -> bool {
-        self.findings.iter().any(|finding| finding.rule == "nonmonotonic-poll" && !finding.ruling.is_wanted_move())
+        self.findings
+            .iter()
+            .any(|finding| finding.rule == Anomaly::NonmonotonicPoll.into() && !finding.ruling.is_wanted_move())
     }
 
-    /// Bugs that no expectation names.
-    pub fn unnamed_bugs(&self) -> impl Iterator<Item = &faultline_judge::Finding> {
-        let named = |name: &str| self.expectations.iter().find(|expectation| expectation.metric == name);
-        // `lost-write = "> 0"`: only a loss meets it, and this one is a bug.
-        let claims_loss =
-            |name: &&str| named(name).is_some_and(|claim| claim.is_positive) && (self.is_bug(name) || *name == "lost");
-        let names_loss = LOSSES.iter().any(claims_loss);
-        let is_named = move |name: &str| named(name).is_some() || (names_loss && FOLLOWS_FROM_LOSS.contains(&name));
-        self.findings.iter().filter(move |finding| finding.ruling.is_bug() && !is_named(finding.rule))
+    /// The bugs that no expectation names, and then the known defects.
+    pub fn unnamed_defects(&self) -> Vec<&Finding> {
+        // A claimed loss stands for its consequences, unless they are of a worse class than the loss itself.
+        let claims = self.expectations.iter().filter(|claim| claim.is_positive).filter_map(|claim| claim.damage);
+        let lost = self.loss.as_ref().filter(|_| self.claims_lost()).and_then(Ruling::severity);
+        let claimed = claims.filter(|rule| rule.is_loss()).filter_map(|rule| self.severity(rule)).max().max(lost);
+        let is_unnamed = |finding: &&Finding| {
+            finding.ruling.severity() > claimed.filter(|_| finding.rule.follows_from_loss())
+                && self.expectations.iter().all(|claim| claim.damage != Some(finding.rule))
+        };
+        let mut unnamed: Vec<&Finding> = self.findings.iter().filter(is_unnamed).collect();
+        unnamed.sort_by_key(|finding| Reverse(finding.ruling.severity()));
+        unnamed
+    }
+
+    /// Whether the scenario expects `lost` to be above zero.
+    fn claims_lost(&self) -> bool {
+        self.expectations.iter().any(|claim| claim.is_positive && claim.metric == Kind::Lost.name())
     }
 }
 
 impl Account {
     /// Summarises harm that clients noticed.
     fn of(explanation: Explanation) -> Account {
-        let title = match explanation.kind.as_str() {
-            "duplicate" => "records written twice",
-            "failed" => "sends that failed",
-            "skipped" => SKIPPED,
-            "out-of-order" => "records out of order",
-            "nonmonotonic-poll" => "records read again",
-            "reprocessed" => "records processed again",
-            _ => "the longest pause",
+        let title = match explanation.kind {
+            Kind::Found(Damage::Anomaly(Anomaly::Duplicate)) => "records written twice",
+            Kind::Found(Damage::Anomaly(Anomaly::NonmonotonicPoll)) => "records read again",
+            Kind::Failed => "sends that failed",
+            Kind::Skipped => "records that nobody processed",
+            Kind::OutOfOrder => "records out of order",
+            Kind::Reprocessed => "records processed again",
+            Kind::Unavailable => "the longest pause",
+            other => other.name(),
         };
         let ((lines, events), story) = (explanation.lines(ACCOUNT_EVENTS_MAX), Story::of(&explanation));
-        let key_events = explanation.key_events();
-        let Explanation { partition, offset, value, .. } = explanation;
-        Account { title, partition, offset, value: value.unwrap_or_default(), lines, events, key_events, story }
+        let (key_events, severity) = (explanation.key_events(), explanation.severity());
+        let Explanation { kind, partition, offset, value, .. } = explanation;
+        Account {
+            title,
+            kind,
+            severity,
+            partition,
+            offset,
+            value: value.unwrap_or_default(),
+            lines,
+            events,
+            key_events,
+            story,
+        }
     }
 }
 
@@ -345,7 +392,7 @@ impl Account {
 fn anomalies_of(outcome: &RunOutcome) -> Anomalies {
     let mut anomalies = check::analyze(&outcome.history);
     if outcome.end != End::Complete {
-        anomalies.remove("unseen");
+        anomalies.remove(Anomaly::Unseen);
     }
     anomalies
 }
@@ -356,8 +403,8 @@ fn account(facts: &Facts<'_>) -> Option<Account> {
     let partition = &explanation.partition;
     let is_kept = explanation.ruling == Some(Ruling::Unknown);
     let deleted = match explanation.cause() {
-        Some(faultline_judge::Cause::Expired) => Some("Deleted"),
-        Some(faultline_judge::Cause::TopicDeleted) => Some("Deleted with the topic"),
+        Some(Cause::Expired) => Some("Deleted"),
+        Some(Cause::TopicDeleted) => Some("Deleted with the topic"),
         _ => None,
     };
     let title = match (deleted, is_kept) {
@@ -389,6 +436,7 @@ fn judge_expectation(expectation: &Expectation, report: &RunReport) -> Expectati
     let actual = report.metric(metric);
     ExpectationReport {
         metric: metric.clone(),
+        damage: Damage::named(metric),
         expected: format!("{compare} {}", written(metric, *value)),
         actual,
         passed: compare.holds(actual, *value),
@@ -404,25 +452,22 @@ fn written(name: &str, value: u64) -> String {
 /// The outcome of each value.
 struct Values<'a> {
     all: RecordMap<ValueOutcome<'a>>,
-    /// The record keys, if something was compacted in the run.
-    keys: Option<Keys<'a>>,
 }
 
 struct ValueOutcome<'a> {
-    key: &'a str,
     value: &'a serde_json::Value,
     sent: bool,
     failed: bool,
     aborted: bool,
-    acked: Option<LostRecord<'a>>,
+    acked: Option<LostRecord>,
     read_back: bool,
 }
 
 /// An acknowledged record that is gone.
-#[derive(Clone, Copy, Debug)]
-pub struct LostRecord<'a> {
-    pub key: &'a str,
-    pub value: &'a serde_json::Value,
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct LostRecord {
+    pub key: Name,
+    pub value: Option<u64>,
     pub offset: Option<i64>,
     pub acked_at: Time,
 }
@@ -430,8 +475,7 @@ pub struct LostRecord<'a> {
 impl<'a> Values<'a> {
     /// If there was no final read, every ok poll counts as read back.
     fn of(outcome: &'a RunOutcome) -> Values<'a> {
-        let keys = was_compacted(&outcome.trace).then(|| Keys::of(&outcome.history));
-        let mut values = Values { all: RecordMap::with_capacity(outcome.history.len() / 2), keys };
+        let mut values = Values { all: RecordMap::with_capacity(outcome.history.len() / 2) };
         let read_from = final_read_at(&outcome.trace).unwrap_or(Time::ZERO);
         for event in &outcome.history {
             let at = Time::from_nanos(event.time);
@@ -444,7 +488,12 @@ impl<'a> Values<'a> {
                         outcome.failed |= event.kind == EventType::Fail && !is_aborted;
                         outcome.aborted |= is_aborted;
                         if event.kind == EventType::Ok {
-                            outcome.acked.get_or_insert(LostRecord { key, value, offset: *offset, acked_at: at });
+                            outcome.acked.get_or_insert(LostRecord {
+                                key: *key,
+                                value: value.as_u64(),
+                                offset: *offset,
+                                acked_at: at,
+                            });
                         }
                     }
                     MicroOp::Poll { records } if event.kind == EventType::Ok && at >= read_from => {
@@ -461,69 +510,64 @@ impl<'a> Values<'a> {
         values
     }
 
-    /// Whether compaction may have removed the value.
-    fn may_be_compacted(&self, outcome: &ValueOutcome<'a>) -> bool {
-        self.keys.as_ref().is_some_and(|keys| keys.may_be_compacted(outcome.key, outcome.value))
-    }
-
     fn entry(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
         let (sent, failed, aborted, read_back) = Default::default();
-        self.all.entry(key, value, || ValueOutcome {
-            key: key.as_str(),
-            value,
-            sent,
-            failed,
-            aborted,
-            acked: None,
-            read_back,
-        })
+        self.all.entry(key, value, || ValueOutcome { value, sent, failed, aborted, acked: None, read_back })
     }
+}
 
-    fn counts(&self, complete: bool) -> Counts {
-        let mut counts = Counts::default();
-        for outcome in self.all.iter() {
-            let is_unknown = outcome.sent && outcome.acked.is_none() && !outcome.failed && !outcome.aborted;
-            counts.sent += u64::from(outcome.sent);
-            counts.acked += u64::from(outcome.acked.is_some());
-            counts.failed += u64::from(outcome.failed && outcome.acked.is_none());
-            counts.aborted += u64::from(outcome.aborted && !outcome.failed && outcome.acked.is_none());
+/// The outcome of all records of a run. See [`RunReport`] for the fields.
+#[derive(Default)]
+struct Fates {
+    counts: Counts,
+    lost: Vec<LostRecord>,
+    loss: Option<Ruling>,
+}
+
+impl Fates {
+    /// `rule_on` rules on an acknowledged record that the final read lacks. A run that did not complete has none.
+    fn of(outcome: &RunOutcome, rule_on: impl Fn(&str, Option<i64>, &serde_json::Value) -> Ruling) -> Fates {
+        let mut fates = Fates::default();
+        for value in Values::of(outcome).all.iter() {
+            let counts = &mut fates.counts;
+            let is_unknown = value.sent && value.acked.is_none() && !value.failed && !value.aborted;
+            let is_missing = outcome.end == End::Complete && !value.read_back;
+            counts.sent += u64::from(value.sent);
+            counts.acked += u64::from(value.acked.is_some());
+            counts.failed += u64::from(value.failed && value.acked.is_none());
+            counts.aborted += u64::from(value.aborted && !value.failed && value.acked.is_none());
             counts.unknown += u64::from(is_unknown);
-            counts.read += u64::from(outcome.read_back);
-            if complete && !outcome.read_back {
-                let is_compacted = self.may_be_compacted(outcome);
-                counts.lost += u64::from(outcome.acked.is_some() && !is_compacted);
-                counts.compacted += u64::from(outcome.acked.is_some() && is_compacted);
-                counts.sent_and_missing += u64::from(is_unknown);
+            counts.read += u64::from(value.read_back);
+            counts.sent_and_missing += u64::from(is_unknown && is_missing);
+            if let Some(record) = value.acked.filter(|_| is_missing) {
+                fates.add_missing(record, rule_on(&record.key, record.offset, value.value));
             }
         }
-        counts
+        fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
+        fates
     }
 
-    /// The records that were acknowledged and not read back, in the order of acknowledgement.
-    fn lost(&self) -> Vec<LostRecord<'a>> {
-        let missing = self.all.iter().filter(|outcome| !outcome.read_back && !self.may_be_compacted(outcome));
-        let mut lost: Vec<LostRecord<'a>> = missing.filter_map(|outcome| outcome.acked).collect();
-        lost.sort_by(|a, b| (a.acked_at, a.key, a.offset).cmp(&(b.acked_at, b.key, b.offset)));
-        lost
+    fn add_missing(&mut self, record: LostRecord, ruling: Ruling) {
+        match ruling.cause() {
+            Some(Cause::Compacted) => return self.counts.compacted += 1,
+            Some(Cause::Expired | Cause::TopicDeleted) => self.counts.deleted += 1,
+            _ if self.loss.as_ref().is_none_or(|worst| worst.class() < ruling.class()) => self.loss = Some(ruling),
+            _ => {}
+        }
+        self.counts.lost += 1;
+        self.lost.push(record);
     }
 }
 
-/// Counts the records of a run by outcome. It leaves `deleted` at zero, because that needs the judge.
-pub fn counts(outcome: &RunOutcome) -> Counts {
-    Values::of(outcome).counts(outcome.end == End::Complete)
-}
-
-/// The time of each loss, in ascending order. It is empty for a run that did not complete.
-pub fn lost_times(outcome: &RunOutcome) -> Vec<Time> {
-    if outcome.end != End::Complete {
-        return Vec::new();
-    }
-    let values = Values::of(outcome);
-    gone::lost_times(outcome, &values.lost())
+/// Returns only [`RunReport::counts`] and [`RunReport::loss`], which is faster than a whole report.
+pub fn counts(outcome: &RunOutcome) -> (Counts, Option<Ruling>) {
+    let judge = LazyCell::new(|| Judge::of(outcome));
+    let Fates { counts, loss, .. } = Fates::of(outcome, |key, offset, value| judge.lost(key, offset, value));
+    (counts, loss)
 }
 
 /// Counts the lost records below the offset at which the final reader had to begin.
-fn below_log_start(outcome: &RunOutcome) -> u64 {
+fn below_log_start(outcome: &RunOutcome, lost: &[LostRecord]) -> u64 {
     let mut starts = BTreeMap::new();
     for event in outcome.trace.iter().filter(|event| event.machine.as_str() == FINAL_READER) {
         if let TraceKind::PositionReset { partition, to, .. } = &event.what {
@@ -531,14 +575,8 @@ fn below_log_start(outcome: &RunOutcome) -> u64 {
         }
     }
     let is_below =
-        |lost: &&LostRecord<'_>| lost.offset.zip(starts.get(lost.key)).is_some_and(|(at, start)| at < *start);
-    Values::of(outcome).lost().iter().filter(is_below).count() as u64
-}
-
-fn was_compacted(trace: &[TraceEvent]) -> bool {
-    let is_compaction =
-        |what: &TraceKind| matches!(what, TraceKind::Observed(Observation::Log(_, LogEvent::Compacted { .. })));
-    trace.iter().any(|event| is_compaction(&event.what))
+        |lost: &&LostRecord| lost.offset.zip(starts.get(lost.key.as_str())).is_some_and(|(at, start)| at < *start);
+    lost.iter().filter(is_below).count() as u64
 }
 
 fn final_read_at(trace: &[TraceEvent]) -> Option<Time> {
@@ -550,17 +588,14 @@ fn waits_for_acks(variant: &Variant) -> bool {
     variant.workloads.iter().any(waits)
 }
 
-fn first_evidence(anomalies: &Anomalies) -> BTreeMap<String, Vec<Evidence>> {
-    anomalies
-        .iter()
-        .map(|(name, evidence)| (name.to_owned(), evidence.iter().take(EVIDENCE_MAX).cloned().collect()))
-        .collect()
+fn first_evidence(anomalies: &Anomalies) -> BTreeMap<Anomaly, Vec<Evidence>> {
+    anomalies.iter().map(|(name, evidence)| (name, evidence.iter().take(EVIDENCE_MAX).cloned().collect())).collect()
 }
 
 fn group_violations(violations: &[Violation], started_at: Time) -> Vec<ViolationReport> {
     let mut groups: Vec<ViolationReport> = Vec::new();
     for Violation { rule, at, subject, breach, .. } in violations {
-        let name = rule.name();
+        let name = *rule;
         match groups.iter_mut().find(|group| group.name == name) {
             Some(group) => group.count += 1,
             None => groups.push(ViolationReport {

@@ -253,7 +253,7 @@ fn a_loss_under_acks_1_is_as_expected_and_accounted_for() {
     let report = judged("1", true);
     assert_eq!((report.verdict, report.problems.as_slice()), (Verdict::AsExpected, &[][..]));
     assert_eq!((report.counts.acked, report.counts.lost, report.counts.read), (10, 2, 8));
-    assert_eq!(report.anomalies["lost-write"], 2);
+    assert_eq!(report.metric("lost-write"), 2);
     let account = &report.accounts[0];
     assert_eq!((account.offset, account.value.clone()), (Some(3), 3.into()));
     insta::assert_snapshot!(account.lines.join("\n"));
@@ -310,13 +310,7 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
     let reason = faultline_protocol::ResetReason::OutOfRange;
     let reset = TraceKind::PositionReset { partition: orders().name, from: 0, to: 3, reason };
     outcome.trace.push(at(8_000, "final-reader", reset));
-    let report = RunReport::on_real_processes(
-        &scenario,
-        variant_of(&scenario, "all"),
-        &outcome,
-        &judged("all", false),
-        "Kafka".to_owned(),
-    );
+    let report = RunReport::on_real_processes(&scenario, variant_of(&scenario, "all"), &outcome, "Kafka".to_owned());
     assert_eq!((report.counts.deleted, report.destroyed()), (3, 2));
 }
 

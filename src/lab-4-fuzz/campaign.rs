@@ -11,8 +11,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use faultline_judge::{Failure, examine};
+use faultline_judge::{Cause, Class, Failure, Finding, RunOutcome, examine, examine_all};
 use faultline_protocol::defect::Defects;
+use faultline_report::RunReport;
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, ScenarioError};
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::coverage::{Coverage, Points, Store};
 use super::hunt::{self, Trial};
-use super::shrink::{self, Budget, Oracle, Shrunk, unexcused, unexpected};
+use super::shrink::{self, Budget, Shrunk};
 use super::{Profile, generate, reparsed};
 use crate::shard::{self, Plan, Shard};
 
@@ -105,14 +106,19 @@ impl Campaign {
         with_defects(generate::schedule(&own, self.profile, seed), defects)
     }
 
-    /// The function that decides whether a run fails.
-    pub fn oracle(&self) -> Oracle<'static> {
-        if self.own.is_some() { &unexpected } else { &unexcused }
+    /// Judges a run. A known defect of Kafka fails it only by breaking an expectation of the user's scenario.
+    fn examine(&self, scenario: &Scenario, outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
+        if self.own.is_none() {
+            return examine_all(outcome);
+        }
+        let report = RunReport::of(scenario, 0, outcome);
+        (shrink::failure_from(&report, Class::Bug), report.findings)
     }
 
     /// Shrinks the failing run with the lowest seed.
     pub fn shrink(&self, found: &Found) -> Shrunk {
-        shrink::shrink(&self.scenario(found.seed()), found.failure.clone(), self.oracle(), Budget::default())
+        let oracle = |scenario: &Scenario, outcome: &RunOutcome| self.examine(scenario, outcome).0;
+        shrink::shrink(&self.scenario(found.seed()), found.failure.clone(), &oracle, Budget::default())
     }
 }
 
@@ -152,11 +158,21 @@ impl Found {
     }
 }
 
+/// The runs in which one known defect of Kafka did damage.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Known {
+    pub runs: u64,
+    /// The lowest of their seeds.
+    pub seed: u64,
+}
+
 /// The accumulated results of some runs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Tally {
     pub runs: u64,
     pub found: Vec<Found>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub known: BTreeMap<Cause, Known>,
     /// This is filled only for blocks and their sums.
     #[serde(default)]
     pub coverage: Coverage,
@@ -187,11 +203,16 @@ impl Tally {
         self.runs += other.runs;
         self.coverage.add(&other.coverage);
         other.found.into_iter().for_each(|found| self.note(found));
+        for (cause, Known { runs, seed }) in other.known {
+            let known = self.known.entry(cause).or_insert(Known { runs: 0, seed });
+            *known = Known { runs: known.runs + runs, seed: known.seed.min(seed) };
+        }
     }
 
-    fn add_run(&mut self, seed: u64, failure: Option<Failure>) {
+    fn add_run(&mut self, seed: u64, failure: Option<Failure>, known: &BTreeSet<Cause>) {
+        let known = known.iter().map(|cause| (*cause, Known { runs: 1, seed })).collect();
         let found = failure.map(|failure| Found { failure, seeds: BTreeSet::from([seed]) });
-        self.add(Tally { runs: 1, found: found.into_iter().collect(), ..Tally::default() });
+        self.add(Tally { runs: 1, found: found.into_iter().collect(), known, ..Tally::default() });
     }
 
     fn note(&mut self, new: Found) {
@@ -287,11 +308,11 @@ impl Work {
 
     /// Records a finished run, and returns its block if that is now complete. A block's variations are queued once all
     /// its seeds are done, so they do not depend on the order of completion.
-    fn done(&mut self, task: Task, Attempt { is_promising, failure, points }: Attempt) -> Option<Block> {
+    fn done(&mut self, task: Task, Attempt { is_promising, failure, known, points }: Attempt) -> Option<Block> {
         let Task { seed, block, is_variation } = task;
-        self.tally.add_run(seed, failure.clone());
+        self.tally.add_run(seed, failure.clone(), &known);
         let started = self.started.get_mut(&block).expect("a block stays until all of it is done");
-        started.tally.add_run(seed, failure);
+        started.tally.add_run(seed, failure, &known);
         started.tally.coverage.add_run(seed, &points);
         if is_variation {
             started.variations_left -= 1;
@@ -321,17 +342,20 @@ struct Attempt {
     is_promising: bool,
     /// With defects, only a failure that they cause.
     failure: Option<Failure>,
+    known: BTreeSet<Cause>,
     points: Points,
 }
 
 fn attempt(campaign: &Campaign, seed: u64) -> Attempt {
-    let trial = |defects| Trial::run(|| campaign.scenario_with(defects, seed), campaign.oracle());
-    let Trial { asked, failure, points, .. } = trial(campaign.defects);
+    let trial = |defects| {
+        Trial::run(|| campaign.scenario_with(defects, seed), |scenario, outcome| campaign.examine(scenario, outcome))
+    };
+    let Trial { asked, failure, known, points, .. } = trial(campaign.defects);
     let is_reached = campaign.defects.iter().any(|defect| asked.contains(defect));
     let is_new = campaign.steering.as_ref().is_some_and(|steering| steering.store.is_new(&points));
     let counts =
         |failure: &Failure| campaign.defects.is_empty() || is_reached && !trial(Defects::NONE).fails_like(failure);
-    Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), points }
+    Attempt { is_promising: is_reached || is_new, failure: failure.filter(counts), known, points }
 }
 
 /// Runs a part of a campaign until it is done or `stop` is set. `progress` receives the tally after every run, and
@@ -420,7 +444,8 @@ mod tests {
         let broken = BTreeMap::from([(rule, format!("seed {seed}"))]);
         let failure = seed.is_multiple_of(49).then_some(Failure { signature, broken });
         let points = [(("leader: just elected", ["crash", "pause"][(seed % 2) as usize]), 1)].into();
-        Attempt { is_promising: seed.is_multiple_of(7), failure, points }
+        let known = seed.is_multiple_of(300).then_some(Cause::NotLetGo).into_iter().collect();
+        Attempt { is_promising: seed.is_multiple_of(7), failure, known, points }
     }
 
     /// The blocks of a part, and all of its runs.
@@ -437,6 +462,7 @@ mod tests {
     fn shards_find_together_what_one_machine_finds() {
         let (blocks, whole) = pretend_to_run(&Part::whole(1), u64::MAX);
         assert!(whole.runs > CAMPAIGN.seeds && whole.found.len() == 3, "{whole:?}");
+        assert!(matches!(whole.known[&Cause::NotLetGo], Known { runs: 5.., seed: 300 }), "{whole:?}");
         for of in [1, 2, 3, 7, 9] {
             let (mut joined, mut all) = (Tally::default(), Vec::new());
             for number in 1..=of {

@@ -45,7 +45,7 @@ pub fn file(shrunk: &Shrunk, origin: Origin<'_>) -> File {
     let mut report = expect(&mut scenario, &rules);
     // The failure may break further rules, which the file must expect too.
     if report.verdict == Verdict::Unexpected {
-        rules.extend(report.unnamed_bugs().map(|finding| finding.rule.to_owned()));
+        rules.extend(report.unnamed_defects().iter().map(|finding| finding.rule.to_string()));
         report = expect(&mut scenario, &rules);
     }
     let compared = with_and_without(&scenario, defects, &rules);
@@ -135,7 +135,8 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
     });
     shrunk.failure.broken.iter().for_each(|(rule, detail)| say(format!("{rule}: {detail}")));
     if let Some(account) = report.accounts.first() {
-        text += &format!("\n{}, {}:\n", account.partition, account.title);
+        let place = if account.partition.is_empty() { String::new() } else { format!("{}, ", account.partition) };
+        text += &format!("\n{place}{}:\n", account.title);
         account.lines.iter().for_each(|line| wrap(&mut text, line, "", LOOK));
     }
     text.lines().map(str::to_owned).collect()

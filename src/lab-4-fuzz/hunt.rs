@@ -7,15 +7,15 @@
 //!
 //! [`RunOutcome::asked`]: faultline_judge::RunOutcome::asked
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use faultline_judge::Failure;
+use faultline_judge::{Cause, Class, Failure, Finding, RunOutcome, examine_all};
 use faultline_protocol::defect::{Asked, Defects};
 use faultline_runner::run::{run_one, thread_cpu_time};
 use faultline_scenario::Scenario;
 
 use super::coverage::{self, Points};
-use super::shrink::{Oracle, unexcused};
 use super::{Profile, campaign, generate};
 
 /// The number of seeds in a block. After a block, up to as many variations of the seeds that reached the defect are
@@ -31,25 +31,32 @@ pub struct Trial {
     pub asked: Asked,
     pub points: Points,
     pub failure: Option<Failure>,
+    /// The known defects of Kafka that did damage.
+    pub known: BTreeSet<Cause>,
     /// The processor time of the run's own thread and of the calling thread.
     pub cpu_us: u64,
 }
 
 impl Trial {
     pub fn of(profile: Profile, defects: Defects, seed: u64) -> Trial {
-        Trial::run(|| campaign::scenario(profile, defects, seed), &unexcused)
+        Trial::run(|| campaign::scenario(profile, defects, seed), |_, outcome| examine_all(outcome))
     }
 
     /// Runs the only variant of a scenario.
-    pub fn run(scenario: impl FnOnce() -> Scenario, oracle: Oracle<'_>) -> Trial {
+    pub fn run(
+        scenario: impl FnOnce() -> Scenario,
+        examine: impl Fn(&Scenario, &RunOutcome) -> (Option<Failure>, Vec<Finding>),
+    ) -> Trial {
         let before = thread_cpu_time();
         let scenario = scenario();
         let outcome = run_one(&scenario, 0, scenario.seed);
-        let failure = oracle(&scenario, &outcome);
+        let (failure, findings) = examine(&scenario, &outcome);
+        let causes = findings.iter().filter_map(|finding| finding.ruling.cause());
+        let known = causes.filter(|cause| cause.class() == Class::KnownDefect).collect();
         let own = thread_cpu_time().zip(before).map_or(Duration::ZERO, |(after, before)| after.saturating_sub(before));
         let cpu = outcome.cpu.unwrap_or(Duration::from_millis(outcome.wall_ms)) + own;
         let points = coverage::points(&scenario.variants[0], &outcome);
-        Trial { scenario, points, asked: outcome.asked, failure, cpu_us: cpu.as_micros() as u64 }
+        Trial { scenario, points, asked: outcome.asked, failure, known, cpu_us: cpu.as_micros() as u64 }
     }
 
     pub fn fails_like(&self, other: &Failure) -> bool {

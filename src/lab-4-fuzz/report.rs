@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use faultline_judge::Cause;
 use faultline_protocol::defect::Defect;
 use faultline_report::{Look, SCHEMA, Verdict, count, wrap};
 use minijinja::value::Serde;
 use minijinja::{Environment, Value, context};
 use serde::Serialize;
 
-use super::campaign::{Campaign, Found, Tally};
+use super::campaign::{Campaign, Found, Known, Tally};
 use super::coverage::Discovery;
 use super::found::{self, Origin};
 use crate::shard::Plan as _;
@@ -31,6 +32,8 @@ pub struct Report {
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     speed: Option<Speed>,
     failures: Vec<FailureReport>,
+    /// Known defects of Kafka are no failures of a campaign.
+    known_defects: Vec<KnownReport>,
     /// The coverage, which only a merged campaign reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Discovery>,
@@ -40,6 +43,16 @@ pub struct Report {
 struct Speed {
     wall_ms: u64,
     runs_per_second: f64,
+}
+
+/// One known defect of Kafka in a report.
+#[derive(Clone, Debug, Serialize)]
+struct KnownReport {
+    cause: Cause,
+    reason: &'static str,
+    page: String,
+    #[serde(flatten)]
+    known: Known,
 }
 
 /// One distinct failure in a report.
@@ -155,6 +168,9 @@ impl Report {
             wall_ms: tally.wall.as_millis() as u64,
             runs_per_second: (tally.runs_per_second() * 10.0).round() / 10.0,
         };
+        let known = |(&cause, &known): (&Cause, &Known)| {
+            Some(KnownReport { cause, reason: cause.reason(), page: cause.page()?, known })
+        };
         Report {
             schema: SCHEMA,
             profile: campaign.profile.name(),
@@ -164,6 +180,7 @@ impl Report {
             failing_runs: tally.failing_runs(),
             speed: (!tally.wall.is_zero()).then(speed),
             failures,
+            known_defects: tally.known.iter().filter_map(known).collect(),
             coverage: None,
         }
     }
@@ -175,7 +192,8 @@ impl Report {
     fn verdict(&self) -> String {
         let new = self.failures.iter().filter(|failure| failure.is_new == Some(true)).count();
         let verdict = match self.failures.len() {
-            0 => "nothing found".to_owned(),
+            0 if self.known_defects.is_empty() => "nothing found".to_owned(),
+            0 => "no failure".to_owned(),
             1 => "1 failure".to_owned(),
             n => format!("{n} distinct failures"),
         };
@@ -243,7 +261,18 @@ impl Report {
         let outlook = if self.speed.is_none() { self.outlook() + "\n" + &self.reach() } else { String::new() };
         let mut text = String::new();
         wrap(&mut text, &format!("{} in {}", self.verdict(), self.what()), "", LOOK);
-        text + &outlook + &failures
+        text + &outlook + &failures + &self.known_text()
+    }
+
+    fn known_text(&self) -> String {
+        let mut text = String::new();
+        if !self.known_defects.is_empty() {
+            text += "\nKnown defects of Kafka that did damage, which do not count as failures:\n";
+        }
+        for KnownReport { reason, page, known: Known { runs, seed }, .. } in &self.known_defects {
+            wrap(&mut text, &format!("{}, first seed {seed}: {reason} ({page})", count(*runs, "run")), "  - ", LOOK);
+        }
+        text
     }
 
     /// Renders a self-contained HTML page. `command` is the command that reproduces it.
@@ -256,6 +285,7 @@ impl Report {
             what => self.what(),
             outlook => self.outlook(),
             failures => Value::from(Serde(&self.failures)),
+            known_defects => Value::from(Serde(&self.known_defects)),
             reach => self.reach(),
             coverage => Value::from(Serde(&self.coverage)),
             command,
@@ -297,6 +327,16 @@ mod tests {
         assert!(merged(&[]).text().ends_with("Fewer than one in 1000 such runs fails.\n"));
         assert!(merged(&[2, 9]).text().contains("Fewer than one in 1000 further runs would show another"));
         assert!(merged(&[1, 9, 1]).text().contains("about one run in 1500 shows a new failure"));
+    }
+
+    #[test]
+    fn known_defects_are_counted_apart_from_failures() {
+        let tally =
+            Tally { runs: 9, known: [(Cause::NotLetGo, Known { runs: 2, seed: 7 })].into(), ..Tally::default() };
+        let report = Report::of(&Campaign::plain(Profile::All, 9), &tally, Vec::new());
+        let page = report.page("faultline merge campaign").expect("the template is valid");
+        assert!(report.text().starts_with("no failure in 9 runs") && report.text().contains("2 runs, first seed 7"));
+        assert!([report.text(), report.json(), page].iter().all(|text| text.contains("lost-revocation.md")));
     }
 
     #[test]

@@ -265,7 +265,7 @@ fn run_all(plan: &Plan, cells: &[Cell], args: &AssessArgs, stop: &AtomicBool) ->
             return;
         }
         let scenario = &cells[task.scenario].scenario;
-        let run = Run::of(scenario, 0, &run_one(scenario, 0, task.seed));
+        let run = Run::of(&run_one(scenario, 0, task.seed));
         lock(done)[task.seed as usize - 1] = Some(run);
     });
     let count = |done: &Mutex<Done>| {

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use faultline_judge::check::{
-    self, ALWAYS_ALLOWED, Allowance, Anomalies, Context, Evidence, GroupFigures, LostWrite, Measured, Options,
-    Percentiles, Unseen, allowed, records,
+    self, Allowance, Anomalies, Anomaly, Context, Evidence, GroupFigures, LostWrite, Measured, Options, Percentiles,
+    Unseen, allowed, records,
 };
 use faultline_protocol::topic_of;
 use faultline_report::{Look, SCHEMA, wrap};
@@ -33,11 +33,14 @@ const KEYS_MAX: usize = 8;
 #[derive(Serialize)]
 struct Checked<'a> {
     schema: u32,
+    /// No damage is certain to be a bug.
     valid: bool,
+    /// Damage that only an event could allow which the history does not show.
+    not_known: Vec<String>,
     /// Every case of each anomaly, including the allowed ones.
-    anomalies: BTreeMap<&'a str, &'a [Evidence]>,
+    anomalies: BTreeMap<Anomaly, &'a [Evidence]>,
     /// The anomalies that do not make the history invalid.
-    allowed: BTreeSet<&'a str>,
+    allowed: BTreeSet<Anomaly>,
     /// The reason that allows each of them.
     reasons: &'a [Allowance],
     /// A history shows what clients saw; violations need an omniscient observer.
@@ -62,22 +65,22 @@ struct Outcome {
 
 impl Outcome {
     /// Returns why an anomaly is allowed, if the topic of every case allows it.
-    fn reason(&self, name: &str) -> Option<&str> {
+    fn reason(&self, name: Anomaly) -> Option<&Allowance> {
         self.allowance(name, self.anomalies.evidence(name).iter().map(Evidence::key))
     }
 
     /// Returns why an anomaly is allowed, if all of these partitions allow it.
-    fn allowance<'a>(&self, name: &str, keys: impl Iterator<Item = Option<&'a str>>) -> Option<&str> {
+    fn allowance<'a>(&self, name: Anomaly, keys: impl Iterator<Item = Option<&'a str>>) -> Option<&Allowance> {
         let reasons = keys.map(|key| {
             let table = key.and_then(|key| self.of_topics.get(topic_of(key))).unwrap_or(&self.table);
-            table.iter().find(|row| row.anomaly == name).map(|row| row.reason.as_ref())
+            table.iter().find(|row| row.anomaly == name)
         });
-        reasons.collect::<Option<Vec<&str>>>()?.first().copied()
+        reasons.collect::<Option<Vec<&Allowance>>>()?.into_iter().min_by_key(|row| row.is_certain)
     }
 
     /// Returns why a group may skip its records. Records that no client read are treated as lost.
-    fn reason_to_skip(&self, group: &GroupFigures) -> Option<&str> {
-        let name = if group.read_by_others > 0 { "committed-too-far" } else { "lost-write" };
+    fn reason_to_skip(&self, group: &GroupFigures) -> Option<&Allowance> {
+        let name = if group.read_by_others > 0 { Anomaly::CommittedTooFar } else { Anomaly::LostWrite };
         self.allowance(name, group.first_skipped.iter().map(|record| Some(record.key.as_str())))
     }
 
@@ -88,7 +91,7 @@ impl Outcome {
 
     /// Returns the cases to print. A skipped record is not repeated as lost, and a lost record is not repeated as
     /// unseen.
-    fn shown_cases(&self) -> Vec<(&'static str, Vec<&Evidence>)> {
+    fn shown_cases(&self) -> Vec<(Anomaly, Vec<&Evidence>)> {
         let mut missing: BTreeSet<(Name, i64)> =
             self.skipping().flat_map(|group| &group.all_skipped).copied().collect();
         let mut is_new = |case: &&Evidence| match case {
@@ -102,11 +105,19 @@ impl Outcome {
 
     /// Returns the findings that make the history invalid.
     fn problems(&self) -> Vec<String> {
-        let skipping = self.skipping().filter(|group| self.reason_to_skip(group).is_none());
+        self.findings(|reason| reason.is_none())
+    }
+
+    fn not_known(&self) -> Vec<String> {
+        self.findings(|reason| reason.is_some_and(|reason| !reason.is_certain))
+    }
+
+    fn findings(&self, is_wanted: fn(Option<&Allowance>) -> bool) -> Vec<String> {
+        let skipping = self.skipping().filter(|group| is_wanted(self.reason_to_skip(group)));
         let skipped =
             skipping.map(|GroupFigures { group, skipped, .. }| format!("group {group} skipped {}", records(*skipped)));
-        let anomalies = self.shown_cases().into_iter().map(|(name, _)| name).filter(|name| self.reason(name).is_none());
-        skipped.chain(anomalies.map(str::to_owned)).collect()
+        let anomalies = self.shown_cases().into_iter().filter(|(name, _)| is_wanted(self.reason(*name)));
+        skipped.chain(anomalies.map(|(name, _)| name.to_string())).collect()
     }
 }
 
@@ -135,7 +146,7 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     let sends = |op: &MicroOp| matches!(op, MicroOp::Send { .. });
     if !events.iter().flat_map(HistoryEvent::ops).any(sends) {
         // No producer kept a history, so every record would count as never sent.
-        anomalies.remove("phantom");
+        anomalies.remove(Anomaly::Phantom);
     }
     if has_times {
         let start = events.iter().map(|event| event.time).min().unwrap_or(0);
@@ -202,8 +213,9 @@ fn json(outcome: &Outcome) -> String {
     let checked = Checked {
         schema: SCHEMA,
         valid: outcome.problems().is_empty(),
+        not_known: outcome.not_known(),
         anomalies: outcome.anomalies.iter().collect(),
-        allowed: outcome.table.iter().map(|row| row.anomaly.as_ref()).collect(),
+        allowed: outcome.table.iter().map(|row| row.anomaly).collect(),
         reasons: &outcome.table,
         violations: [],
         measured: &outcome.measured,
@@ -213,24 +225,27 @@ fn json(outcome: &Outcome) -> String {
 
 fn human(outcome: &Outcome, look: Look) -> String {
     let mut text = String::new();
-    let (problems, shown) = (outcome.problems(), outcome.shown_cases());
+    let (problems, not_known, shown) = (outcome.problems(), outcome.not_known(), outcome.shown_cases());
     let is_whole = shown.is_empty() && outcome.skipping().next().is_none();
     let verdict = match (problems.is_empty(), is_whole) {
         (true, true) if outcome.measured.groups.iter().any(|group| group.reprocessed > 0) => {
             look.paint("33", "valid, but some records were processed again")
         }
         (true, true) => look.paint("32", "valid: no anomaly"),
+        (true, false) if !not_known.is_empty() => {
+            look.paint("33", &format!("not known whether allowed: {}", not_known.join(", ")))
+        }
         (true, false) => look.paint("33", "valid: only allowed anomalies"),
         (false, _) => look.paint("1;31", &format!("not valid: {}", problems.join(", "))),
     };
     let _ = writeln!(text, "{}: {verdict}", outcome.name);
     outcome.measured.groups.iter().for_each(|group| write_group(&mut text, outcome, group, look));
-    let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(name).is_some());
+    let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(*name).is_some());
     for (name, evidence) in bad.into_iter().chain(fine) {
         let reason = outcome.reason(name);
-        let judged = reason.map_or_else(|| "not allowed".to_owned(), |why| format!("allowed: {why}"));
+        let judged = reason.map_or_else(|| "not allowed".to_owned(), ruled);
         let _ = writeln!(text);
-        wrap(&mut text, &format!("{}: {} ({judged})", look.paint("1", name), evidence.len()), "", look);
+        wrap(&mut text, &format!("{}: {} ({judged})", look.paint("1", name.name()), evidence.len()), "", look);
         for case in evidence.iter().take(EVIDENCE_MAX) {
             wrap(&mut text, &case.to_string(), "  ", look);
         }
@@ -247,15 +262,19 @@ fn human(outcome: &Outcome, look: Look) -> String {
         }
     }
     write_measured(&mut text, &outcome.measured, look);
-    let table: Vec<&Allowance> = outcome.table.iter().filter(|row| !ALWAYS_ALLOWED.contains(&&*row.anomaly)).collect();
+    let table: Vec<&Allowance> = outcome.table.iter().filter(|row| !row.anomaly.is_interleaving()).collect();
     if !table.is_empty() {
-        let _ = writeln!(text, "\nAllowed, and why");
+        let _ = writeln!(text, "\nWhat these settings can allow");
     }
     for rows in table.chunk_by(|a, b| a.reason == b.reason) {
-        let names: Vec<&str> = rows.iter().map(|row| row.anomaly.as_ref()).collect();
+        let names: Vec<&str> = rows.iter().map(|row| row.anomaly.name()).collect();
         wrap(&mut text, &format!("{}: {}", names.join(", "), rows[0].reason), "  - ", look);
     }
     text
+}
+
+fn ruled(row: &Allowance) -> String {
+    format!("{}: {}", if row.is_certain { "allowed" } else { "possibly allowed" }, row.reason)
 }
 
 fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, look: Look) {
@@ -286,8 +305,8 @@ fn write_group(text: &mut String, outcome: &Outcome, figures: &GroupFigures, loo
         ),
     };
     wrap(text, &note, "  ", look);
-    if let Some(why) = outcome.reason_to_skip(figures) {
-        wrap(text, &format!("This is allowed: {why}."), "  ", look);
+    if let Some(row) = outcome.reason_to_skip(figures) {
+        wrap(text, &format!("This is {}.", ruled(row)), "  ", look);
     }
 }
 

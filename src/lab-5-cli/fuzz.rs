@@ -200,13 +200,14 @@ fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -
     log.finish(|blocks| {
         let tally = Tally::sum(blocks);
         let (failing, found) = (tally.failing_runs(), tally.found.len());
-        format!("{} runs, {failing} failing, distinct failures: {found}", tally.runs)
+        let known =
+            if tally.known.is_empty() { String::new() } else { format!(", known defects: {}", tally.known.len()) };
+        format!("{} runs, {failing} failing, distinct failures: {found}{known}", tally.runs)
     })
 }
 
 pub(super) fn exit(tally: &Tally) -> Exit {
-    let is_broken = |found: &Found| ["panicked", "unfinished"].contains(&found.failure.signature.rule.as_str());
-    if tally.found.iter().any(is_broken) {
+    if tally.found.iter().any(|found| !found.failure.signature.is_complete()) {
         return Exit::Broken;
     }
     if tally.found.is_empty() { Exit::AsExpected } else { Exit::Unexpected }

@@ -107,19 +107,27 @@ struct DoneVariant {
     remarks: Vec<String>,
     /// Expectations that were not checked on real processes.
     not_observed: Vec<String>,
+    /// Damage of the real run that only an event inside the brokers could allow.
+    #[serde(default)]
+    not_known: Vec<String>,
 }
 
 impl DoneVariant {
     /// Says in words whether the claim holds in both runs.
     fn result(&self) -> String {
         let (hidden, remarks) = (self.not_observed.join(", "), self.remarks.join(". "));
-        match self.claim {
+        let result = match self.claim {
             Claim::NotPlayed => "not played".to_owned(),
             Claim::Holds if self.not_observed.is_empty() => "yes".to_owned(),
             Claim::Holds => format!("yes (not checked: {hidden})"),
             Claim::NotObservable => format!("not observable: {hidden}"),
             Claim::Fails if self.not_observed.is_empty() => format!("no: {remarks}"),
             Claim::Fails => format!("no: {remarks} (not checked: {hidden})"),
+        };
+        if self.not_known.is_empty() {
+            result
+        } else {
+            format!("{result} (cause not known: {})", self.not_known.join(", "))
         }
     }
 }
@@ -148,6 +156,7 @@ impl Pair {
             claim,
             remarks,
             not_observed: real.as_ref().map(|real| real.not_observed.clone()).unwrap_or_default(),
+            not_known: real.iter().flat_map(RunReport::not_known).map(|rule| rule.to_string()).collect(),
         }
     }
 }
@@ -277,7 +286,8 @@ fn closing_lines(variants: &[DoneVariant], name: &str) -> String {
     let played = || variants.iter().filter(|variant| variant.claim != Claim::NotPlayed);
     let (holds, all) = (played().filter(|variant| variant.claim == Claim::Holds).count(), played().count());
     let mut text = format!("The claim holds in the simulation and on {name}: {holds} of {all} variants\n");
-    for variant in played().filter(|variant| variant.claim != Claim::Holds || !variant.not_observed.is_empty()) {
+    let is_clear = |of: &DoneVariant| of.claim == Claim::Holds && of.not_observed.is_empty() && of.not_known.is_empty();
+    for variant in played().filter(|variant| !is_clear(variant)) {
         let label = if variant.label == "-" { String::new() } else { format!("{}: ", variant.label) };
         let _ = writeln!(text, "  {label}{}", variant.result());
     }
@@ -339,7 +349,7 @@ fn play_one(
     // Processes get absolute paths.
     let files = std::path::absolute(&files).unwrap_or(files);
     let outcome = play(software, (scenario, variant), simulation, &files, phase);
-    let report = RunReport::on_real_processes(scenario, variant, &outcome, simulated, name);
+    let report = RunReport::on_real_processes(scenario, variant, &outcome, name);
     // The logs of the processes may explain an unexpected result. Their data takes too much space to keep.
     let removed = match report.verdict {
         Verdict::AsExpected => fs::remove_dir_all(&files),
@@ -382,6 +392,14 @@ fn summary(done: &[&Done], name: &str, table: &Path) -> String {
         for variant in done.variants.iter().filter(|variant| variant.claim > Claim::Holds) {
             let _ = writeln!(text, "  {} {}: {}", done.scenario, variant.label, variant.result());
         }
+    }
+    let unexplained =
+        holds.iter().filter(|done| done.variants.iter().any(|variant| !variant.not_known.is_empty())).count();
+    if unexplained > 0 {
+        let _ = writeln!(
+            text,
+            "  {unexplained} of those that hold show damage whose cause is not known; the table names it"
+        );
     }
     let _ = writeln!(text, "{COMPARED}");
     let _ = writeln!(text, "{} need what only a simulation has\ntable: {}", left_out.len(), table.display());
@@ -458,7 +476,7 @@ mod tests {
         state.violate(outcome.ended_at, Subject::Broker(BrokerId(1)), Breach::FetchNotWoken { broker: BrokerId(1) });
         outcome.violations.extend(broken.map(|rule| Violation { rule, ..state.violations.remove(0) }));
         let simulated = RunReport::of(&scenario, 0, &outcome);
-        let real = RunReport::on_real_processes(&scenario, 0, &outcome, &simulated, "Kafka".to_owned());
+        let real = RunReport::on_real_processes(&scenario, 0, &outcome, "Kafka".to_owned());
         Pair { simulated, real: Ok(real) }.done()
     }
 

@@ -150,7 +150,7 @@ fn a_dropped_response_makes_the_producer_send_again() {
                  count = 1\n";
     let (outcome, report) = run(fault);
     assert_eq!(hits(&outcome), ["dropped the Produce response from broker-1 to producer-1, and their connection"]);
-    let duplicates = report.anomalies.iter().find(|(name, _)| name.as_str() == "duplicate").map(|(_, count)| *count);
+    let duplicates = report.anomalies.get(&faultline_judge::check::Anomaly::Duplicate).copied();
     assert!(duplicates > Some(0), "without idempotence what was appended is appended again");
     assert_eq!((report.counts.acked, report.counts.lost), (200, 0));
 }

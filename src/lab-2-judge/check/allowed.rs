@@ -1,44 +1,48 @@
-//! Decides which anomalies are allowed in a history that has no trace, from its configuration line ([`Context`]). Every
-//! anomaly that is not in the table is an error. Simulated runs are judged case by case instead, by the crate's root.
+//! Decides which anomalies may be allowed in a history that has no trace, from its configuration line ([`Context`]).
+//! Every anomaly that is not in the table is a bug. Most rows need an event that touched the very record, and a history
+//! does not show that. Their ruling is "not known". Simulated runs are judged case by case instead, by the crate's root.
 
 use std::borrow::Cow;
 
 use faultline_config::Acks;
 use serde::Serialize;
 
+use super::Anomaly::{self, *};
 use super::context::Context;
 
-/// The anomalies that no setting of Kafka prevents.
-pub const ALWAYS_ALLOWED: [&str; 4] = ["int-send-skip", "G0", "G0-process", "G0-realtime"];
-
 /// The anomalies that a lost record can cause, and those that a batch causes by arriving behind a later one.
-const OF_LOST_RECORDS: [&str; 5] = ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send", "lost-latest"];
-const OF_REORDERED_SENDS: [&str; 2] = ["nonmonotonic-send", "int-nonmonotonic-send"];
+const OF_LOST_RECORDS: [Anomaly; 5] = [LostWrite, Unseen, InconsistentOffsets, NonmonotonicSend, LostLatest];
+const OF_REORDERED_SENDS: [Anomaly; 2] = [NonmonotonicSend, IntNonmonotonicSend];
 
 /// One line of the table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Allowance {
-    /// Name of an anomaly.
-    pub anomaly: Cow<'static, str>,
+    pub anomaly: Anomaly,
     pub reason: Cow<'static, str>,
+    /// The settings alone allow it. Otherwise the reason is only a possible one.
+    pub is_certain: bool,
 }
 
 /// Builds the table for a context. Each anomaly gets at most one reason, the strongest.
 pub fn allowed(context: &Context) -> Vec<Allowance> {
     if let Some(expected) = &context.expected {
-        let row = |(anomaly, reason): (&String, &String)| Allowance {
-            anomaly: anomaly.clone().into(),
-            reason: reason.clone().into(),
+        let row = |(name, reason): (&String, &String)| {
+            Some(Allowance {
+                anomaly: Anomaly::named(name)?,
+                reason: reason.clone().into(),
+                is_certain: !context.not_known.contains(name),
+            })
         };
-        return expected.iter().map(row).collect();
+        return expected.iter().filter_map(row).collect();
     }
     let mut table = Table::default();
-    table.allow(&ALWAYS_ALLOWED, "Kafka does not isolate writes: sends of several producers interleave");
+    let interleavings: Vec<Anomaly> = Anomaly::ALL.iter().copied().filter(|it| it.is_interleaving()).collect();
+    table.certain(&interleavings, "Kafka does not isolate writes: sends of several producers interleave");
     allow_weak_acks(context, &mut table);
     allow_loss(context, &mut table);
     if context.retries_without_idempotence {
         table.allow(
-            &["duplicate"],
+            &[Duplicate],
             "a retry without idempotence appends again what was appended before its response got lost",
         );
         if context.several_in_flight {
@@ -52,12 +56,12 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
     }
     allow_lost_sequences(context, &mut table);
     if context.subscribes {
-        table.allow(&["poll-skip", "nonmonotonic-poll"], "subscribed consumers are rebalanced between two polls");
+        table.allow(&[PollSkip, NonmonotonicPoll], "subscribed consumers are rebalanced between two polls");
     }
     allow_gaps(context, &mut table);
     if context.read_uncommitted {
         let reason = "isolation.level=read_uncommitted hands out records of open and aborted transactions";
-        table.allow(&["aborted-read", "precommitted-read"], reason);
+        table.certain(&[AbortedRead, PrecommittedRead], reason);
     }
     let cycles = if context.ww_deps {
         "with write-write edges cycles follow from interleaved writes (ww_deps)"
@@ -65,10 +69,10 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
         "isolation.level=read_uncommitted: transactions read each other before they commit"
     };
     if context.ww_deps || context.read_uncommitted {
-        table.allow(&["G1c", "G1c-process", "G1c-realtime"], cycles);
+        table.certain(&[G1c, G1cProcess, G1cRealtime], cycles);
     }
     if !context.has_record_keys {
-        table.rows.retain(|row| row.anomaly != "lost-latest");
+        table.rows.retain(|row| row.anomaly != LostLatest);
     }
     table.rows
 }
@@ -78,25 +82,27 @@ fn allow_lost_sequences(context: &Context, table: &mut Table) {
     if context.sequences_restated {
         let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what is in \
                       flight, in the log or not (KIP-360, KAFKA-14034)";
-        table.allow(&["duplicate", "nonmonotonic-send", "int-nonmonotonic-send"], reason);
+        table.allow(&[Duplicate, NonmonotonicSend, IntNonmonotonicSend], reason);
     }
     if context.producers_forgotten {
         let reason = "a leader that knows nothing of a producer any more (producer.id.expiration.ms, or a restart after its \
                       records were deleted) takes any sequence";
-        table.allow(&["duplicate"], reason);
+        table.allow(&[Duplicate], reason);
     }
 }
 
 /// With acks=0 a send succeeds once the request is sent, and with acks=1 once the current leader has appended it.
 fn allow_weak_acks(context: &Context, table: &mut Table) {
-    let reason = match context.acks {
-        Acks::Zero => "acks=0 promises nothing: the send counts as done before any broker has it",
-        Acks::One if context.leader_changed => {
-            "acks=1 promises one copy, the leader's, and leadership changed: what only the old leader had is cut off"
+    match context.acks {
+        Acks::Zero => {
+            table.certain(&OF_LOST_RECORDS, "acks=0 promises nothing: the send counts as done before any broker has it")
         }
-        Acks::One | Acks::All => return,
-    };
-    table.allow(&OF_LOST_RECORDS, reason);
+        Acks::One if context.leader_changed => table.allow(
+            &OF_LOST_RECORDS,
+            "acks=1 promises one copy, the leader's, so a change of leader cuts off what only the old leader had",
+        ),
+        Acks::One | Acks::All => {}
+    }
 }
 
 /// Some settings let consumers skip records. `lost-write` and `committed-too-far` assume that a consumer reads every
@@ -104,20 +110,20 @@ fn allow_weak_acks(context: &Context, table: &mut Table) {
 fn allow_gaps(context: &Context, table: &mut Table) {
     if context.offset_reset_latest {
         let reason = "auto.offset.reset=latest jumps to the end of the log";
-        table.allow(&["poll-skip", "committed-too-far"], reason);
+        table.allow(&[PollSkip, CommittedTooFar], reason);
         if !context.reads_from_beginning {
-            table.allow(&["unseen", "lost-write", "lost-latest"], reason);
+            table.certain(&[Unseen, LostWrite, LostLatest], reason);
         }
     }
     if context.records_expire {
         let reason = "retention removes records that nobody has read";
-        table.allow(&["poll-skip", "unseen", "lost-write", "committed-too-far", "lost-latest"], reason);
+        table.allow(&[PollSkip, Unseen, LostWrite, CommittedTooFar, LostLatest], reason);
     }
     if context.records_compacted {
         let reason = "compaction removes records that nobody has read";
-        table.allow(&["poll-skip", "unseen", "lost-write", "committed-too-far"], reason);
-        table.allow(&["int-poll-skip"], "compaction removes records between those that one poll returns");
-        table.allow(&["tombstone-missed"], "compaction removes a tombstone after delete.retention.ms, read or not");
+        table.allow(&[PollSkip, Unseen, LostWrite, CommittedTooFar], reason);
+        table.allow(&[IntPollSkip], "compaction removes records between those that one poll returns");
+        table.allow(&[TombstoneMissed], "compaction removes a tombstone after delete.retention.ms, read or not");
     }
 }
 
@@ -133,7 +139,7 @@ fn allow_loss(context: &Context, table: &mut Table) {
     };
     table.allow(&OF_LOST_RECORDS, reason);
     let reason = "the log was truncated below a consumer's position, so the consumer is reset (KIP-320)";
-    table.allow(&["poll-skip", "nonmonotonic-poll", "committed-too-far"], reason);
+    table.allow(&[PollSkip, NonmonotonicPoll, CommittedTooFar], reason);
 }
 
 #[derive(Default)]
@@ -142,13 +148,23 @@ struct Table {
 }
 
 impl Table {
-    /// Allows those of the anomalies that have no reason yet.
-    fn allow(&mut self, anomalies: &[&'static str], reason: &'static str) {
+    /// Gives a possible reason to those of the anomalies that have none yet.
+    fn allow(&mut self, anomalies: &[Anomaly], reason: &'static str) {
         for &anomaly in anomalies {
             if self.rows.iter().all(|row| row.anomaly != anomaly) {
-                self.rows.push(Allowance { anomaly: anomaly.into(), reason: reason.into() });
+                self.rows.push(Allowance { anomaly, reason: reason.into(), is_certain: false });
             }
         }
+    }
+
+    /// Allows anomalies by a setting that promises nothing.
+    fn certain(&mut self, anomalies: &[Anomaly], reason: &'static str) {
+        self.rows.retain(|row| !anomalies.contains(&row.anomaly));
+        self.rows.extend(anomalies.iter().map(|&anomaly| Allowance {
+            anomaly,
+            reason: reason.into(),
+            is_certain: true,
+        }));
     }
 }
 
@@ -157,11 +173,9 @@ mod tests {
     use super::*;
     use crate::check::context::tests::calm;
 
-    const ALWAYS: [&str; 4] = ["int-send-skip", "G0", "G0-process", "G0-realtime"];
-
     fn names(context: &Context) -> Vec<String> {
-        let names = allowed(context).into_iter().map(|row| row.anomaly.into_owned());
-        names.filter(|name| !ALWAYS.contains(&name.as_str())).collect()
+        let anomalies = allowed(context).into_iter().map(|row| row.anomaly);
+        anomalies.filter(|anomaly| !anomaly.is_interleaving()).map(|anomaly| anomaly.to_string()).collect()
     }
 
     #[test]
@@ -175,6 +189,15 @@ mod tests {
         let context = Context { leader_changed: true, ..calm(Acks::One) };
         assert_eq!(names(&context), ["lost-write", "unseen", "inconsistent-offsets", "nonmonotonic-send"]);
         assert!(names(&Context { acks: Acks::All, ..context }).is_empty());
+    }
+
+    #[test]
+    fn a_loss_that_needs_an_event_is_not_certain_to_be_allowed() {
+        let is_certain = |acks| {
+            let table = allowed(&Context { leader_changed: true, ..calm(acks) });
+            table.iter().find(|row| row.anomaly == LostWrite).map(|row| row.is_certain)
+        };
+        assert_eq!([Acks::Zero, Acks::One, Acks::All].map(is_certain), [Some(true), Some(false), None]);
     }
 
     #[test]
@@ -233,27 +256,6 @@ mod tests {
             cycles.iter().all(|name| uncommitted.iter().any(|known| known == name))
                 && uncommitted.contains(&"aborted-read".to_owned())
         );
-    }
-
-    #[test]
-    fn the_table_names_only_anomalies_that_exist() {
-        let everything = Context {
-            acks: Acks::Zero,
-            retries_without_idempotence: true,
-            unclean_election: true,
-            offset_reset_latest: true,
-            records_expire: true,
-            records_compacted: true,
-            has_record_keys: true,
-            reads_from_beginning: false,
-            subscribes: true,
-            ww_deps: true,
-            read_uncommitted: true,
-            ..calm(Acks::All)
-        };
-        for Allowance { anomaly, .. } in allowed(&everything) {
-            assert!(crate::check::ANOMALIES.contains(&&*anomaly), "{anomaly}");
-        }
     }
 
     #[test]

@@ -7,10 +7,10 @@
 use faultline_trace::history::HistoryEvent;
 use rustc_hash::FxHashMap;
 
-use super::Anomalies;
 use super::evidence::{CommittedTooFar, Evidence, SKIPPED_VALUES_MAX};
 use super::facts::{Facts, KeyId, SeenRecord};
 use super::order::VersionOrders;
+use super::{Anomalies, Anomaly};
 
 /// A delivery to a group's member, or a commit. Deliveries sort first, because an operation may commit what it polled.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +66,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
                         passed: passed.len() as u64,
                         skipped: first.map(|(_, value)| facts.value(*value).value.clone()).collect(),
                     };
-                    anomalies.add("committed-too-far", Evidence::CommittedTooFar(evidence));
+                    anomalies.add(Anomaly::CommittedTooFar, Evidence::CommittedTooFar(evidence));
                 }
             }
         }
@@ -76,7 +76,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomali
 #[cfg(test)]
 mod tests {
     use super::super::testing::{found, history};
-    use crate::check::analyze;
+    use crate::check::{Anomaly, analyze};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
     const FOUR_SENT: &str = "0 ok send x:a@0 x:b@1 x:c@2 x:d@5\n 9 ok poll group=audit x:a@0 x:b@1 x:c@2 x:d@5\n";
@@ -97,7 +97,7 @@ mod tests {
     fn the_evidence_names_what_was_passed_over() {
         let text = format!("{FOUR_SENT}1 ok poll group=g x:a@0\n 2 fail poll group=g committed=x:6");
         let anomalies = analyze(&history(&text));
-        let evidence = anomalies.evidence("committed-too-far")[0].to_json();
+        let evidence = anomalies.evidence(Anomaly::CommittedTooFar)[0].to_json();
         assert_eq!((&evidence["handed"], &evidence["committed"]), (&0.into(), &6.into()));
         assert_eq!((&evidence["skipped"], &evidence["group"]), (&serde_json::json!(["b", "c", "d"]), &"g".into()));
     }

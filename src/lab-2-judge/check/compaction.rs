@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use faultline_trace::history::EventType;
 use rustc_hash::FxHashMap;
 
-use super::Anomalies;
 use super::evidence::{Evidence, LostLatest, TombstoneMissed};
 use super::facts::{Facts, KeyId, ValueId};
 use super::order::VersionOrders;
+use super::{Anomalies, Anomaly};
 
 /// The latest value sent with one record key.
 #[derive(Clone, Copy)]
@@ -72,7 +72,7 @@ fn lost_latest(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut Anomali
                 offset,
                 writer: writer.index,
             };
-            anomalies.add("lost-latest", Evidence::LostLatest(evidence));
+            anomalies.add(Anomaly::LostLatest, Evidence::LostLatest(evidence));
         }
     }
 }
@@ -115,7 +115,7 @@ fn tombstones_missed(facts: &Facts<'_>, latests: &Latests<'_>, anomalies: &mut A
                 tombstone: facts.value(*value).value.clone(),
                 tombstone_offset: *offset,
             };
-            anomalies.add("tombstone-missed", Evidence::TombstoneMissed(evidence));
+            anomalies.add(Anomaly::TombstoneMissed, Evidence::TombstoneMissed(evidence));
         }
     }
 }

@@ -54,6 +54,8 @@ pub struct Context {
     pub read_uncommitted: bool,
     /// The anomalies that the judge of a simulated run allowed, with reasons. If this is set, no others are allowed.
     pub expected: Option<BTreeMap<String, String>>,
+    /// Those of them on which that judge could not rule.
+    pub not_known: Vec<String>,
 }
 
 impl Context {
@@ -100,6 +102,7 @@ impl Context {
             ww_deps: config.flag("ww_deps").unwrap_or(false),
             read_uncommitted: config.text("isolation_level").is_some_and(|l| l.replace('-', "_") == "read_uncommitted"),
             expected: config.texts("expected"),
+            not_known: config.words("not_known").unwrap_or_default(),
         }
     }
 
@@ -155,7 +158,8 @@ impl Context {
                 .map(|config| config.min_insync_replicas.unsigned_abs())
                 .min()
                 .unwrap_or(1),
-            flushes_every_record: topics.iter().all(|config| config.log.flush_messages == 1),
+            flushes_every_record: topics.iter().all(|config| config.log.flush_messages == 1)
+                && !variant.faults.iter().any(|fault| matches!(fault.action, Action::Disk { .. })),
             offset_reset_latest: consumers().any(|(config, _)| config.auto_offset_reset == OffsetReset::Latest),
             records_expire,
             records_compacted: topics.iter().any(|config| config.log.cleanup_policy.compacts()),
@@ -166,6 +170,7 @@ impl Context {
             read_uncommitted: variant.has_transactions()
                 && consumers().any(|(config, _)| config.isolation_level == Isolation::ReadUncommitted),
             expected: None,
+            not_known: Vec::new(),
         }
     }
 }
@@ -235,6 +240,7 @@ pub(super) mod tests {
             ww_deps: false,
             read_uncommitted: false,
             expected: None,
+            not_known: Vec::new(),
         }
     }
 
@@ -244,7 +250,7 @@ pub(super) mod tests {
         config.set("acks", "1");
         config.set("expected", serde_json::json!({ "unseen": "acks=1" }));
         let names: Vec<String> =
-            allowed(&Context::of_history(&config, &[])).into_iter().map(|row| row.anomaly.into_owned()).collect();
+            allowed(&Context::of_history(&config, &[])).into_iter().map(|row| row.anomaly.to_string()).collect();
         assert_eq!(names, ["unseen"]);
     }
 
@@ -256,7 +262,7 @@ pub(super) mod tests {
         config.set("topics", serde_json::json!({ "orders": { "min_insync_replicas": 2 } }));
         let may_lose = |topic: &str| {
             let table = allowed(&Context::of_history(&config.of_topic(topic), &[]));
-            table.iter().any(|row| row.anomaly == "lost-write")
+            table.iter().any(|row| row.anomaly == crate::check::Anomaly::LostWrite)
         };
         assert!(may_lose("scratch") && !may_lose("orders"));
     }

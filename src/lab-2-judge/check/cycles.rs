@@ -9,17 +9,17 @@ use std::ops::RangeInclusive;
 
 use faultline_trace::history::EventType;
 
-use super::Anomalies;
 use super::evidence::{Because, Cycle, Dependency, Evidence};
 use super::facts::{Facts, KeyId, OpId, ValueId};
 use super::graph::{Components, Edge, Link, Links, OrderedOp, Window};
 use super::order::VersionOrders;
+use super::{Anomalies, Anomaly};
 
 /// Related anomalies, each over more kinds of links than the one before. A case is a cycle through a `closing` edge
 /// that lies on no cycle over the previous anomaly's links.
 struct Family {
     closing: Link,
-    kinds: [(&'static str, Links); 3],
+    kinds: [(Anomaly, Links); 3],
 }
 
 /// Process order is part of real time here, so that `-realtime` means a cycle that process order alone does not close.
@@ -27,17 +27,17 @@ const FAMILIES: [Family; 2] = [
     Family {
         closing: Link::Ww,
         kinds: [
-            ("G0", Links::of(&[Link::Ww])),
-            ("G0-process", Links::of(&[Link::Ww, Link::Process])),
-            ("G0-realtime", Links::of(&[Link::Ww, Link::Process, Link::Realtime])),
+            (Anomaly::G0, Links::of(&[Link::Ww])),
+            (Anomaly::G0Process, Links::of(&[Link::Ww, Link::Process])),
+            (Anomaly::G0Realtime, Links::of(&[Link::Ww, Link::Process, Link::Realtime])),
         ],
     },
     Family {
         closing: Link::Wr,
         kinds: [
-            ("G1c", Links::of(&[Link::Ww, Link::Wr])),
-            ("G1c-process", Links::of(&[Link::Ww, Link::Wr, Link::Process])),
-            ("G1c-realtime", Links::ALL),
+            (Anomaly::G1c, Links::of(&[Link::Ww, Link::Wr])),
+            (Anomaly::G1cProcess, Links::of(&[Link::Ww, Link::Wr, Link::Process])),
+            (Anomaly::G1cRealtime, Links::ALL),
         ],
     },
 ];
@@ -70,7 +70,7 @@ pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, ww_deps: bool, anomalie
 
 fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies: &mut Anomalies) {
     let mut before: Option<Components> = None;
-    for (name, links) in family.kinds {
+    for (anomaly, links) in family.kinds {
         let components = window.components(links);
         let is_new = |edge: &Edge| components.close(edge) && !before.as_ref().is_some_and(|before| before.close(edge));
         let mut closing: Vec<(usize, &Edge)> = window
@@ -89,7 +89,7 @@ fn detect_family(facts: &Facts<'_>, window: &Window, family: &Family, anomalies:
             .collect();
         found.sort_by(|a, b| a.operations.cmp(&b.operations));
         for cycle in found {
-            anomalies.add(name, Evidence::Cycle(cycle));
+            anomalies.add(anomaly, Evidence::Cycle(cycle));
         }
         before = Some(components);
     }
@@ -181,17 +181,21 @@ fn cycle(facts: &Facts<'_>, edges: &[Edge]) -> Cycle {
 mod tests {
     use super::super::evidence::{Because, Evidence};
     use super::super::testing::{found, history};
-    use crate::check::{Anomalies, Options, analyze, analyze_with};
+    use crate::check::{Anomalies, Anomaly, Options, analyze, analyze_with};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
 
     /// The names of cycles found with write-write edges.
     fn with_ww(text: &str) -> Vec<(&'static str, u64)> {
         let anomalies = analyze_with(&history(text), Options { ww_deps: true });
-        anomalies.iter().filter(|(name, _)| name.starts_with('G')).map(|(name, e)| (name, e.len() as u64)).collect()
+        anomalies
+            .iter()
+            .filter(|(name, _)| name.name().starts_with('G'))
+            .map(|(name, e)| (name.name(), e.len() as u64))
+            .collect()
     }
 
-    fn operations(anomalies: &Anomalies, name: &str) -> Vec<u64> {
+    fn operations(anomalies: &Anomalies, name: Anomaly) -> Vec<u64> {
         match &anomalies.evidence(name)[0] {
             Evidence::Cycle(cycle) => cycle.operations.clone(),
             other => panic!("no cycle: {other}"),
@@ -225,8 +229,8 @@ mod tests {
             3 ok txn send w:d poll z:c
             9 ok poll x:a y:b z:c w:d v:e";
         let anomalies = analyze(&history(bad));
-        assert_eq!(operations(&anomalies, "G1c"), [0, 1]);
-        let evidence = anomalies.evidence("G1c")[0].to_json();
+        assert_eq!(operations(&anomalies, Anomaly::G1c), [0, 1]);
+        let evidence = anomalies.evidence(Anomaly::G1c)[0].to_json();
         let steps = serde_json::json!([
             {"from": 0, "to": 1, "edge": "wr", "key": "x", "value": "a"},
             {"from": 1, "to": 0, "edge": "wr", "key": "v", "value": "e"},
@@ -253,7 +257,7 @@ mod tests {
             1 ok send x:a@0
             2 ok txn send y:b@0 poll x:a@0";
         assert_eq!(found(bad), [("G1c-process", 1)]);
-        let steps: Vec<Because> = match &analyze(&history(bad)).evidence("G1c-process")[0] {
+        let steps: Vec<Because> = match &analyze(&history(bad)).evidence(Anomaly::G1cProcess)[0] {
             Evidence::Cycle(cycle) => cycle.steps.iter().map(|step| step.because.clone()).collect(),
             other => panic!("no cycle: {other}"),
         };
@@ -365,7 +369,7 @@ mod tests {
         }
         text += "90002 invoke send z:c\n 90002 ok send z:c\n 90000 ok txn send y:b poll z:c\n";
         let anomalies = analyze(&history(&text));
-        assert_eq!(anomalies.count("G1c-realtime"), 1);
-        assert_eq!(operations(&anomalies, "G1c-realtime").len(), 3);
+        assert_eq!(anomalies.count(Anomaly::G1cRealtime), 1);
+        assert_eq!(operations(&anomalies, Anomaly::G1cRealtime).len(), 3);
     }
 }

@@ -4,6 +4,7 @@
 //! The definitions follow Jepsen's Kafka workload. Every detector is linear or n log n in the history.
 
 mod allowed;
+mod anomaly;
 mod availability;
 mod commits;
 mod compaction;
@@ -21,7 +22,8 @@ mod values;
 
 use std::collections::BTreeMap;
 
-pub use allowed::{ALWAYS_ALLOWED, Allowance, allowed};
+pub use allowed::{Allowance, allowed};
+pub use anomaly::Anomaly;
 pub use availability::{Outage, PAUSE_BEYOND, pauses};
 pub use context::{Context, acks_name};
 pub use evidence::{
@@ -33,50 +35,23 @@ pub use followers::read_from_followers;
 pub use groups::{GroupFigures, SkippedRecord};
 pub use measure::{Consumed, Fates, Lag, Measured, MostConsumed, Percentiles, measure};
 
-/// The names of all anomalies that [`analyze`] looks for.
-pub const ANOMALIES: [&str; 23] = [
-    "G0",
-    "G0-process",
-    "G0-realtime",
-    "G1c",
-    "G1c-process",
-    "G1c-realtime",
-    "aborted-read",
-    "committed-too-far",
-    "duplicate",
-    "inconsistent-offsets",
-    "int-nonmonotonic-poll",
-    "int-nonmonotonic-send",
-    "int-poll-skip",
-    "int-send-skip",
-    "lost-latest",
-    "lost-write",
-    "nonmonotonic-poll",
-    "nonmonotonic-send",
-    "phantom",
-    "poll-skip",
-    "precommitted-read",
-    "tombstone-missed",
-    "unseen",
-];
-
-/// Name -> evidence, one entry per case. Names without a case are absent.
+/// The evidence of each anomaly, one entry per case. Anomalies without a case are absent.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Anomalies {
-    found: BTreeMap<&'static str, Vec<Evidence>>,
+    found: BTreeMap<Anomaly, Vec<Evidence>>,
 }
 
 impl Anomalies {
-    pub fn count(&self, name: &str) -> u64 {
-        self.evidence(name).len() as u64
+    pub fn count(&self, anomaly: Anomaly) -> u64 {
+        self.evidence(anomaly).len() as u64
     }
 
-    pub fn evidence(&self, name: &str) -> &[Evidence] {
-        self.found.get(name).map_or(&[], Vec::as_slice)
+    pub fn evidence(&self, anomaly: Anomaly) -> &[Evidence] {
+        self.found.get(&anomaly).map_or(&[], Vec::as_slice)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &[Evidence])> {
-        self.found.iter().map(|(name, evidence)| (*name, evidence.as_slice()))
+    pub fn iter(&self) -> impl Iterator<Item = (Anomaly, &[Evidence])> {
+        self.found.iter().map(|(anomaly, evidence)| (*anomaly, evidence.as_slice()))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -84,13 +59,12 @@ impl Anomalies {
     }
 
     /// Removes an anomaly that does not apply to this history.
-    pub fn remove(&mut self, name: &str) {
-        self.found.remove(name);
+    pub fn remove(&mut self, anomaly: Anomaly) {
+        self.found.remove(&anomaly);
     }
 
-    fn add(&mut self, name: &'static str, evidence: Evidence) {
-        debug_assert!(ANOMALIES.contains(&name));
-        self.found.entry(name).or_default().push(evidence);
+    fn add(&mut self, anomaly: Anomaly, evidence: Evidence) {
+        self.found.entry(anomaly).or_default().push(evidence);
     }
 }
 
@@ -140,6 +114,7 @@ mod tests {
         let mut metrics: Vec<&str> =
             METRICS.iter().filter(|metric| metric.kind == MetricKind::Anomaly).map(|metric| metric.name).collect();
         metrics.sort_unstable();
-        assert_eq!(metrics, ANOMALIES);
+        assert_eq!(metrics, Anomaly::ALL.iter().map(|anomaly| anomaly.name()).collect::<Vec<_>>());
+        assert!(Anomaly::ALL.is_sorted());
     }
 }

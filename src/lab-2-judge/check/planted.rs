@@ -7,6 +7,7 @@ use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, 
 use faultline_world::name::Name;
 use serde_json::Value as Json;
 
+use super::Anomaly;
 use super::evidence::Evidence;
 use super::honest::FINAL_READER;
 use super::testing::history as lines;
@@ -67,30 +68,30 @@ impl Expected {
 pub type Plant = fn(&mut Vec<HistoryEvent>, &mut Pick) -> Expected;
 
 /// Every anomaly, and how it is planted.
-pub const PLANTS: &[(&str, Plant)] = &[
-    ("lost-write", lost_write),
-    ("unseen", unseen),
-    ("duplicate", duplicate),
-    ("inconsistent-offsets", inconsistent_offsets),
-    ("aborted-read", aborted_read),
-    ("precommitted-read", precommitted_read),
-    ("phantom", phantom),
-    ("int-poll-skip", int_poll_skip),
-    ("int-nonmonotonic-poll", int_nonmonotonic_poll),
-    ("poll-skip", poll_skip),
-    ("nonmonotonic-poll", nonmonotonic_poll),
-    ("int-send-skip", int_send_skip),
-    ("int-nonmonotonic-send", int_nonmonotonic_send),
-    ("nonmonotonic-send", nonmonotonic_send),
-    ("G0", g0),
-    ("G0-process", g0_process),
-    ("G0-realtime", g0_realtime),
-    ("G1c", g1c),
-    ("G1c-process", g1c_process),
-    ("G1c-realtime", g1c_realtime),
-    ("committed-too-far", committed_too_far),
-    ("lost-latest", lost_latest),
-    ("tombstone-missed", tombstone_missed),
+pub const PLANTS: &[(Anomaly, Plant)] = &[
+    (Anomaly::LostWrite, lost_write),
+    (Anomaly::Unseen, unseen),
+    (Anomaly::Duplicate, duplicate),
+    (Anomaly::InconsistentOffsets, inconsistent_offsets),
+    (Anomaly::AbortedRead, aborted_read),
+    (Anomaly::PrecommittedRead, precommitted_read),
+    (Anomaly::Phantom, phantom),
+    (Anomaly::IntPollSkip, int_poll_skip),
+    (Anomaly::IntNonmonotonicPoll, int_nonmonotonic_poll),
+    (Anomaly::PollSkip, poll_skip),
+    (Anomaly::NonmonotonicPoll, nonmonotonic_poll),
+    (Anomaly::IntSendSkip, int_send_skip),
+    (Anomaly::IntNonmonotonicSend, int_nonmonotonic_send),
+    (Anomaly::NonmonotonicSend, nonmonotonic_send),
+    (Anomaly::G0, g0),
+    (Anomaly::G0Process, g0_process),
+    (Anomaly::G0Realtime, g0_realtime),
+    (Anomaly::G1c, g1c),
+    (Anomaly::G1cProcess, g1c_process),
+    (Anomaly::G1cRealtime, g1c_realtime),
+    (Anomaly::CommittedTooFar, committed_too_far),
+    (Anomaly::LostLatest, lost_latest),
+    (Anomaly::TombstoneMissed, tombstone_missed),
 ];
 
 /// A record as an operation has it.

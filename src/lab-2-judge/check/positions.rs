@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use faultline_trace::history::{EventType, Function};
 use rustc_hash::FxHashMap;
 
-use super::Anomalies;
 use super::evidence::{Evidence, Jump, SKIPPED_VALUES_MAX};
 use super::facts::{Facts, KeyId, Op, OpId, SeenRecord};
 use super::order::VersionOrders;
+use super::{Anomalies, Anomaly};
 
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     let detector = Detector { facts, orders };
@@ -36,8 +36,8 @@ impl Detector<'_, '_> {
             if distance == 1 || is_rebalanced(op, self.facts.key(pair[0].key)) {
                 continue;
             }
-            let name = if distance > 1 { "int-poll-skip" } else { "int-nonmonotonic-poll" };
-            anomalies.add(name, self.evidence(&pair[0], op, &pair[1], op, distance));
+            let anomaly = if distance > 1 { Anomaly::IntPollSkip } else { Anomaly::IntNonmonotonicPoll };
+            anomalies.add(anomaly, self.evidence(&pair[0], op, &pair[1], op, distance));
         }
     }
 
@@ -51,8 +51,8 @@ impl Detector<'_, '_> {
             if distance == 1 {
                 continue;
             }
-            let name = if distance > 1 { "int-send-skip" } else { "int-nonmonotonic-send" };
-            anomalies.add(name, self.evidence(&pair[0], op, &pair[1], op, distance));
+            let anomaly = if distance > 1 { Anomaly::IntSendSkip } else { Anomaly::IntNonmonotonicSend };
+            anomalies.add(anomaly, self.evidence(&pair[0], op, &pair[1], op, distance));
         }
     }
 
@@ -69,8 +69,8 @@ impl Detector<'_, '_> {
                 if let Some((before, before_op)) = keys.get(&first.key) {
                     let distance = self.orders.distance(before, first);
                     if distance != 1 {
-                        let name = if distance > 1 { "poll-skip" } else { "nonmonotonic-poll" };
-                        anomalies.add(name, self.evidence(before, self.facts.op(*before_op), first, op, distance));
+                        let anomaly = if distance > 1 { Anomaly::PollSkip } else { Anomaly::NonmonotonicPoll };
+                        anomalies.add(anomaly, self.evidence(before, self.facts.op(*before_op), first, op, distance));
                     }
                 }
                 if op.event.kind == EventType::Ok {
@@ -100,7 +100,8 @@ impl Detector<'_, '_> {
                     let distance = self.orders.distance(&before, first);
                     if distance < 1 {
                         let before_op = self.facts.op(before_op);
-                        anomalies.add("nonmonotonic-send", self.evidence(&before, before_op, first, op, distance));
+                        anomalies
+                            .add(Anomaly::NonmonotonicSend, self.evidence(&before, before_op, first, op, distance));
                     }
                 }
             }
@@ -155,7 +156,7 @@ fn is_rebalanced(op: &Op<'_>, key: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::testing::{found, history};
-    use crate::check::analyze;
+    use crate::check::{Anomaly, analyze};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
     const SIX_SENT: &str =
@@ -170,7 +171,7 @@ mod tests {
         let bad = format!("{SIX_SENT} 1 ok poll x:a@0 x:c@2");
         assert_eq!(found(&bad), [("int-poll-skip", 1)]);
         let anomalies = analyze(&history(&bad));
-        let evidence = anomalies.evidence("int-poll-skip")[0].to_json();
+        let evidence = anomalies.evidence(Anomaly::IntPollSkip)[0].to_json();
         assert_eq!((&evidence["skipped"], &evidence["distance"]), (&serde_json::json!(["b"]), &2.into()));
         assert_eq!(evidence["operations"], serde_json::json!([2]));
     }

@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use super::honest::{Plan, history, plans};
 use super::planted::{PLANTS, Pick};
-use super::{ANOMALIES, Anomalies, Context, Options, allowed, analyze_with, measure};
+use super::{Anomalies, Anomaly, Context, Options, allowed, analyze_with, measure};
 
 /// Runs the same cases every time, so that everyone sees the same failures.
 fn runner(cases: u32) -> TestRunner {
@@ -14,9 +14,9 @@ fn runner(cases: u32) -> TestRunner {
     TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
 }
 
-fn not_allowed(history: &[HistoryEvent], ww_deps: bool) -> (Anomalies, Vec<&'static str>) {
+fn not_allowed(history: &[HistoryEvent], ww_deps: bool) -> (Anomalies, Vec<Anomaly>) {
     let context = Context { ww_deps, ..Context::of_history(&HistoryConfig::default(), history) };
-    let table: Vec<String> = allowed(&context).into_iter().map(|row| row.anomaly.into_owned()).collect();
+    let table: Vec<Anomaly> = allowed(&context).into_iter().map(|row| row.anomaly).collect();
     let anomalies = analyze_with(history, Options { ww_deps });
     let names = anomalies.iter().map(|(name, _)| name).filter(|name| table.iter().all(|row| row != name)).collect();
     (anomalies, names)
@@ -58,9 +58,9 @@ fn an_honest_history_shows_only_allowed_cycles_with_write_write_edges() {
 
 #[test]
 fn every_anomaly_can_be_planted() {
-    let mut names: Vec<&str> = PLANTS.iter().map(|(name, _)| *name).collect();
+    let mut names: Vec<Anomaly> = PLANTS.iter().map(|(name, _)| *name).collect();
     names.sort_unstable();
-    assert_eq!(names, ANOMALIES);
+    assert_eq!(names, Anomaly::ALL);
 }
 
 #[test]
@@ -69,8 +69,11 @@ fn a_planted_anomaly_is_found_wherever_it_is() {
         let is_found = |(plan, place): (Plan, u64)| {
             let mut history = history(&plan);
             let expected = plant(&mut history, &mut Pick(place));
-            let anomalies = analyze_with(&history, Options { ww_deps: name.starts_with("G0") });
-            let found = anomalies.evidence(name).iter().any(|evidence| expected.is(evidence, &history));
+            let anomalies = analyze_with(
+                &history,
+                Options { ww_deps: matches!(name, Anomaly::G0 | Anomaly::G0Process | Anomaly::G0Realtime) },
+            );
+            let found = anomalies.evidence(*name).iter().any(|evidence| expected.is(evidence, &history));
             prop_assert!(found, "{name} was planted and not found\n{}", told(&history, &anomalies));
             Ok(())
         };

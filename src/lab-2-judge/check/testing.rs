@@ -17,7 +17,7 @@ pub fn history(text: &str) -> Vec<HistoryEvent> {
 
 /// Names and counts of what is found.
 pub fn found(text: &str) -> Vec<(&'static str, u64)> {
-    analyze(&history(text)).iter().map(|(name, evidence)| (name, evidence.len() as u64)).collect()
+    analyze(&history(text)).iter().map(|(name, evidence)| (name.name(), evidence.len() as u64)).collect()
 }
 
 fn event(index: u64, line: &str) -> HistoryEvent {
@@ -69,6 +69,7 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         kind,
         f,
         time: index,
+        after_event: 0,
         value: Some(value),
         error: None,
         seek_to_beginning: name.ends_with('!').then_some(true),

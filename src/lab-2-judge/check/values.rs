@@ -3,12 +3,12 @@
 
 use faultline_trace::history::EventType;
 
-use super::Anomalies;
 use super::evidence::{
     AbortedRead, Duplicate, Evidence, InconsistentOffsets, LostWrite, Phantom, PrecommittedRead, Unseen,
 };
 use super::facts::{Facts, KeyId, OpId, ValueId};
 use super::order::{VersionOrders, read_bounds};
+use super::{Anomalies, Anomaly};
 
 pub fn detect(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomalies) {
     lost_writes(facts, orders, anomalies);
@@ -43,7 +43,7 @@ fn lost_writes(facts: &Facts<'_>, orders: &VersionOrders, anomalies: &mut Anomal
             highest_read_offset: orders.offset_at(key, bound),
             reader: facts.value(highest).reader.map(|op| facts.index(op)),
         };
-        anomalies.add("lost-write", Evidence::LostWrite(evidence));
+        anomalies.add(Anomaly::LostWrite, Evidence::LostWrite(evidence));
     }
 }
 
@@ -59,7 +59,7 @@ fn unseen(facts: &Facts<'_>, anomalies: &mut Anomalies) {
                 offset: sent.and_then(|record| record.offset),
                 writer: writer.event.index,
             };
-            anomalies.add("unseen", Evidence::Unseen(evidence));
+            anomalies.add(Anomaly::Unseen, Evidence::Unseen(evidence));
         }
     }
 }
@@ -76,7 +76,7 @@ fn duplicates_and_inconsistent_offsets(facts: &Facts<'_>, orders: &VersionOrders
                 writers: values().map(|value| value.writer.map(|op| facts.index(op))).collect(),
                 readers: values().map(|value| value.any_reader.map(|op| facts.index(op))).collect(),
             };
-            anomalies.add("inconsistent-offsets", Evidence::InconsistentOffsets(evidence));
+            anomalies.add(Anomaly::InconsistentOffsets, Evidence::InconsistentOffsets(evidence));
         }
         let mut by_value: Vec<(ValueId, i64)> = entries
             .iter()
@@ -92,7 +92,7 @@ fn duplicates_and_inconsistent_offsets(facts: &Facts<'_>, orders: &VersionOrders
                 offsets: group.iter().map(|entry| entry.1).collect(),
                 writer: value.writer.map(|op| facts.index(op)),
             };
-            anomalies.add("duplicate", Evidence::Duplicate(evidence));
+            anomalies.add(Anomaly::Duplicate, Evidence::Duplicate(evidence));
         }
     }
 }
@@ -111,7 +111,7 @@ fn aborted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
                     writer: writer.event.index,
                     reader: op.event.index,
                 };
-                anomalies.add("aborted-read", Evidence::AbortedRead(evidence));
+                anomalies.add(Anomaly::AbortedRead, Evidence::AbortedRead(evidence));
             }
         }
     }
@@ -129,7 +129,7 @@ fn precommitted_reads(facts: &Facts<'_>, anomalies: &mut Anomalies) {
                 offset: record.offset,
                 operation: op.event.index,
             };
-            anomalies.add("precommitted-read", Evidence::PrecommittedRead(evidence));
+            anomalies.add(Anomaly::PrecommittedRead, Evidence::PrecommittedRead(evidence));
         }
     }
 }
@@ -145,14 +145,14 @@ fn phantoms(facts: &Facts<'_>, anomalies: &mut Anomalies) {
             offset: read.and_then(|record| record.offset),
             reader: reader.event.index,
         };
-        anomalies.add("phantom", Evidence::Phantom(evidence));
+        anomalies.add(Anomaly::Phantom, Evidence::Phantom(evidence));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::testing::{found, history};
-    use crate::check::analyze;
+    use crate::check::{Anomaly, analyze};
 
     const NOTHING: Vec<(&str, u64)> = Vec::new();
 
@@ -180,8 +180,8 @@ mod tests {
             1 ok poll x:a@0
             1 ok poll x:c@2";
         let anomalies = analyze(&history(bad));
-        assert_eq!(anomalies.count("lost-write"), 1);
-        let evidence = anomalies.evidence("lost-write")[0].to_json();
+        assert_eq!(anomalies.count(Anomaly::LostWrite), 1);
+        let evidence = anomalies.evidence(Anomaly::LostWrite)[0].to_json();
         assert_eq!((&evidence["value"], &evidence["offset"]), (&"b".into(), &1.into()));
         assert_eq!((&evidence["writer"], &evidence["reader"]), (&1.into(), &4.into()));
     }
@@ -246,7 +246,10 @@ mod tests {
     fn one_value_at_two_offsets_is_a_duplicate() {
         let bad = "0 ok send x:a@1\n 1 ok poll x:a@0 x:a@1";
         assert_eq!(found(bad), [("duplicate", 1)]);
-        assert_eq!(analyze(&history(bad)).evidence("duplicate")[0].to_json()["offsets"], serde_json::json!([0, 1]));
+        assert_eq!(
+            analyze(&history(bad)).evidence(Anomaly::Duplicate)[0].to_json()["offsets"],
+            serde_json::json!([0, 1])
+        );
     }
 
     #[test]

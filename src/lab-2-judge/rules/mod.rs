@@ -44,7 +44,7 @@ pub(crate) const SLACK: Duration = Duration::from_secs(10);
 macro_rules! rules {
     ($($rule:ident: $area:ident::$file:ident,)*) => {
         /// An invariant of the cluster. It prints and is serialized as its name.
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub enum Rule {
             $($rule),*
         }

@@ -1,17 +1,18 @@
 //! Which records there are to explain: what the checkers found, one by one or by fate.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_judge::check::{
-    self, AbortedRead, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen,
+    self, AbortedRead, Anomaly, Duplicate, Evidence, InconsistentOffsets, Jump, LostWrite, Phantom, Unseen,
 };
-use faultline_judge::{Cause, Ruling};
+use faultline_judge::{Cause, Damage, Judge, Ruling};
 use faultline_trace::history::{EventType, MicroOp, RecordMap};
 use faultline_world::name::Name;
 use serde_json::Value as Json;
 
 use super::loss::NamedRecord;
-use super::{Case, Explanation, Facts, Moment, Remedy, SameFate, Setting, remedies};
+use super::{Case, Explanation, Facts, Kind, Moment, Remedy, SameFate, Setting, remedies};
 
 /// Which explanations are wanted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,26 +37,23 @@ pub enum Wanted {
 #[error("{0}")]
 pub struct Unknown(pub(super) String);
 
-/// What a record is called to which nothing happened.
-pub(super) const KEPT: &str = "kept";
-/// Names for an acknowledged record that is gone.
-pub(super) const LOSSES: [&str; 3] = ["lost-write", "unseen", "lost"];
-
 /// Something a checker found of one record.
 struct Found {
-    kind: &'static str,
+    kind: Kind,
     record: NamedRecord,
     /// Where it is said to be: in the acknowledgement, or where it was read.
     offset: Option<i64>,
 }
 
-/// The explanations that are wanted of `case`, in the order of time, losses first.
+/// The explanations that are wanted of `case`, bugs first, and otherwise losses first.
 ///
 /// # Errors
 /// For a record or transaction that the run does not know; names the nearest.
 pub fn explain(case: &Case<'_>, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
     let anomalies = check::analyze(case.history);
-    let facts = Facts::of(case, &anomalies);
+    let judge = std::cell::LazyCell::new(|| Judge::of(case.outcome));
+    let judge = || &*judge;
+    let facts = Facts::of(case, &anomalies, &judge);
     match wanted {
         Wanted::First => Ok(first_of_each(facts.all())),
         Wanted::All => Ok(facts.all()),
@@ -65,61 +63,55 @@ pub fn explain(case: &Case<'_>, wanted: &Wanted) -> Result<Vec<Explanation>, Unk
 }
 
 /// Why the first lost record was lost, in order of acknowledgement, and how many of its partition are; without one the
-/// first record that was sent without a certain outcome and is missing. What was deleted on purpose comes last.
+/// first record that was sent without a certain outcome and is missing. A loss by a bug comes first, and what was
+/// deleted on purpose comes last.
 pub fn first_lost(facts: &Facts<'_>) -> Option<(Explanation, SameFate)> {
     let found = facts.losses();
-    let is_deleted = |found: &Found| {
-        let ruling = facts.judge().lost(&found.record.partition, found.offset, &found.record.value);
-        matches!(ruling.cause(), Some(Cause::Expired | Cause::Compacted | Cause::TopicDeleted))
+    let rank = |found: &Found| {
+        let ruling = found
+            .kind
+            .is_loss()
+            .then(|| facts.judge().lost(&found.record.partition, found.offset, &found.record.value));
+        let is_deleted = matches!(
+            ruling.as_ref().and_then(Ruling::cause),
+            Some(Cause::Expired | Cause::Compacted | Cause::TopicDeleted)
+        );
+        (Reverse(ruling.as_ref().and_then(Ruling::severity)), is_deleted, !found.kind.is_loss())
     };
-    let first = found.iter().find(|found| !is_deleted(found)).or(found.first())?;
+    let first = found.iter().min_by_key(|found| rank(found))?;
     let explanation = facts.name_defects(vec![facts.explain_record(first.kind, &first.record, None)?]).remove(0);
-    let is_loss = |kind: &str| LOSSES.contains(&kind);
-    let is_first_deleted = is_deleted(first);
-    let alike = |other: &&Found| {
-        is_loss(other.kind) == is_loss(first.kind)
-            && other.record.partition == first.record.partition
-            && is_deleted(other) == is_first_deleted
-    };
+    let first_rank = rank(first);
+    let alike = |other: &&Found| other.record.partition == first.record.partition && rank(other) == first_rank;
     let all = group(found.iter().filter(alike).map(|other| other.offset));
     Some((explanation, all))
-}
-
-/// How many acknowledged records are gone because retention or a client deleted them, or their topic.
-pub fn deleted(facts: &Facts<'_>) -> u64 {
-    let is_deleted = |found: &&Found| {
-        let ruling = facts.judge().lost(&found.record.partition, found.offset, &found.record.value);
-        found.kind != "sent-and-missing" && matches!(ruling.cause(), Some(Cause::Expired | Cause::TopicDeleted))
-    };
-    facts.losses().iter().filter(is_deleted).count() as u64
 }
 
 /// What clients noticed apart from lost records, the worst first: one explanation of each kind. Pauses come last.
 pub fn noticed(facts: &Facts<'_>) -> Vec<Explanation> {
     let mut all = facts.explain_clients();
-    let duplicates = facts.anomalies.iter().filter(|(kind, _)| *kind == "duplicate");
-    let duplicates = duplicates.flat_map(|(kind, cases)| facts.explain_anomalies(kind, cases)).collect();
+    let duplicates = facts.explain_anomalies(Anomaly::Duplicate, facts.anomalies.evidence(Anomaly::Duplicate));
     all.splice(0..0, by_fate(duplicates));
-    for (kind, cases) in facts.anomalies.iter().filter(|(kind, _)| *kind == "nonmonotonic-poll") {
-        let unwanted = cases.iter().find(|case| !facts.judge().anomaly(kind, case).is_wanted_move());
-        all.extend(unwanted.into_iter().flat_map(|case| facts.explain_anomalies(kind, std::slice::from_ref(case))));
-    }
+    let rewind = Anomaly::NonmonotonicPoll;
+    let unwanted =
+        facts.anomalies.evidence(rewind).iter().find(|case| !facts.judge().anomaly(rewind, case).is_wanted_move());
+    all.extend(facts.explain_anomalies(rewind, unwanted.map_or(&[], std::slice::from_ref)));
     all.extend(facts.explain_unavailability().next());
+    all.sort_by_key(|explanation| Reverse(explanation.severity()));
     let mut known = BTreeSet::new();
-    all.into_iter().filter(|explanation| known.insert(explanation.kind.clone())).collect()
+    all.into_iter().filter(|explanation| known.insert(explanation.kind)).collect()
 }
 
-/// Why the invariant or the anomaly named `rule` was found. A case that is a bug comes before one that is expected.
-pub fn broken(facts: &Facts<'_>, rule: &str) -> Option<Explanation> {
-    let anomalies = facts.anomalies.iter().filter(|(kind, _)| *kind == rule);
+/// Why the invariant or the anomaly `rule` was found. A case that is a bug comes before one that is expected.
+pub fn broken(facts: &Facts<'_>, rule: Damage) -> Option<Explanation> {
+    let anomalies = facts.anomalies.iter().filter(|(kind, _)| rule == Damage::Anomaly(*kind));
     let mut all = by_fate(anomalies.flat_map(|(kind, cases)| facts.explain_anomalies(kind, cases)).collect());
-    all.extend(facts.explain_violations().into_iter().filter(|explanation| explanation.kind == rule));
-    all.into_iter().min_by_key(|explanation| !explanation.is_bug())
+    all.extend(facts.explain_violations().into_iter().filter(|explanation| explanation.kind == Kind::Found(rule)));
+    all.into_iter().min_by_key(|explanation| Reverse(explanation.severity()))
 }
 
 fn first_of_each(explanations: Vec<Explanation>) -> Vec<Explanation> {
-    let mut known: BTreeSet<(String, String)> = BTreeSet::new();
-    explanations.into_iter().filter(|e| known.insert((e.kind.clone(), e.partition.clone()))).collect()
+    let mut known: BTreeSet<(Kind, String)> = BTreeSet::new();
+    explanations.into_iter().filter(|e| known.insert((e.kind, e.partition.clone()))).collect()
 }
 
 /// Offsets as runs.
@@ -163,36 +155,36 @@ impl Facts<'_> {
         all.extend(self.explain_violations());
         all.extend(self.explain_clients());
         all.extend(self.explain_unavailability());
-        // A record whose key has a later value is not lost. So it comes last, after those that were deleted on purpose.
+        // Bugs come first. A record whose key has a later value is not lost, so it comes after those that were deleted.
         let is_compacted = |explanation: &Explanation| explanation.cause() == Some(Cause::Compacted);
-        all.sort_by_key(|one| (is_compacted(one), one.cause() == Some(Cause::Expired)));
-        for explanation in all.iter_mut().filter(|one| is_compacted(one) && LOSSES.contains(&one.kind.as_str())) {
-            explanation.kind = "compacted".to_owned();
+        all.sort_by_key(|one| (Reverse(one.severity()), is_compacted(one), one.cause() == Some(Cause::Expired)));
+        for explanation in all.iter_mut().filter(|one| is_compacted(one) && one.kind.is_loss()) {
+            explanation.kind = Kind::Compacted;
         }
         self.name_defects(all)
     }
 
-    /// Where a rule was broken and defects are on, they are what broke it.
+    /// Adds the defects that may have caused a bug. Only a run without them could prove that they did.
     fn name_defects(&self, mut explanations: Vec<Explanation>) -> Vec<Explanation> {
-        let defects = &self.case.settings.defects;
+        let defects = &self.case.defects_reached;
         if defects.is_empty() {
             return explanations;
         }
-        let names: Vec<String> = defects.iter().map(|(name, what)| format!("{name} ({what})")).collect();
+        let names: Vec<String> = defects.iter().map(|defect| format!("{defect} ({})", defect.sentence())).collect();
         let names = super::prose::list(&names).replace(".)", ")");
         for explanation in explanations.iter_mut().filter(|e| e.is_bug()) {
-            explanation.why = format!("{} Switched on: {names}.", explanation.why);
+            explanation.why = format!("{} Switched on and reached: {names}.", explanation.why);
             let mut settings = vec![Setting { key: "defects", value: "none".to_owned() }];
             let needs_acks = explanation.remedies.iter().any(remedies::waits_for_all);
             settings.extend(needs_acks.then(|| Setting { key: "acks", value: "all".to_owned() }));
-            explanation.remedies = vec![Remedy { settings, why: "the rule holds without the defect".to_owned() }];
+            explanation.remedies = vec![Remedy { settings, why: "that helps if a defect is the cause".to_owned() }];
         }
         explanations
     }
 
     /// The cases of an anomaly that are more than the loss of a record. Cycles and transactions have no story of a record:
     /// their evidence is all there is.
-    fn explain_anomalies(&self, kind: &str, cases: &[Evidence]) -> Vec<Explanation> {
+    fn explain_anomalies(&self, kind: Anomaly, cases: &[Evidence]) -> Vec<Explanation> {
         let record = |key: &str, value: &Json| NamedRecord { partition: key.to_owned(), value: value.clone() };
         let explain = |case: &Evidence| {
             let ruling = self.judge().anomaly(kind, case);
@@ -221,12 +213,14 @@ impl Facts<'_> {
     }
 
     /// A skip needs no story where sends interleave: Kafka does not isolate writes.
-    fn explain_jump(&self, kind: &str, jump: &Jump, ruling: Ruling) -> Option<Explanation> {
+    fn explain_jump(&self, kind: Anomaly, jump: &Jump, ruling: Ruling) -> Option<Explanation> {
         let Jump { key, values: [a, b], .. } = jump;
         match kind {
-            "nonmonotonic-send" | "int-nonmonotonic-send" => self.explain_reordering(kind, key, a, b, ruling),
-            "poll-skip" | "nonmonotonic-poll" | "int-poll-skip" | "int-nonmonotonic-poll" => {
-                self.explain_step(kind, jump, ruling)
+            Anomaly::NonmonotonicSend | Anomaly::IntNonmonotonicSend => {
+                self.explain_reordering(kind.into(), key, a, b, ruling)
+            }
+            Anomaly::PollSkip | Anomaly::NonmonotonicPoll | Anomaly::IntPollSkip | Anomaly::IntNonmonotonicPoll => {
+                self.explain_step(kind.into(), jump, ruling)
             }
             _ => None,
         }
@@ -236,12 +230,12 @@ impl Facts<'_> {
     /// certain outcome and are missing.
     fn losses(&self) -> Vec<Found> {
         let read_back = self.read_back();
-        let mut kinds: RecordMap<&str> = RecordMap::default();
+        let mut kinds: RecordMap<Kind> = RecordMap::default();
         for case in self.anomalies.iter().flat_map(|(_, cases)| cases) {
             if let Evidence::LostWrite(LostWrite { key, value, .. }) = case {
-                *kinds.entry(Name::of(key), value, || "") = "lost-write";
+                *kinds.entry(Name::of(key), value, Kind::default) = Anomaly::LostWrite.into();
             } else if let Evidence::Unseen(Unseen { key, value, .. }) = case {
-                kinds.entry(Name::of(key), value, || "unseen");
+                kinds.entry(Name::of(key), value, || Anomaly::Unseen.into());
             }
         }
         let (mut lost, mut missing) = (Vec::new(), Vec::new());
@@ -254,9 +248,9 @@ impl Facts<'_> {
                     Found { kind, record, offset: *offset }
                 };
                 match event.kind {
-                    EventType::Ok if let Some(kind) = kinds.find(*key, value) => lost.push(found(kind)),
-                    EventType::Ok if !is_back() => lost.push(found("lost")),
-                    EventType::Info if !is_back() => missing.push(found("sent-and-missing")),
+                    EventType::Ok if let Some(kind) = kinds.find(*key, value) => lost.push(found(*kind)),
+                    EventType::Ok if !is_back() => lost.push(found(Kind::Lost)),
+                    EventType::Info if !is_back() => missing.push(found(Kind::SentAndMissing)),
                     EventType::Ok | EventType::Info | EventType::Invoke | EventType::Fail => {}
                 }
             }
@@ -313,7 +307,7 @@ impl Facts<'_> {
             if explanations.iter().any(|e| e.value.as_ref() == Some(value)) {
                 continue;
             }
-            let kind = found.iter().find(|f| f.record.value == *value).map_or(KEPT, |f| f.kind);
+            let kind = found.iter().find(|f| f.record.value == *value).map_or(Kind::Kept, |f| f.kind);
             let record = NamedRecord { partition: partition.to_owned(), value: value.clone() };
             explanations.extend(self.explain_record(kind, &record, None));
         }
@@ -323,7 +317,7 @@ impl Facts<'_> {
             self.anomalies.iter().flat_map(|(kind, cases)| self.explain_anomalies(kind, cases)).filter(of_these);
         explanations.extend(others);
         if explanations.len() > 1 {
-            explanations.retain(|explanation| explanation.kind != KEPT);
+            explanations.retain(|explanation| explanation.kind != Kind::Kept);
         }
         if explanations.is_empty() {
             return Err(Unknown(format!("the trace does not know who sent the record at {partition}@{offset}")));
@@ -351,11 +345,11 @@ fn unknown(partition: &str, offset: i64, known: &BTreeMap<i64, Vec<Json>>, parti
 /// Explanations with the same decision, ruling and remedies become one: the first, with all of their offsets.
 fn by_fate(explanations: Vec<Explanation>) -> Vec<Explanation> {
     let mut groups: Vec<(Explanation, Vec<Option<i64>>)> = Vec::new();
-    let mut known: BTreeSet<(String, String)> = BTreeSet::new();
+    let mut known: BTreeSet<(Kind, String)> = BTreeSet::new();
     for explanation in explanations {
         let offset = explanation.offset;
         let name = format!("{}@{offset:?} {:?}", explanation.partition, explanation.value);
-        if !known.insert((explanation.kind.clone(), name)) {
+        if !known.insert((explanation.kind, name)) {
             continue;
         }
         match groups.iter_mut().find(|(first, _)| is_same_fate(first, &explanation)) {
@@ -386,7 +380,7 @@ fn is_same_fate(a: &Explanation, b: &Explanation) -> bool {
     let settings = |e: &Explanation| e.remedies.iter().map(|r| r.settings.clone()).collect::<Vec<_>>();
     let event =
         |e: &Explanation| e.holders.as_ref().and(e.timeline.iter().find(|m: &&Moment| m.decisive)).map(|m| m.event);
-    let is_same_kind = a.kind == b.kind || [a, b].iter().all(|e| LOSSES.contains(&e.kind.as_str()));
+    let is_same_kind = a.kind == b.kind || [a, b].iter().all(|e| e.kind.is_loss());
     is_same_kind
         && (&a.partition, &a.decision) == (&b.partition, &b.decision)
         && a.ruling.as_ref().zip(b.ruling.as_ref()).map_or(a.ruling == b.ruling, |(a, b)| a.is_like(b))

@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use super::cases::group;
 use super::loss::{Ranked, kafka_error};
 use super::prose::seconds;
-use super::{Explanation, Facts, Remedy, Setting, Settings};
+use super::{Explanation, Facts, Kind, Remedy, Setting, Settings};
 
 /// What a group did with one partition. Positions are indexes into the trace.
 #[derive(Default)]
@@ -107,11 +107,11 @@ impl Facts<'_> {
         explanations
     }
 
-    fn explanation(&self, kind: &str, partition: &str, moments: Vec<Ranked>, decisive: usize) -> Explanation {
+    fn explanation(&self, kind: Kind, partition: &str, moments: Vec<Ranked>, decisive: usize) -> Explanation {
         let decision = moments.iter().find(|moment| moment.at == decisive);
         let decision = decision.map(|moment| format!("{}, which {}", self.who(moment.at), moment.text));
         Explanation {
-            kind: kind.to_owned(),
+            kind,
             partition: partition.to_owned(),
             timeline: self.slice(moments, Some(decisive)),
             decision: decision.unwrap_or_default(),
@@ -293,7 +293,7 @@ impl Facts<'_> {
             _ if leaderless => (format!("The partition had no live leader for a part of that time.{expired}"), longer),
             _ => (format!("The leader did not respond in time.{expired}"), longer),
         };
-        let mut explanation = self.explanation("failed", partition, moments, failed);
+        let mut explanation = self.explanation(Kind::Failed, partition, moments, failed);
         explanation.value = Some(Json::from(*value));
         explanation.summary = format!(
             "{} to {partition} failed ({error}). The first was {value}, sent at {}.",
@@ -442,7 +442,7 @@ impl Facts<'_> {
             );
             (commit, why, vec![earliest("a group without a commit starts with the oldest record")])
         };
-        let mut explanation = self.explanation("skipped", partition, moments, decisive);
+        let mut explanation = self.explanation(Kind::Skipped, partition, moments, decisive);
         explanation.summary =
             format!("Group {group} moved past offset {offset} of {partition}, and nobody processed the record.");
         (explanation.why, explanation.remedies) = (why, remedies);
@@ -534,7 +534,7 @@ impl Facts<'_> {
             };
             (at, why, Vec::new())
         };
-        let mut explanation = self.explanation("reprocessed", partition, moments, decisive);
+        let mut explanation = self.explanation(Kind::Reprocessed, partition, moments, decisive);
         explanation.summary =
             format!("Group {group} processed the record at offset {offset} of {partition} more than once.");
         (explanation.why, explanation.remedies) = (why, remedies);
@@ -558,7 +558,7 @@ impl Facts<'_> {
             ),
             Ranked::new(*at, 0, format!("processed the older one, {partition} offset {offset}")),
         ];
-        let mut explanation = self.explanation("out-of-order", &partition, moments, *newer_at);
+        let mut explanation = self.explanation(Kind::OutOfOrder, &partition, moments, *newer_at);
         explanation.offset = Some(offset);
         explanation.summary = format!(
             "Group {group} processed {} after a newer one of the same key.",

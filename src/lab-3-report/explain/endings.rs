@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use faultline_judge::Ruling;
 use faultline_judge::Violation;
+use faultline_judge::check::Anomaly;
+use faultline_judge::{Rule, Ruling};
 use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_scenario::{Action, Messages};
@@ -33,10 +34,10 @@ impl Facts<'_> {
         if self.case.transactional_ids.is_empty() {
             return None;
         }
-        let partition = TopicPartition::parse(&violation.subject.to_string())?;
-        match violation.rule.name() {
-            "stuck-consumer" | "unreadable" => self.hanging(&partition, at),
-            "stuck-transaction" => {
+        let partition = violation.subject.partition()?;
+        match violation.rule {
+            Rule::StuckConsumer | Rule::Unreadable => self.hanging(&partition, at),
+            Rule::StuckTransaction => {
                 let all = self.all_transactions();
                 let waited = |one: &Transaction| {
                     let (decided, ..) = one.decided.filter(|(decided, ..)| *decided < at)?;
@@ -46,8 +47,8 @@ impl Facts<'_> {
                 let longest = all.iter().filter(|one| waited(one).is_some()).max_by_key(|one| waited(one))?;
                 self.unmarked(longest, &partition, at)
             }
-            "producer-forgotten" => self.forgotten(&partition, at),
-            "skipped-record" => self.aborted_input(&violation.subject.to_string(), violation.breach.offset()?),
+            Rule::ProducerForgotten => self.forgotten(&partition, at),
+            Rule::SkippedRecord => self.aborted_input(&partition.name, violation.breach.offset()?),
             _ => None,
         }
     }
@@ -298,7 +299,7 @@ impl Facts<'_> {
         let fault = trace[..rebalanced].iter().rposition(|event| matches!(event.what, TraceKind::FaultStarted { .. }));
         moments.extend(fault.and_then(|at| self.any_moment(&record.partition, at)));
         Some(Explanation {
-            kind: "duplicate".to_owned(),
+            kind: Anomaly::Duplicate.into(),
             partition: record.partition.clone(),
             offset: Some(stale_offset),
             value: Some(record.value.clone()),

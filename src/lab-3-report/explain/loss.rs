@@ -2,21 +2,20 @@
 //! what decided on it.
 
 use faultline_judge::Violation;
-use faultline_judge::{Cause, Ruling};
+use faultline_judge::{Cause, Rule, Ruling};
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition, topic_of};
 use faultline_scenario::{Action, DiskAction};
 use faultline_trace::{TraceKind, broker_of, machine_of};
 use serde_json::Value as Json;
 
-use super::cases::{KEPT, LOSSES};
 use super::life::{Election, Fate, Life, Loss, LostCopy, Snapshot, Turn};
 use super::prose::{brokers, count, list, machines};
 use super::records::{Append, Sending};
 use super::remedies::{self, Promise};
 use super::replay::Stored;
 use super::settings::TopicSettings;
-use super::{Explanation, Facts, Moment, ruled};
+use super::{Explanation, Facts, Kind, Moment, ruled};
 
 /// Events of a time line, at most.
 pub const MOMENTS_MAX: usize = 20;
@@ -110,12 +109,12 @@ impl<'a> Facts<'a> {
 
     /// What became of `record`. `ruling`: on what was found of it, if that is more than its loss. `None` if the trace does
     /// not know it.
-    pub fn explain_record(&self, kind: &str, record: &NamedRecord, ruling: Option<Ruling>) -> Option<Explanation> {
+    pub fn explain_record(&self, kind: Kind, record: &NamedRecord, ruling: Option<Ruling>) -> Option<Explanation> {
         let NamedRecord { partition, value } = record;
         let sending = self.records.sending(partition, value)?;
         let producer = self.case.trace[sending.sent].machine.as_ref();
         let (topic, acks) = (self.topic(partition), self.acks_of(producer));
-        let ruling = ruling.or_else(|| (kind != KEPT).then(|| self.ruling_on_loss(record, sending, acks)));
+        let ruling = ruling.or_else(|| (kind != Kind::Kept).then(|| self.ruling_on_loss(record, sending, acks)));
         let promise = Promise { acks, topic: &topic, is_acknowledged: sending.is_acknowledged };
         let Some((append, offset)) = self.append_of(partition, sending) else {
             return Some(self.never_appended(kind, record, sending, ruling));
@@ -124,7 +123,7 @@ impl<'a> Facts<'a> {
         let mut life = Life::of(self.case.trace, &parsed, Stored { batch: append.batch, offset }, append.at);
         life.note_replaced_disks(|at, broker| self.is_disk_replaced(at, broker));
         let is_kept = matches!(life.fate, Fate::Kept);
-        let mut unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {
+        let mut unread = (kind.is_loss() && is_kept).then(|| match &ruling {
             // The batch is still there, because compaction kept other records of it.
             Some(ruling) if ruling.cause() == Some(Cause::Compacted) => Unread {
                 summary: GONE,
@@ -159,12 +158,12 @@ impl<'a> Facts<'a> {
         let mut remedies = remedies::remedies(&life, &promise);
         if is_bug {
             // Without the defect, Kafka may still lose a record that did not wait for the ISR.
-            remedies.retain(|remedy| !self.case.settings.defects.is_empty() && remedies::waits_for_all(remedy));
+            remedies.retain(|remedy| !self.case.defects_reached.is_empty() && remedies::waits_for_all(remedy));
         }
         let holders = life.fate.moment().map(|m| m.holders.iter().map(|id| id.0).collect());
         let isr = life.fate.moment().map(|m| m.isr.iter().map(|id| id.0).collect());
         Some(Explanation {
-            kind: kind.to_owned(),
+            kind,
             partition: partition.clone(),
             offset: Some(offset.0),
             value: Some(value.clone()),
@@ -257,11 +256,11 @@ impl<'a> Facts<'a> {
             (None, "the final read, which did not get so far".to_owned(), "its partition could not be read to its end")
         };
         let mut why = format!("The record is not lost, but {obstacle}.");
-        let is_it = |violation: &&Violation| violation.subject.to_string() == *partition.name;
+        let is_it = |violation: &&Violation| violation.subject.partition() == Some(*partition);
         let mut violations = self.case.violations.iter().filter(is_it);
         // A bug in this partition comes before whatever else may have made it unreadable.
         let bug = violations.clone().find(|violation| violation.ruling.is_bug());
-        if let Some(violation) = bug.or_else(|| violations.find(|violation| violation.rule.name() == "unreadable")) {
+        if let Some(violation) = bug.or_else(|| violations.find(|violation| violation.rule == Rule::Unreadable)) {
             why = format!("{why} {}", ruled(&violation.ruling, violation.rule.sentence()));
         }
         Unread { summary: "The last leader has it. Nobody read it back.", cause, decision, why }
@@ -451,7 +450,7 @@ impl<'a> Facts<'a> {
 
     fn never_appended(
         &self,
-        kind: &str,
+        kind: Kind,
         record: &NamedRecord,
         sending: &Sending,
         ruling: Option<Ruling>,
@@ -487,7 +486,7 @@ impl<'a> Facts<'a> {
         };
         let producer = &self.case.trace[sending.sent].machine;
         Explanation {
-            kind: kind.to_owned(),
+            kind,
             partition: partition.clone(),
             offset: sending.offset,
             value: Some(value.clone()),

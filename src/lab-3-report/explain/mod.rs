@@ -5,11 +5,12 @@
 //! here runs, judges or writes anything.
 //!
 //! - [`explain`]: `(&Case, &Wanted) -> Result<Vec<Explanation>, Unknown>`
-//! - A report asks [`first_lost`], [`deleted`], [`noticed`] and [`broken`]. They share one [`Facts`], which is slow to build.
+//! - A report asks [`first_lost`], [`noticed`] and [`broken`]. They share one [`Facts`], which is slow to build.
 
 mod cases;
 mod clients;
 mod endings;
+mod kind;
 mod life;
 mod loss;
 mod prose;
@@ -22,18 +23,19 @@ mod settings;
 mod transactions;
 mod trouble;
 
-use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
+pub use cases::{Unknown, Wanted, broken, explain, first_lost, noticed};
 pub use clients::out_of_order;
 use faultline_judge::check::Anomalies;
-use faultline_judge::{Cause, Judge, Ruling};
+use faultline_judge::{Cause, Class, Judge, Ruling};
 use faultline_judge::{RunOutcome, Violation};
+use faultline_protocol::defect::Defect;
 use faultline_scenario::{Action, Variant, Workload};
 use faultline_trace::history::HistoryEvent;
 use faultline_trace::{Phase, TraceEvent, TraceKind};
 use faultline_world::Time;
+pub use kind::Kind;
 pub use prose::{count, human};
 use records::Records;
 pub use replay::Replay;
@@ -55,6 +57,8 @@ pub struct Case<'a> {
     /// Consumers with `isolation.level=read_committed`, and their topics.
     committed_readers: BTreeMap<String, String>,
     outcome: &'a RunOutcome,
+    /// The defects that were on, and that a decision of the run reached.
+    pub(crate) defects_reached: Vec<Defect>,
 }
 
 impl<'a> Case<'a> {
@@ -70,6 +74,7 @@ impl<'a> Case<'a> {
             transactional_ids: of_clients(variant, Workload::transactional_id),
             committed_readers: of_clients(variant, |client| client.reads_committed().map(str::to_owned)),
             outcome,
+            defects_reached: variant.cluster.defects.iter().filter(|defect| outcome.asked.contains(*defect)).collect(),
         }
     }
 }
@@ -122,12 +127,10 @@ pub struct SameFate {
 /// Why one record (or one partition) came to what a checker found.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct Explanation {
-    /// The anomaly or violation; `lost` and `sent-and-missing` as the report counts them; `failed`, `skipped`,
-    /// `out-of-order`, `reprocessed`, `unavailable`.
-    pub kind: String,
+    pub kind: Kind,
     /// Other names under which records of the same fate were found.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub also: Vec<String>,
+    pub also: Vec<Kind>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub partition: String,
     /// Transactional id and producer epoch, `job-1@3`, if it is about a transaction.
@@ -158,14 +161,16 @@ pub struct Explanation {
     /// Any one of them would have.
     pub remedies: Vec<Remedy>,
     pub same_fate: SameFate,
-    /// It is about a broken invariant, so `same_fate` counts events.
-    #[serde(skip)]
-    pub is_violation: bool,
 }
 
 impl Explanation {
     pub fn is_bug(&self) -> bool {
         self.ruling.as_ref().is_some_and(Ruling::is_bug)
+    }
+
+    /// See [`Ruling::severity`].
+    pub fn severity(&self) -> Option<Class> {
+        self.ruling.as_ref()?.severity()
     }
 
     /// The cause that allows it, if there is one.
@@ -185,27 +190,27 @@ pub struct Facts<'a> {
     records: Records<'a>,
     anomalies: &'a Anomalies,
     /// The judge indexes every record, and the explanation of a pause does not need that.
-    judge: OnceCell<Judge<'a>>,
+    judge: &'a dyn Fn() -> &'a Judge<'a>,
     started_at: Time,
     final_read_at: Option<Time>,
 }
 
 impl<'a> Facts<'a> {
     /// `anomalies` are those of the case's history.
-    pub fn of(case: &'a Case<'a>, anomalies: &'a Anomalies) -> Facts<'a> {
+    pub fn of(case: &'a Case<'a>, anomalies: &'a Anomalies, judge: &'a dyn Fn() -> &'a Judge<'a>) -> Facts<'a> {
         let phase = |phase: Phase| case.trace.iter().find(|e| e.what == TraceKind::Phase(phase)).map(|e| e.at);
         Facts {
             case,
             records: Records::of(case.trace, case.history),
             anomalies,
-            judge: OnceCell::new(),
+            judge,
             started_at: phase(Phase::Workload).unwrap_or(Time::ZERO),
             final_read_at: phase(Phase::FinalRead),
         }
     }
 
     fn judge(&self) -> &Judge<'a> {
-        self.judge.get_or_init(|| Judge::of(self.case.outcome))
+        (self.judge)()
     }
 
     fn moment(&self, at: usize, text: String) -> Moment {
@@ -222,8 +227,11 @@ impl<'a> Facts<'a> {
 fn ruled(ruling: &Ruling, rule: &str) -> String {
     match ruling {
         Ruling::Bug(_) => format!("A bug: {rule}."),
-        Ruling::Expected(why) => format!("Expected with {}: {}.", why.cause().setting(), why.cause().reason()),
-        Ruling::KnownDefect(why) => format!("A known defect of Kafka: {}.", why.cause().reason()),
+        Ruling::Expected(_) | Ruling::KnownDefect(_) => {
+            let mut sentence = format!("{ruling}.");
+            sentence[..1].make_ascii_uppercase();
+            sentence
+        }
         Ruling::Unknown => {
             "What became of it is not known, because its partition could not be read to the end.".to_owned()
         }

@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use faultline_protocol::BrokerId;
 
-use super::{Explanation, Moment, Remedy, SameFate};
+use faultline_judge::Damage;
+
+use super::{Explanation, Kind, Moment, Remedy, SameFate};
 use crate::{Look, wrap};
 
 /// `12.345s`
@@ -68,8 +70,7 @@ fn run_text((first, last): (i64, i64)) -> String {
 impl Explanation {
     /// `lost-write orders-0@151 (value 151)`
     pub fn title(&self) -> String {
-        let mut kinds = vec![self.kind.clone()];
-        kinds.extend_from_slice(&self.also);
+        let kinds: Vec<&str> = std::iter::once(&self.kind).chain(&self.also).map(|kind| kind.name()).collect();
         let of = self.transaction.as_ref().unwrap_or(&self.partition);
         let mut title = format!("{} {of}", kinds.join(", "));
         if let Some(offset) = self.offset {
@@ -96,7 +97,7 @@ impl Explanation {
         if let Some(event) = &self.detected_after {
             return Some(format!("Detected after {event}."));
         }
-        let begins = if self.kind == "unavailable" { "Ended by" } else { "Cause:" };
+        let begins = if self.kind == Kind::Unavailable { "Ended by" } else { "Cause:" };
         (!self.decision.is_empty()).then(|| format!("{begins} {}.", self.decision))
     }
 
@@ -104,7 +105,7 @@ impl Explanation {
     pub fn same_fate_text(&self) -> Option<String> {
         self.same_fate.text().map(|text| match self.same_fate.offsets.is_empty() {
             // A broken invariant is counted by its events.
-            true if self.is_violation => {
+            true if matches!(self.kind, Kind::Found(Damage::Violation(_))) => {
                 format!("This was seen {} times in {}.", self.same_fate.records, self.partition)
             }
             true => format!("The same happened to {text} of {}.", self.partition),

@@ -10,7 +10,7 @@ use faultline_world::Time;
 use super::loss::{NamedRecord, Ranked};
 use super::prose::count;
 use super::replay::Replay;
-use super::{Explanation, Facts, Remedy, Setting, ruled};
+use super::{Explanation, Facts, Kind, Remedy, Setting, ruled};
 
 /// The leader sent a consumer to `replica` (KIP-392).
 struct Referral {
@@ -20,7 +20,7 @@ struct Referral {
 
 impl Facts<'_> {
     /// Why a consumer went from one record to another that does not follow it.
-    pub fn explain_step(&self, kind: &str, jump: &Jump, ruling: Ruling) -> Option<Explanation> {
+    pub fn explain_step(&self, kind: Kind, jump: &Jump, ruling: Ruling) -> Option<Explanation> {
         let Jump { key: partition, values: [a, b], offsets, process, operations, distance, .. } = jump;
         let (first, last) = (operations.first()?, operations.last()?);
         let reader = self.records.client(*process);
@@ -76,7 +76,7 @@ impl Facts<'_> {
 
     fn explain_reset(
         &self,
-        kind: &str,
+        kind: Kind,
         partition: &str,
         (mut moments, summary): (Vec<Ranked>, String),
         at: usize,
@@ -126,7 +126,7 @@ impl Facts<'_> {
             }
         }
         Explanation {
-            kind: kind.to_owned(),
+            kind,
             partition: partition.to_owned(),
             summary,
             timeline: self.slice(moments, Some(at)),

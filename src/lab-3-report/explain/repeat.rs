@@ -1,5 +1,6 @@
 //! Records that are in the log twice, out of order, or two at one offset: which append followed which attempt.
 
+use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Ruling};
 use faultline_protocol::Offset;
 use faultline_protocol::observe::{Observation, ReplicaEvent};
@@ -9,7 +10,7 @@ use serde_json::Value as Json;
 
 use super::loss::{MOMENTS_MAX, NamedRecord, Ranked};
 use super::records::{Append, Sending};
-use super::{Explanation, Facts, Remedy, Setting, ruled};
+use super::{Explanation, Facts, Kind, Remedy, Setting, ruled};
 
 /// Kafka's default of `producer.id.expiration.ms`: a day.
 const PRODUCER_ID_EXPIRATION_MS: &str = "86400000";
@@ -55,7 +56,7 @@ impl Facts<'_> {
         };
         let why = ruled(&ruling, "a leader knows the last five batches of an idempotent producer (KIP-98)");
         Some(Explanation {
-            kind: "duplicate".to_owned(),
+            kind: Anomaly::Duplicate.into(),
             partition: partition.clone(),
             offset: Some(second_at.0),
             value: Some(value.clone()),
@@ -78,7 +79,7 @@ impl Facts<'_> {
     /// Value `a` was sent before `b` and stands behind it.
     pub fn explain_reordering(
         &self,
-        kind: &str,
+        kind: Kind,
         partition: &str,
         a: &Json,
         b: &Json,
@@ -119,7 +120,7 @@ impl Facts<'_> {
         let why =
             ruled(&ruling, "an idempotent producer numbers its batches in the order in which it sends them (KIP-98)");
         Some(Explanation {
-            kind: kind.to_owned(),
+            kind,
             partition: partition.to_owned(),
             offset: Some(a_at.0),
             value: Some(a.clone()),
@@ -154,7 +155,7 @@ impl Facts<'_> {
         appends.sort_by_key(|(append, _)| append.at);
         let [(_, first), (second, other), ..] = appends.as_slice() else { return None };
         let record = NamedRecord { partition: partition.to_owned(), value: (*first).clone() };
-        let mut explanation = self.explain_record("inconsistent-offsets", &record, Some(ruling))?;
+        let mut explanation = self.explain_record(Anomaly::InconsistentOffsets.into(), &record, Some(ruling))?;
         explanation.offset = Some(offset);
         let epoch = second.batch.leader_epoch;
         let taken = self.moment(second.at, format!("appended {other} at offset {offset} in epoch {epoch}"));
@@ -199,7 +200,7 @@ impl Facts<'_> {
         let is_late = ruling.cause() == Some(Cause::EndedByLateRequest);
         let ending = is_late.then(|| self.committed_by_late_request(producer, append.at)).flatten();
         let explanation = Explanation {
-            kind: "aborted-read".to_owned(),
+            kind: Anomaly::AbortedRead.into(),
             partition: partition.clone(),
             offset: Some(offset.0),
             value: Some(value.clone()),
@@ -237,7 +238,7 @@ impl Facts<'_> {
         }
         let reader = self.records.client(read.process);
         Some(Explanation {
-            kind: "phantom".to_owned(),
+            kind: Anomaly::Phantom.into(),
             partition: partition.clone(),
             offset,
             value: Some(value.clone()),

@@ -224,8 +224,8 @@ impl Run {
 
     fn only(&self, kind: &str) -> Explanation {
         let all = self.explain(&Wanted::All).expect("nothing in particular is asked for");
-        let found: Vec<&Explanation> = all.iter().filter(|e| e.kind == kind).collect();
-        let kinds: Vec<&str> = all.iter().map(|e| e.kind.as_str()).collect();
+        let found: Vec<&Explanation> = all.iter().filter(|e| e.kind.name() == kind).collect();
+        let kinds: Vec<&str> = all.iter().map(|e| e.kind.name()).collect();
         assert_eq!(found.len(), 1, "{kind} among {kinds:?}");
         found[0].clone()
     }
@@ -419,7 +419,7 @@ fn a_healthy_record_has_a_life_and_no_anomaly() {
     assert_eq!(run.explain(&Wanted::All), Ok(Vec::new()));
     let wanted = Wanted::Record { partition: "orders-0".to_owned(), offset: 0 };
     let lives = run.explain(&wanted).expect("it is there");
-    assert_eq!((lives.len(), lives[0].kind.as_str(), lives[0].ruling.clone()), (1, "kept", None));
+    assert_eq!((lives.len(), lives[0].kind.name(), lives[0].ruling.clone()), (1, "kept", None));
     insta::assert_snapshot!(text(&lives[0]));
 }
 

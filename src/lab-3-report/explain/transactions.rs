@@ -8,10 +8,7 @@ use faultline_trace::{TraceKind, TransactionCall};
 
 use super::loss::Ranked;
 use super::prose::{count, list, seconds};
-use super::{Explanation, Facts, Unknown};
-
-/// What a transaction is called to which nothing happened but its end.
-const KIND: &str = "transaction";
+use super::{Explanation, Facts, Kind, Unknown};
 
 /// One transaction, by the events of its coordinators. Numbers are indexes in the trace.
 pub(super) struct Transaction {
@@ -170,7 +167,7 @@ impl Facts<'_> {
             None => format!("{producer}'s transaction in {names} never ended. It was open for {lasted}."),
         };
         Explanation {
-            kind: KIND.to_owned(),
+            kind: Kind::Transaction,
             transaction: Some(format!("{id}@{}", one.producer_epoch)),
             summary,
             timeline: self.slice(moments, decided),

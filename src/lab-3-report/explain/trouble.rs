@@ -4,24 +4,22 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use faultline_judge::Ruling;
-use faultline_judge::Violation;
 use faultline_judge::check::{self, Outage};
+use faultline_judge::{Rule, Subject, Violation};
 use faultline_protocol::observe::{
     BrokerEvent, ControllerEvent, GroupEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
 };
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, TopicPartition};
 use faultline_scenario::{Action, ProcessAction};
 use faultline_trace::{Phase, TraceKind, broker_of, machine_of};
+use indexmap::IndexMap;
 use serde_json::Value as Json;
 
 use super::endings::Ending;
 use super::loss::{Ranked, kafka_error};
 use super::prose::{brokers, machines, seconds};
-use super::{Explanation, Facts, Remedy, SameFate, Setting, ruled};
+use super::{Explanation, Facts, Kind, Remedy, Setting, ruled};
 
-/// Violations that are about the members of a group.
-const OF_GROUPS: [&str; 2] = ["owned-twice", "offset-rewind"];
 /// Events told of what led to a violation.
 const LEADING_MAX: usize = 12;
 
@@ -31,46 +29,37 @@ pub(super) const STALE_ADDRESSES: &str = "The producer tried the old addresses o
 impl Facts<'_> {
     /// Each kind of violation of each partition, the first of it.
     pub fn explain_violations(&self) -> Vec<Explanation> {
-        let mut explanations: Vec<Explanation> = Vec::new();
-        // The trace has them in their order, each behind the event that broke it.
-        let events = self.case.trace.iter().enumerate();
-        let places = events.filter(|(_, event)| matches!(event.what, TraceKind::Violated { .. })).map(|(at, _)| at);
-        for (at, violation) in places.zip(self.case.violations) {
-            let ruling = violation.ruling.clone();
-            let is_known = |e: &&mut Explanation| {
-                e.kind == violation.rule.name()
-                    && e.partition == violation.subject.to_string()
-                    && e.is_bug() == ruling.is_bug()
-            };
-            match explanations.iter_mut().find(is_known) {
-                Some(known) => known.same_fate.records += 1,
-                None => explanations.push(self.explain_violation(at, violation, ruling)),
-            }
+        let mut explanations: IndexMap<_, Explanation> = IndexMap::new();
+        for violation in self.case.violations {
+            let Violation { rule, subject, ruling, .. } = violation;
+            let place = subject.partition().map_or(*subject, Subject::from);
+            let known = explanations.entry((*rule, place, ruling.severity()));
+            known.or_insert_with(|| self.explain_violation(violation)).same_fate.records += 1;
         }
-        explanations
+        explanations.into_values().collect()
     }
 
-    fn explain_violation(&self, at: usize, violation: &Violation, ruling: Ruling) -> Explanation {
+    fn explain_violation(&self, violation: &Violation) -> Explanation {
         let trace = self.case.trace;
-        let Violation { rule, subject, breach, .. } = violation;
-        let (name, partition) = (&rule.name(), &subject.to_string());
+        let Violation { rule, event, subject, breach, ruling, .. } = violation;
+        // The slice ends behind the event that made the breach a fact.
+        let (at, partition) = (event.0 + 1, &subject.to_string());
+        let ns = u64::try_from(violation.at.since(self.started_at).as_nanos()).unwrap_or(u64::MAX);
         let group = breach.group();
         let told = Explanation {
-            kind: (*name).to_owned(),
+            kind: Kind::from(*rule),
             partition: partition.to_owned(),
-            summary: format!("At {}: {breach}.", seconds(self.moment(at, String::new()).ns)),
-            why: ruled(&ruling, rule.sentence()),
-            ruling: Some(ruling),
-            is_violation: true,
-            same_fate: SameFate { records: 1, offsets: Vec::new() },
+            summary: format!("At {}: {breach}.", seconds(ns)),
+            why: ruled(ruling, rule.sentence()),
+            ruling: Some(ruling.clone()),
             ..Explanation::default()
         };
         if let Some(Ending { moments, decisive, decision, effect }) = self.ending_behind(violation, at) {
             let why = format!("{effect} {}", told.why);
             return Explanation { timeline: self.slice(moments, Some(decisive)), decision, why, ..told };
         }
-        let of_partition = |p: &TopicPartition| p.to_string() == *partition;
-        let is_of_group = OF_GROUPS.contains(name);
+        let of_partition = |p: &TopicPartition| subject.partition() == Some(*p);
+        let is_of_group = matches!(rule, Rule::OwnedTwice | Rule::OffsetRewind);
         let unclaimed = trace[..at].iter().rposition(|event| {
             matches!(&event.what, TraceKind::Observed(Observation::Group(_, GroupEvent::Unclaimed { partition: p })) if of_partition(p))
         });
@@ -85,7 +74,7 @@ impl Facts<'_> {
         let last = moments.last().map(|moment| moment.at).filter(|_| is_of_group);
         let cause = unclaimed.or(last);
         // The event before a violation may only reveal it. For example, batches are checked once they are committed.
-        let marked = cause.unwrap_or(at.saturating_sub(1));
+        let marked = cause.unwrap_or(event.0);
         if moments.iter().all(|moment| moment.at != marked) {
             moments.extend(self.any_moment(partition, marked));
         }
@@ -265,7 +254,7 @@ impl Facts<'_> {
             },
         );
         Explanation {
-            kind: "unavailable".to_owned(),
+            kind: Kind::Unavailable,
             partition: partition.to_owned(),
             summary: format!(
                 "For {length}, from {} to {}, no send to {partition} was acknowledged although some were waiting.",
@@ -453,7 +442,7 @@ impl Facts<'_> {
                     if is_it(partition) =>
                 {
                     return Some(Ranked::new(at, 3, format!("moved its high watermark to {offset}"))).filter(|_| {
-                        matches!(self.case.trace.get(at + 1).map(|e| &e.what), Some(TraceKind::Violated { .. }))
+                        self.case.violations.binary_search_by_key(&at, |violation| violation.event.0).is_ok()
                     });
                 }
                 Observation::Group(group, GroupEvent::Unclaimed { partition }) if is_it(partition) => {

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use faultline_judge::RunOutcome;
-use faultline_report::{Pauses, RunReport, Share, median};
-use faultline_scenario::Scenario;
+use faultline_report::{Pauses, Share, median};
 use faultline_trace::outcome::End;
 use serde::{Deserialize, Serialize};
 
@@ -30,25 +29,18 @@ pub struct Run {
 
 impl Run {
     /// Returns `None` if the run did not reach its end.
-    pub fn of(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Option<Run> {
+    pub fn of(outcome: &RunOutcome) -> Option<Run> {
         if outcome.end != End::Complete {
             return None;
         }
-        let mut counts = faultline_report::counts(outcome);
-        let mut is_bug = false;
-        // The judge is needed only where records are gone, and takes as long as the run.
-        if counts.lost > 0 {
-            let report = RunReport::of(scenario, variant, outcome);
-            counts.lost = report.destroyed();
-            is_bug = report.has_lost_by_bug();
-        }
+        let (counts, loss) = faultline_report::counts(outcome);
         let latency = faultline_report::produce_latency(&outcome.history);
         let micros = |ms: Option<f64>| ms.map_or(0, |ms| (ms * 1_000.0).round() as u64);
         Some(Run {
             seed: outcome.seed,
-            lost: counts.lost,
+            lost: counts.lost - counts.deleted,
             failed: counts.failed,
-            is_bug,
+            is_bug: loss.is_some_and(|ruling| ruling.is_bug()),
             pause_ms: Pauses::of(&outcome.history).longest_ms,
             p50_us: micros(latency.as_ref().map(|latency| latency.p50)),
             p99_us: micros(latency.as_ref().map(|latency| latency.p99)),

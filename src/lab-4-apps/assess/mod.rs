@@ -191,7 +191,7 @@ fn responsible_defects(scenario: &Scenario, seed: u64) -> Vec<Defect> {
     let mut without = scenario.clone();
     for defect in needed.clone() {
         without.variants[0].cluster.defects = needed.iter().copied().filter(|other| *other != defect).collect();
-        if Run::of(&without, 0, &run_one(&without, 0, seed)).is_some_and(|run| run.is_bug) {
+        if Run::of(&run_one(&without, 0, seed)).is_some_and(|run| run.is_bug) {
             needed.retain(|other| *other != defect);
         }
     }

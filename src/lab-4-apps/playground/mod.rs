@@ -151,7 +151,7 @@ fn play(scenario: &Scenario, text: &str, at: Option<u64>) -> Played {
         runs.push(Run {
             headline: report.headline(),
             is_harmless: report.is_harmless(),
-            is_bug: report.unexpected_bug().is_some(),
+            is_bug: report.unexpected_defect().is_some(),
             account: report.accounts.first().cloned(),
             settings: report.settings,
         });

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use faultline_config::BrokerConfig;
 use faultline_judge::RunOutcome;
-use faultline_judge::{Failure, Signature, examine};
+use faultline_judge::{Class, Damage, Failure, Signature, examine};
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Fault, Scenario, Variant};
@@ -68,20 +68,37 @@ pub fn unexpected_in(scenario: &Scenario, variant: usize, outcome: &RunOutcome) 
 
 /// The same for a run that has its report already.
 pub fn failure_of(report: &RunReport) -> Option<Failure> {
-    let metrics = match report.verdict {
-        Verdict::AsExpected => return None,
-        Verdict::Unexpected => wrong_metrics(report),
-        Verdict::Unfinished | Verdict::Panicked => vec![report.verdict.text().to_owned()],
-    };
-    let first = metrics.first()?.clone();
-    let broken = metrics.into_iter().map(|metric| (metric, report.problems.join("; "))).collect();
-    Some(Failure { signature: Signature { rule: first, site: "not as expected".to_owned() }, broken })
+    failure_from(report, Class::KnownDefect)
 }
 
-/// Lists the failed expectations, then the bugs that none of them names. A fault that never fired does not count.
-fn wrong_metrics(report: &RunReport) -> Vec<String> {
+/// Like [`failure_of`], but a finding that no expectation names counts only from the class `least` on.
+pub(crate) fn failure_from(report: &RunReport, least: Class) -> Option<Failure> {
+    let metrics = match report.verdict {
+        Verdict::AsExpected => return None,
+        Verdict::Unexpected => wrong_metrics(report, least),
+        Verdict::Unfinished | Verdict::Panicked => vec![report.verdict.text().to_owned()],
+    };
+    // The signature names a bug if there is one, so that shrinking does not end at a legitimate loss beside it.
+    let is_bug = |metric: &&String| {
+        report.findings.iter().any(|it| it.ruling.is_bug() && Some(it.rule) == Damage::named(metric))
+    };
+    let (rule, site) = metrics
+        .iter()
+        .find(is_bug)
+        .map(|bug| (bug, "a bug"))
+        .or(metrics.first().map(|first| (first, "not as expected")))?;
+    let signature = Signature { rule: rule.clone(), site: site.to_owned() };
+    Some(Failure {
+        signature,
+        broken: metrics.into_iter().map(|metric| (metric, report.problems.join("; "))).collect(),
+    })
+}
+
+/// Lists the failed expectations, then the findings that none of them names. A fault that never fired does not count.
+fn wrong_metrics(report: &RunReport, least: Class) -> Vec<String> {
     let failed = report.expectations.iter().filter(|expectation| !expectation.passed).map(|e| e.metric.clone());
-    failed.chain(report.unnamed_bugs().map(|finding| finding.rule.to_owned())).collect()
+    let unnamed = report.unnamed_defects().into_iter().filter(|finding| finding.class >= Some(least));
+    failed.chain(unnamed.map(|finding| finding.rule.to_string())).collect()
 }
 
 /// The result of shrinking.

@@ -8,28 +8,28 @@ mod send_order;
 
 use serde_json::Value as Json;
 
-use crate::check::{Evidence, InconsistentOffsets, LostLatest, LostWrite, Unseen};
+use crate::check::{Anomaly, Evidence, InconsistentOffsets, LostLatest, LostWrite, Unseen};
 use crate::records::Log;
 use crate::rules::prelude::*;
 
 impl Judge<'_> {
-    /// Rules on one case of the anomaly `name`.
-    pub fn anomaly(&self, name: &str, case: &Evidence) -> Ruling {
+    /// Rules on one case of an anomaly.
+    pub fn anomaly(&self, anomaly: Anomaly, case: &Evidence) -> Ruling {
         let allowance = match case {
             Evidence::LostWrite(LostWrite { key, offset, value, .. })
             | Evidence::Unseen(Unseen { key, offset, value, .. }) => return self.lost(key, *offset, value),
             Evidence::LostLatest(LostLatest { key, offset, value, .. }) => return self.lost(key, Some(*offset), value),
             Evidence::InconsistentOffsets(case) => return self.overwritten(case),
             Evidence::Duplicate(case) => duplicate::allowance(self, case),
-            Evidence::Jump(jump) => match name {
-                "int-send-skip" => Some(Setting::NotIsolated.into()),
-                "nonmonotonic-send" | "int-nonmonotonic-send" => send_order::allowance(self, jump),
+            Evidence::Jump(jump) => match anomaly {
+                Anomaly::IntSendSkip => Some(Setting::NotIsolated.into()),
+                Anomaly::NonmonotonicSend | Anomaly::IntNonmonotonicSend => send_order::allowance(self, jump),
                 _ => poll_order::allowance(self, jump),
             },
             Evidence::TombstoneMissed(case) => poll_order::missed_tombstone(self, case),
             Evidence::CommittedTooFar(case) => poll_order::committed_too_far(self, case),
             // Sends alone are never isolated. A cycle that needs a read shows a record that was read too early.
-            Evidence::Cycle(_) if name.starts_with("G0") => Some(Setting::NotIsolated.into()),
+            Evidence::Cycle(_) if anomaly.is_interleaving() => Some(Setting::NotIsolated.into()),
             Evidence::Cycle(cycle) => aborted_read::in_cycle(self, cycle),
             Evidence::AbortedRead(read) => aborted_read::allowance(self, read),
             Evidence::PrecommittedRead(read) => {

@@ -1,0 +1,73 @@
+//! The subjects of explanations.
+
+use std::fmt;
+
+use faultline_judge::check::Anomaly;
+use faultline_judge::{Damage, Rule};
+use serde::{Serialize, Serializer};
+
+/// The thing that an explanation is about. It prints and is serialized as its name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum Kind {
+    Found(Damage),
+    /// A consumer read an acknowledged record, but the final read did not return it.
+    Lost,
+    Compacted,
+    SentAndMissing,
+    /// Nothing happened to the record.
+    #[default]
+    Kept,
+    Failed,
+    Skipped,
+    OutOfOrder,
+    Reprocessed,
+    Unavailable,
+    Transaction,
+}
+
+impl Kind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Found(damage) => damage.name(),
+            Kind::Lost => "lost",
+            Kind::Compacted => "compacted",
+            Kind::SentAndMissing => "sent-and-missing",
+            Kind::Kept => "kept",
+            Kind::Failed => "failed",
+            Kind::Skipped => "skipped",
+            Kind::OutOfOrder => "out-of-order",
+            Kind::Reprocessed => "reprocessed",
+            Kind::Unavailable => "unavailable",
+            Kind::Transaction => "transaction",
+        }
+    }
+
+    /// Whether it is about an acknowledged record that is gone.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Kind::Lost | Kind::Compacted) || matches!(self, Kind::Found(damage) if damage.is_loss())
+    }
+}
+
+impl From<Anomaly> for Kind {
+    fn from(anomaly: Anomaly) -> Kind {
+        Kind::Found(anomaly.into())
+    }
+}
+
+impl From<Rule> for Kind {
+    fn from(rule: Rule) -> Kind {
+        Kind::Found(rule.into())
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Serialize for Kind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
