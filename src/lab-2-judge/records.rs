@@ -60,6 +60,8 @@ pub(crate) struct Record<'a> {
     pub acknowledged: Option<(Offset, EventId)>,
     /// The offset at which its application believes it to be, after a send or a transaction that succeeded.
     pub promised: Option<Offset>,
+    /// The highest offset at which any client has seen it.
+    pub last_seen: Option<Offset>,
     pub key: Option<&'a str>,
     pub is_tombstone: bool,
 }
@@ -117,6 +119,9 @@ impl<'a> Judge<'a> {
             log.markers.values_mut().for_each(|markers| markers.sort_by_key(|marker| marker.batch.base_offset));
             log.seen.sort_unstable();
             log.seen.dedup();
+            for (offset, value) in &log.seen {
+                log.records.entry(*value).and_modify(|record| record.last_seen = Some(*offset));
+            }
         }
         judge
     }
@@ -155,14 +160,15 @@ impl<'a> Judge<'a> {
             TraceKind::Acked { partition, value, .. } => {
                 settled.insert(client, self.log(partition)?.records.get(value)?.sends.last()?.event);
             }
-            TraceKind::BatchSent { partition, crc, values, broker, .. } => {
+            TraceKind::BatchSent { partition, crc, values, broker, attempt: number, .. } => {
                 let log = self.log_mut(*partition)?;
                 let id = log.id;
                 log.sent.insert(*crc);
                 for (index, value) in (0..).zip(values) {
                     let attempt = Attempt { crc: *crc, index, broker: *broker };
                     let record = self.logs.get_mut(partition)?.records.entry(*value).or_default();
-                    if record.attempted(attempt, now, client) && may_repeat() {
+                    // The earlier attempts may have gone to a deleted topic of this name.
+                    if (record.attempted(attempt, now, client) || *number > 1) && may_repeat() {
                         self.ledger.begin(now, Subject::Record(id, *value), Cause::RetryAppendedTwice);
                     }
                 }

@@ -33,8 +33,8 @@ pub(crate) struct Producers {
 pub(crate) struct Attempt {
     pub client: Name,
     pub event: EventId,
-    /// The number of the batch's first record.
-    pub first_value: u64,
+    /// The number of the batch's first record, if the application numbers its records in the order of their sends.
+    pub first_value: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -130,9 +130,11 @@ impl Producers {
 
 impl ClusterState {
     pub(super) fn batch_sent(&mut self, client: Name, partition: Name, crc: u32, values: &[u64], is_restated: bool) {
-        let Some(&first_value) = values.first().filter(|_| self.settings.is(client, |of| of.is_idempotent)) else {
+        let Some(settings) = self.settings.clients.get(&client).filter(|settings| settings.is_idempotent) else {
             return;
         };
+        // A member of a group writes the values that it has read.
+        let first_value = values.first().copied().filter(|_| settings.group.is_none());
         // A producer that has not heard of the deletion of its topic still sends to it.
         let Some(at) = self.partition_named(partition).and_then(|id| self.partitions.get_index_of(&id)) else { return };
         let attempts = &mut self.partitions[at].producers.attempts;

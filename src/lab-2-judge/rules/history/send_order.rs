@@ -10,7 +10,11 @@ use crate::rules::producers::producer_sequence::forgetting;
 
 pub fn allowance(judge: &Judge, Jump { key, values, offsets, .. }: &Jump) -> Option<Allowance> {
     let (state, log) = (judge.state, judge.log(key)?);
-    let place = |at: usize| Some((values[at].as_u64()?, Offset(offsets[at]?)));
+    // A send without an offset stands where its value was seen last.
+    let place = |at: usize| {
+        let value = values[at].as_u64()?;
+        Some((value, offsets[at].map(Offset).or(log.records.get(&value)?.last_seen)?))
+    };
     let (earlier, later) = (place(0)?, place(1)?);
     let producer = state.settings.clients.get(&log.records.get(&earlier.0)?.sends.last()?.client)?;
     if producer.acks == Some(Acks::Zero) {
