@@ -193,7 +193,10 @@ impl Cause {
     pub(crate) const LOSS: &[Cause] = Cause::REUSE.split_at(7).0;
 
     /// The causes for which offsets may get other records after consumers have seen them.
-    pub(crate) const REUSE: &[Cause] = &[
+    pub(crate) const REUSE: &[Cause] = Cause::TWO_OWNERS.split_at(10).0;
+
+    /// The causes for which two members may work on one partition. Each list above is a beginning of this one.
+    pub(crate) const TWO_OWNERS: &[Cause] = &[
         Cause::UncleanElection,
         Cause::MissedDeposition,
         Cause::DiskReplaced,
@@ -204,6 +207,7 @@ impl Cause {
         Cause::InSyncReplicaLostPower,
         Cause::GrantedLate,
         Cause::TopicRecreated,
+        Cause::NotLetGo,
     ];
 
     pub fn class(self) -> Class {

@@ -152,7 +152,8 @@ impl ClusterState {
         let now = self.moment(at);
         self.groups.released(now, who, Some(partitions));
         for partition in partitions.iter().filter(|partition| self.groups.owners(who.0, partition) <= 1) {
-            self.ledger.end(now, Subject::Assignment(*partition, Name::of(who.0)), Cause::NotLetGo);
+            let assignment = Subject::Assignment(*partition, Name::of(who.0));
+            Cause::TWO_OWNERS.iter().for_each(|cause| self.ledger.end(now, assignment, *cause));
         }
     }
 
@@ -172,6 +173,10 @@ impl ClusterState {
     fn check_owners(&mut self, group: &str) {
         for (since, partition, breach) in self.groups.confirm_suspicions(group) {
             self.report_in_group(since, partition, breach);
+            // Two owners that were allowed both process and commit, until one of them releases the partition.
+            if let Some(allowance) = self.violations.last().and_then(|violation| violation.ruling.allowance()) {
+                self.ledger.follow(self.now, Subject::Assignment(partition, Name::of(group)), allowance).lasting();
+            }
         }
     }
 

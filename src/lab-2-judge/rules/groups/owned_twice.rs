@@ -21,5 +21,5 @@ fn allowance(case: &Case) -> Option<Allowance> {
 pub fn why_overlapping(case: &Case, partition: TopicPartition, group: &str) -> Option<Allowance> {
     let log = case.state.coordinator_log(OFFSETS_TOPIC, group);
     let lost = log.and_then(|log| case.precedent(Subject::Offsets(log.id), Cause::REUSE).find());
-    lost.or_else(|| case.precedent(Subject::Assignment(partition.plain(), Name::of(group)), &[Cause::NotLetGo]).find())
+    lost.or_else(|| case.precedent(Subject::Assignment(partition.plain(), Name::of(group)), Cause::TWO_OWNERS).find())
 }

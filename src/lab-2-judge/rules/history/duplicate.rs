@@ -56,7 +56,7 @@ fn written_again(judge: &Judge, log: &Log, value: u64, first: &Append, second: &
         search(Subject::Group(group), &[Cause::OffsetsExpired])
             .or((member.commit != Some(CommitStyle::Transaction)).then(|| Setting::OffsetsOutsideTransaction.into()))
             // Both owners are members, so the coordinator fences neither (KIP-447).
-            .or_else(|| inputs.find_map(|input| search(Subject::Assignment(input, group), &[Cause::NotLetGo])))
+            .or_else(|| inputs.find_map(|input| search(Subject::Assignment(input, group), Cause::TWO_OWNERS)))
     };
     of_group()
         .or_else(|| wrong_outcome(judge, log, value, ended).filter(|_| sends.len() > 1))
