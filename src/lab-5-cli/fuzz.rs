@@ -27,7 +27,8 @@ use faultline_runner::pool::{cores, lock};
 /// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, with about 30 simulated
 /// seconds and 500 records. Every checker judges each run. A loss is a failure unless Kafka allows it with that
 /// configuration and those faults. Failures are grouped by the broken rule and the decision that broke it. Each group
-/// is shrunk to a scenario file that states what it shows and can run alone.
+/// is shrunk to a scenario file that states what it shows and can run alone. Damage by a defect that Kafka is known to
+/// have today is counted apart, and is no failure.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:

@@ -39,7 +39,7 @@ use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
 const EXIT_CODES: &str = "\
 Exit codes:
   0  every claim holds, and nothing is a bug
-  1  a claim does not hold, or there is a bug that the scenario does not name
+  1  a claim does not hold, or the scenario does not name a bug or a known defect of Kafka
   2  wrong usage, or a bad file
   3  a run panicked or could not finish";
 
@@ -193,7 +193,7 @@ Examples:
   faultline check sent.json read.json --group billing
 
 Exit codes:
-  0  no anomaly, or only allowed ones
+  0  no anomaly, only allowed ones, or ones that an event outside the history may allow (\"not known\")
   1  an anomaly that is not allowed, or a group that skipped records
   2  wrong usage, or a bad file")]
 struct CheckArgs {
