@@ -64,11 +64,15 @@ impl RunOf {
     fn outcome(&self) -> RunOutcome {
         let (trace, scenario) = (self.trace(), scenario());
         let state = ClusterState::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace);
+        let mut history = self.history();
+        for operation in &mut history {
+            operation.after_event = trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
+        }
         RunOutcome {
             contents: faultline_trace::outcome::Contents::new(),
             seed: 7,
             end: End::Complete,
-            history: self.history(),
+            history,
             events: trace.len() as u64,
             trace,
             faults: vec![FiredFault {
@@ -148,11 +152,17 @@ impl RunOf {
             at(1_500, "lab", TraceKind::FaultStarted { index: 0, targets: vec!["broker-1".to_owned()] }),
             at(1_500, "broker-1", TraceKind::Stopped { power_lost: true }),
             at(3_900, "controller", elected(2, 1, &[2, 3])),
+            at(3_900, "broker-2", leads(1, if self.loses_tail { TAIL.start } else { TAIL.end })),
             at(4_500, "broker-1", TraceKind::Started),
             at(4_600, "broker-1", loaded(if self.loses_tail { TAIL.end - 1 } else { TAIL.end })),
         ]);
         if self.loses_tail {
             trace.push(at(4_700, "broker-1", truncated(TAIL.end - 1, TAIL.start)));
+        }
+        for value in 5..10 {
+            let (sent, partition) = (4_000 + 100 * value as u64, orders().name);
+            trace.push(at(sent, "producer-1", TraceKind::Sent { partition, value: value as u64 }));
+            trace.push(at(sent + 1, "broker-2", appended(true, 1, self.offset(value))));
         }
         trace.push(at(7_900, "lab", TraceKind::Phase(Phase::FinalRead)));
         trace.push(at(9_000, "lab", TraceKind::Phase(Phase::Done)));
@@ -210,6 +220,11 @@ fn high_watermark(offset: i64) -> TraceKind {
 
 fn elected(leader: i32, epoch: i32, isr: &[i32]) -> TraceKind {
     TraceKind::Observed(faultline_testkit::partition_changed(orders(), leader, (epoch, epoch), isr, false))
+}
+
+fn leads(epoch: i32, log_end: i64) -> TraceKind {
+    let (leader_epoch, log_end, isr) = (LeaderEpoch(epoch), Offset(log_end), vec![BrokerId(2), BrokerId(3)]);
+    TraceKind::Observed(Observation::Replica(orders(), ReplicaEvent::BecameLeader { leader_epoch, log_end, isr }))
 }
 
 fn loaded(log_end: i64) -> TraceKind {
@@ -316,19 +331,20 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
 
 #[test]
 fn retention_excuses_what_it_deleted_and_no_other_loss() {
-    let scenario = faultline_scenario::parse("retention", "", SCENARIO.split("[expect]").next().expect("a scenario"));
-    let scenario = scenario.expect("a good scenario");
+    let text = SCENARIO.split("[expect]").next().expect("a scenario");
+    let text = text.replace("replication-factor = 3", "replication-factor = 3\nconfig = { 'retention.ms' = 1000 }");
+    let scenario = faultline_scenario::parse("retention", "", &text).expect("a good scenario");
     let read_beyond_the_first_five_with_log_start_at = |to| {
-        let mut outcome = RunOf { acks: "all", loses_tail: false }.outcome();
+        let mut outcome = RunOf { acks: "1", loses_tail: false }.outcome();
         outcome.history.pop();
         let records = (5..10).map(|value| (Some(value), value.into())).collect();
         let poll = MicroOp::Poll { records: [("orders-0".into(), records)].into_iter().collect() };
         push(&mut outcome.history, EventType::Ok, 8_000, poll);
-        let (partition, from, reason) = (orders(), Offset(0), LogStartReason::DeleteRecords);
+        let (partition, from, reason) = (orders(), Offset(0), LogStartReason::RetentionTime);
         let moved = Observation::Log(partition, LogEvent::StartMoved { from, to: Offset(to), reason, log_bytes: 0 });
-        outcome.trace.insert(2, at(1_050, "broker-2", TraceKind::Observed(moved)));
+        outcome.trace.insert(outcome.trace.len() - 2, at(7_000, "broker-2", TraceKind::Observed(moved)));
         outcome.trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
-        let variant = variant_of(&scenario, "all");
+        let variant = variant_of(&scenario, "1");
         outcome.state = ClusterState::replay(&scenario.variants[variant], &outcome.trace).into();
         let report = RunReport::of(&scenario, variant, &outcome);
         (report.problems, report.accounts[0].value.clone())
@@ -368,6 +384,7 @@ fn a_claimed_loss_explains_what_follows_from_it() {
             *required_acks = -1;
         }
     }
+    outcome.state = ClusterState::replay(&scenario.variants[variant_of(&scenario, "all")], &outcome.trace).into();
     let breach = Breach::LeaderLacks { broker: BrokerId(2), epoch: LeaderEpoch(1), from: Offset(3), end: Offset(4) };
     violate(&mut outcome, 4_900, breach);
     let report = RunReport::of(&scenario, variant_of(&scenario, "all"), &outcome);

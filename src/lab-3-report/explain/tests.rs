@@ -70,7 +70,13 @@ impl Run {
     }
 
     fn leads(self, broker: i32, epoch: i32) -> Run {
-        let (leader_epoch, log_end, isr) = (LeaderEpoch(epoch), Offset::ZERO, Vec::new());
+        let name = format!("broker-{broker}");
+        let is_append = |event: &&TraceEvent| {
+            *event.machine == *name
+                && matches!(event.what, TraceKind::Observed(Observation::Log(_, LogEvent::Appended { .. })))
+        };
+        let log_end = Offset(self.trace.iter().filter(is_append).count() as i64);
+        let (leader_epoch, isr) = (LeaderEpoch(epoch), Vec::new());
         self.observes(broker, Observation::Replica(orders(), ReplicaEvent::BecameLeader { leader_epoch, log_end, isr }))
     }
 
@@ -288,7 +294,7 @@ fn an_acknowledgement_without_an_append_breaks_the_promise() {
 
 #[test]
 fn a_record_of_a_deposed_leader_is_decided_by_the_election_that_it_missed() {
-    let run = Run::with("1").commits(0, 6).elects(2, 1, &[2, 3]);
+    let run = Run::with("1").commits(0, 6).elects(2, 1, &[2, 3]).leads(2, 1);
     let run = run.sends(7, 1, 1).appends(1, 1, 0, 7, true).acknowledged(1, 7, 1, 1);
     let run = run.truncates(1, 2, 1, TruncationReason::DivergingEpoch).reads_back(&[(0, 6)]);
     let lost = run.only("unseen");
@@ -324,7 +330,7 @@ fn a_skip_after_a_reset_is_explained_by_the_reset() {
     let run = run.polls(1, &[(2, 8)]).reads_back(&[(0, 6), (1, 7), (2, 8)]);
     let skip = run.only("poll-skip");
     let remedies: Vec<String> = skip.remedies.iter().map(Remedy::settings_text).collect();
-    assert_eq!((skip.cause(), remedies), (Some(Cause::Expired), vec!["auto.offset.reset=earliest".to_owned()]));
+    assert_eq!((skip.cause(), remedies), (Some(Cause::BeganAtEnd), vec!["auto.offset.reset=earliest".to_owned()]));
     insta::assert_snapshot!(text(&skip));
 }
 
