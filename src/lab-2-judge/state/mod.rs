@@ -192,6 +192,12 @@ impl ClusterState {
         self.partitions.get(&partition).or_else(|| self.deleted.get(&partition))
     }
 
+    /// A deleted partition of the same name that had reached a higher leader epoch than this one has now.
+    pub(crate) fn namesake_with_higher_epoch(&self, partition: &Partition) -> Option<&Partition> {
+        let mut namesakes = self.deleted.values().filter(|known| known.id.plain() == partition.id.plain());
+        namesakes.find(|known| partition.leader_epoch < known.leader_epoch)
+    }
+
     /// The partitions that the controller has made for a topic so far, in order.
     pub fn partitions_of(&self, topic: &str) -> Vec<TopicPartition> {
         let mut partitions: Vec<TopicPartition> = self.of_topic(topic).map(|partition| partition.id).collect();

@@ -54,9 +54,17 @@ fn allowance(case: &Case) -> Option<Allowance> {
         .overlapping(Offset::ZERO..*position + 1);
     case.deletion()
         .or_else(|| why_stale(case, partition))
+        .or_else(|| inherited_epoch(case, partition, *position))
         .or_else(|| why_not_readable(case, partition))
         .or_else(|| corrupt.find())
         .or(of_reader)
+}
+
+/// A position from a deleted topic brings its leader epoch along. The consumer then treats all metadata with a lower
+/// epoch as stale (`Metadata.updateLastSeenEpochIfNewer`).
+fn inherited_epoch(case: &Case, partition: &Partition, position: Offset) -> Option<Allowance> {
+    let inherited = case.precedent(Subject::Offsets(partition.id), &[Cause::TopicRecreated]).since(EventId::FIRST);
+    case.state.namesake_with_higher_epoch(partition).and(inherited.overlapping(position + -1..position + 1).find())
 }
 
 fn why_group_waits(case: &Case, group: Name) -> Option<Allowance> {

@@ -29,8 +29,7 @@ fn allowance(case: &Case) -> Option<Allowance> {
 pub fn why_stale(case: &Case, partition: &Partition) -> Option<Allowance> {
     let (state, id) = (case.state, partition.id);
     let first = state.known(TopicPartition::new(&id.topic, 0).of_nth(id.nth))?;
-    let mut namesakes = state.deleted.values().filter(|known| known.id.plain() == id.plain());
-    let namesake = namesakes.find(|known| partition.leader_epoch < known.leader_epoch)?;
+    let namesake = state.namesake_with_higher_epoch(partition)?;
     let deletion = state.precedent(Subject::Records(namesake.id), &[Cause::TopicDeleted]).find()?;
     (first.created?.at < partition.created?.at).then(|| deletion.causing(Cause::TopicRecreated))
 }
