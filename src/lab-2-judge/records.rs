@@ -347,7 +347,7 @@ impl<'a> Log<'a> {
     }
 
     /// Whether no producer has sent a batch with this CRC.
-    fn is_changed(&self, append: &Append) -> bool {
+    pub fn is_changed(&self, append: &Append) -> bool {
         !self.sent.contains(&append.batch.crc)
     }
 

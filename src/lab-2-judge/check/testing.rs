@@ -71,6 +71,7 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         time: index,
         value: Some(value),
         error: None,
+        after_event: 0,
         seek_to_beginning: name.ends_with('!').then_some(true),
         group,
         committed: (!committed.is_empty()).then_some(committed),

@@ -117,7 +117,7 @@ impl ClusterState {
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some()) {
             let replica = partition.replica_mut(broker);
-            replica.leads = None;
+            (replica.leads, replica.is_loaded) = (None, false);
             replica.log.power_lost |= power_lost;
             replica.is_loss_unheard |= power_lost;
             replica.is_replaced &= !power_lost || replica.log.log_end() == Offset::ZERO;

@@ -106,8 +106,10 @@ impl ClusterState {
         }
         let earlier =
             |subject, causes, offset| self.precedent(subject, causes).since(EventId::FIRST).covering(offset).find();
-        let expired =
-            earlier(Subject::Records(id), &[Cause::Expired], from).filter(|_| reason == ResetReason::OutOfRange);
+        // A consumer must return to the leader if only a follower has deleted its position (KIP-392).
+        let is_gone = self.known(id).is_some_and(|known| known.leader_starts.iter().any(|start| from < start.offset));
+        let expired = earlier(Subject::Records(id), &[Cause::Expired], from)
+            .filter(|_| is_gone && reason == ResetReason::OutOfRange);
         let justified = match expired {
             Some(expired) if to <= from => Some(expired.causing(Cause::BeginsEarlier)),
             Some(expired) if self.settings.is(client, |of| of.may_begin_at_end) => {

@@ -147,8 +147,13 @@ impl ClusterState {
 
     /// Records a breach that the runner has seen at the time `at`, and rules on it.
     pub fn violate(&mut self, at: Time, subject: impl Into<Subject>, breach: Breach) {
-        self.now.at = at;
-        self.report_since(self.now.event, subject.into(), breach);
+        // The runner looks after the last event, so a condition that this event has ended excuses nothing.
+        let (subject, last) = (subject.into(), self.now.event);
+        self.now = Moment { event: EventId(last.0 + 1), at };
+        let case = Case { state: self, subject, breach: &breach, since: self.now.event };
+        let ruling = Ruling::of(case.allowance(), || case.site());
+        self.now.event = last;
+        self.record(subject, breach, ruling);
     }
 
     /// Records the result of a check at the current event.

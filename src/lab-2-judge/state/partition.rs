@@ -47,6 +47,8 @@ pub struct Partition {
     pub(crate) expired_to: Offset,
     /// For each of those events, the latest time at which a record may have been sent to be deleted by it.
     pub(crate) expiries: BTreeMap<EventId, Time>,
+    /// Where the logs of leaders began. A follower's deletion takes nothing from consumers until that follower leads.
+    pub(crate) leader_starts: Vec<LeaderStart>,
     /// The highest log start of a leader, below which nothing is compared. A leader that crashes may forget where its log
     /// began, but not that it has dropped the epochs below (`LeaderEpochFileCache.truncateFromStart`).
     pub(crate) led_from: Offset,
@@ -65,6 +67,13 @@ pub(crate) struct Election {
     pub epoch: LeaderEpoch,
     pub leader: BrokerId,
     pub event: EventId,
+}
+
+/// The log of a broker that believed that it leads began at `offset`.
+pub(crate) struct LeaderStart {
+    pub event: EventId,
+    pub offset: Offset,
+    pub is_deposed: bool,
 }
 
 /// A broker began to lead while it was the controller's choice. Its log decides what is left of the records.
@@ -105,6 +114,8 @@ pub(crate) struct Replica {
     pub truncations: u32,
     /// No process has loaded it since an orderly stop. Its directory may have been offline meanwhile.
     pub is_closed: bool,
+    /// The broker's present process has loaded it from its files.
+    pub is_loaded: bool,
     /// It lost power after the controller had last registered its broker.
     pub is_loss_unheard: bool,
     /// It lost its log with a replaced disk, and has not lost power with a new log since.
@@ -143,6 +154,7 @@ impl Replica {
             leader_epoch: None,
             truncations: 0,
             is_closed: false,
+            is_loaded: false,
             is_loss_unheard: false,
             is_replaced: false,
             leads: None,
@@ -183,6 +195,7 @@ impl Partition {
             committed: Vec::new(),
             expired_to: Offset::ZERO,
             expiries: BTreeMap::new(),
+            leader_starts: Vec::new(),
             led_from: Offset::ZERO,
             compacted: BTreeMap::new(),
             compactions: Vec::new(),
@@ -271,6 +284,14 @@ impl Partition {
     pub(crate) fn leaders_since(&self, event: EventId) -> impl Iterator<Item = BrokerId> {
         let first = self.takeovers.partition_point(|takeover| takeover.event <= event).saturating_sub(1);
         self.takeovers[first..].iter().map(|takeover| takeover.leader)
+    }
+
+    /// Notes where the log of a replica begins, if that replica leads.
+    pub(super) fn note_log_start(&mut self, event: EventId, broker: BrokerId) {
+        let Some((epoch, offset)) = self.replica(broker).and_then(|of| Some((of.leads?, of.log.log_start()))) else {
+            return;
+        };
+        self.leader_starts.push(LeaderStart { event, offset, is_deposed: epoch < self.elected_epoch() });
     }
 
     /// Takes over the controller's view.

@@ -46,6 +46,7 @@ impl ClusterState {
                 (replica.high_watermark, replica.compared) = (high_watermark, Offset::ZERO);
                 (replica.unflushed_from, replica.known_from) = (log_end, log_end);
                 (replica.leads, replica.truncations, replica.is_closed) = (None, 0, false);
+                replica.is_loaded = true;
                 self.note_producers_reloaded(at, broker);
             }
             LogEvent::Truncated { to, .. } => {
@@ -142,6 +143,7 @@ impl ClusterState {
         let partition = &mut self.partitions[at];
         let replica = partition.replica_mut(broker);
         replica.unflushed_from = replica.unflushed_from.max(to);
+        partition.note_log_start(self.now.event, broker);
         if partition.leader == broker {
             partition.led_from = partition.led_from.max(to);
         }
@@ -239,6 +241,7 @@ impl ClusterState {
         let (id, end) = (partition.id, partition.high_watermark);
         let second = one_leader_per_epoch::check(partition, broker, epoch);
         partition.leaders.insert(epoch, broker);
+        partition.note_log_start(self.now.event, broker);
         // A log may begin where retention or a client made some replica's begin, and no later.
         let log_start = partition.replica_mut(broker).log.log_start();
         partition.led_from = partition.led_from.max(partition.expired_to.min(log_start));

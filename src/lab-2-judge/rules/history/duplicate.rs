@@ -15,7 +15,11 @@ pub fn allowance(judge: &Judge, Duplicate { key, value, offsets, .. }: &Duplicat
     let of_pair = |(one, other): (Offset, Offset)| {
         let (ones, others) = (log.copies(value, one), log.copies(value, other));
         let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
+        // An earlier copy at one of the offsets may be lost, while the log has the value twice again.
+        let stays =
+            |copy: &&Append| !log.is_changed(copy) && log.partition.is_some_and(|of| of.is_committed(&copy.batch));
         in_different_logs(judge, log, (value, one), (value, other))
+            .filter(|_| !(ones.iter().any(stays) && others.iter().any(stays)))
             .or_else(|| pairs.find_map(|(first, second)| repeated(judge, log, value, first, second)))
             .or_else(|| never_appended(judge, log, value, one).or_else(|| never_appended(judge, log, value, other)))
     };

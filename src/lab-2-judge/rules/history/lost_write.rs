@@ -24,11 +24,15 @@ impl Judge<'_> {
             (log.copies(value, offset).first().copied(), log.partition.and_then(|of| of.replica(of.leader)));
         let is_held = copy.zip(leader).is_some_and(|(copy, leader)| holds(&leader.log.batches, &copy.batch));
         let is_committed = copy.zip(log.partition).is_some_and(|(copy, partition)| partition.is_committed(&copy.batch));
-        // The reason why its partition is stuck is a finding of its own.
-        if self.is_broken(log, Rule::Unreadable) || (is_held && !is_committed && self.is_broken(log, Rule::Liveness)) {
-            return Ruling::Unknown;
-        }
-        Ruling::of(invisible(self, log, value, offset, EventId::END), || site(log, copy, leader))
+        let ruling = Ruling::of(invisible(self, log, value, offset, EventId::END), || site(log, copy, leader));
+        // The reason why its partition is stuck is a finding of its own. It hides no loss that was a fact before.
+        let is_stuck =
+            self.is_broken(log, Rule::Unreadable) || (is_held && !is_committed && self.is_broken(log, Rule::Liveness));
+        let is_gone = copy.zip(log.partition).is_some_and(|(copy, partition)| match is_committed {
+            true => offset < partition.led_from,
+            false => partition.left_behind(&copy.batch, |_| true).is_some(),
+        });
+        if is_stuck && !(is_gone && ruling.is_bug()) { Ruling::Unknown } else { ruling }
     }
 
     /// Whether a marker has aborted the committed record at this offset.
@@ -59,18 +63,24 @@ fn site(log: &Log, copy: Option<&Append>, leader: Option<&Replica>) -> String {
 
 /// Why consumers may not get a value at an offset any more by `date`.
 pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: EventId) -> Option<Allowance> {
-    let deletion = || judge.state.ledger.search(date, Subject::Records(log.id), &[Cause::TopicDeleted]).find();
+    let deletion = |date| judge.state.ledger.search(date, Subject::Records(log.id), &[Cause::TopicDeleted]).find();
     let (Some(copy), Some(partition)) = (log.copies(value, offset).first().copied(), log.partition) else {
-        return deletion().or_else(|| never_appended(judge, log, value, offset));
+        return deletion(date).or_else(|| never_appended(judge, log, value, offset));
     };
     let takeover = partition.left_behind(&copy.batch, |takeover| takeover.event <= date);
     let takeover = takeover.filter(|_| date < EventId::END || !partition.is_committed(&copy.batch));
     let until = takeover.map_or(date, |takeover| takeover.event.max(copy.event));
+    // The first leader whose log began behind the record had to have a reason. Later deletions come too late.
+    let starts = partition.leader_starts.iter();
+    let mut behind = starts.filter(|start| offset < start.offset && (copy.event..=until).contains(&start.event));
+    let is_gone = takeover.is_some() || behind.clone().next().is_some();
+    let until = behind.find(|start| !start.is_deposed).map_or(until, |start| start.event);
     let removed = expiry(judge, log, value, offset, copy.event..until)
+        .filter(|_| is_gone)
         .or_else(|| compaction(judge, log, value, offset, copy, until));
     match takeover {
         Some(takeover) => removed.or_else(|| loss(judge, log, value, offset, copy, takeover)),
-        None => aborted(judge, log, value, copy, date).or(removed).or_else(deletion),
+        None => aborted(judge, log, value, copy, date).or(removed).or_else(|| deletion(until)),
     }
 }
 

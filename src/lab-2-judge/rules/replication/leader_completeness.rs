@@ -5,6 +5,7 @@
 //! own machine lost. A crash of a process, an orderly stop or a network fault never excuses a loss.
 
 use crate::rules::prelude::*;
+use crate::state::partition::Compacted;
 use faultline_trace::{Gone, range};
 
 pub const RULE: Definition = Definition::new(
@@ -51,7 +52,9 @@ pub fn loss(
         lost => (is_last || is_unread).then_some(lost),
     };
     let missed = state.precedent(Subject::Partition(id), &[Cause::MissedDeposition]).covering(from).find();
-    let hidden = || hidden_by_compaction(state, partition, leader, lacks?);
+    // A hidden epoch does not shorten a log.
+    let is_long_enough = || leader.log.log_end() >= end || lost_copy(state, partition, broker, end + -1).is_some();
+    let hidden = || hidden_by_compaction(state, partition, leader, lacks?).filter(|_| is_long_enough());
     if let Some(allowance) = missed.or_else(by_its_disk).or_else(hidden) {
         return Some((allowance, offsets));
     }
@@ -102,7 +105,7 @@ pub fn hidden_by_compaction(
     replica: &Replica,
     offset: Offset,
 ) -> Option<Allowance> {
-    let is_compacted = |batch: &BatchInfo| partition.compacted.contains_key(&batch.base_offset);
+    let is_compacted = |batch: &BatchInfo| partition.compacted.get(&batch.base_offset) == Some(&Compacted::Removed);
     let mut strays = replica.range(Offset::ZERO, offset + 1).iter().filter(|batch| !partition.is_committed(batch));
     let stray = strays
         .find(|stray| range(&partition.committed, stray.base_offset, stray.last_offset + 1).iter().any(is_compacted))?;

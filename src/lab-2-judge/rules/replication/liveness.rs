@@ -79,11 +79,13 @@ pub fn why_no_coordinator(case: &Case, topic: &str, id: &str) -> Option<Allowanc
 /// Why a broker may not serve its replica. A corrupt file of another partition counts only if it keeps the broker down.
 fn why_absent(case: &Case, partition: &Partition, broker: BrokerId) -> Option<Allowance> {
     let (state, known) = (case.state, case.state.brokers.get(broker));
-    let mut others = state.partitions.keys().filter(|_| !known.is_unfenced || known.has_failed_dir);
+    let is_unloaded = |other: &Partition| other.replica(broker).is_none_or(|replica| !replica.is_loaded);
+    let mut others =
+        state.partitions.values().filter(|other| known.has_failed_dir || (!known.is_unfenced && is_unloaded(other)));
     state
         .corruption(partition.id, broker)
         .or_else(|| case.precedent(Subject::Broker(broker), &[Cause::Unregistered, Cause::LockedOut]).find())
-        .or_else(|| others.find_map(|other| state.corruption(*other, broker)))
+        .or_else(|| others.find_map(|other| state.corruption(other.id, broker)))
 }
 
 fn out_of_sync(partition: &Partition) -> impl Iterator<Item = BrokerId> {
