@@ -84,13 +84,17 @@ impl Replica {
 
     /// The reason it does not hold `offset`.
     pub fn gone(&self, offset: Offset) -> Gone {
-        self.gone_to(offset).0
+        self.removal(offset).0
     }
 
-    /// Like [`Replica::gone`], with the end of the range that was lost together with `offset`.
-    pub fn gone_to(&self, offset: Offset) -> (Gone, Offset) {
+    /// Like [`Replica::gone`], with the range that was lost together with `offset`.
+    pub fn removal(&self, offset: Offset) -> (Gone, std::ops::Range<Offset>) {
         let covers = |(from, end, _): &&(Offset, Offset, Gone)| *from <= offset && offset < *end;
-        self.removed.iter().rev().find(covers).map_or((Gone::NeverHad, offset), |(_, end, gone)| (*gone, *end))
+        self.removed
+            .iter()
+            .rev()
+            .find(covers)
+            .map_or((Gone::NeverHad, offset..offset), |(from, end, gone)| (*gone, *from..*end))
     }
 
     /// Applies a change of its log. `deleted_to` is the highest log start that retention or a client set on any

@@ -13,6 +13,7 @@ use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 use serde::{Serialize, Serializer};
 
+use crate::state::FileKind;
 use crate::{Cause, Setting};
 
 /// The index of an event in the trace of its run.
@@ -35,6 +36,8 @@ pub(crate) struct Moment {
 /// The end of a range of offsets that has no end.
 pub(crate) const UNBOUNDED: Offset = Offset(i64::MAX);
 
+pub(crate) const ALL_OFFSETS: Range<Offset> = Offset::ZERO..UNBOUNDED;
+
 /// The thing that an event touched, or that was damaged.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Subject {
@@ -56,10 +59,8 @@ pub enum Subject {
     /// The assignment of a partition within one group.
     Assignment(TopicPartition, Name),
     Broker(BrokerId),
-    /// The ability of a broker's disk to keep flushed data through a power loss.
-    Disk(BrokerId),
-    /// The content of a broker's files: those of one partition, or all of them.
-    Files(BrokerId, Option<TopicPartition>),
+    /// A broker's files of one kind, in the directory of a partition or beside those directories.
+    File(BrokerId, Option<TopicPartition>, FileKind),
     Client(Name),
     Group(Name),
 }
@@ -71,8 +72,8 @@ impl Subject {
         match self {
             Partition(of) | Records(of) | Offsets(of) | Record(of, _) | Replica(of, _) => Some(of),
             ProducerState(of, ..) | Transactions(of, _) | Position(of, _) | Assignment(of, _) => Some(of),
-            Files(_, of) => of,
-            Broker(_) | Disk(_) | Client(_) | Group(_) => None,
+            File(_, of, _) => of,
+            Broker(_) | Client(_) | Group(_) => None,
         }
     }
 }
@@ -87,7 +88,7 @@ impl From<TopicPartition> for Subject {
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self, self.partition()) {
-            (Subject::Broker(id) | Subject::Disk(id) | Subject::Files(id, None), _) => write!(f, "broker-{id}"),
+            (Subject::Broker(id) | Subject::File(id, None, _), _) => write!(f, "broker-{id}"),
             (Subject::Client(name) | Subject::Group(name), _) => name.fmt(f),
             (_, partition) => partition.iter().try_for_each(|partition| partition.fmt(f)),
         }
@@ -138,6 +139,10 @@ pub(crate) struct Precedent {
 }
 
 impl Precedent {
+    pub fn allowance(&self) -> Allowance {
+        self.allowance
+    }
+
     /// Limits the precedent to these offsets.
     pub fn over(&mut self, offsets: Range<Offset>) -> &mut Precedent {
         self.offsets = offsets;
@@ -162,7 +167,7 @@ impl Ledger {
 
     /// Files a consequence of something that was allowed. Rulings will name the original event.
     pub fn follow(&mut self, now: Moment, subject: Subject, allowance: Allowance) -> &mut Precedent {
-        let precedent = Precedent { began: now, ended: now.event, offsets: Offset::ZERO..UNBOUNDED, allowance };
+        let precedent = Precedent { began: now, ended: now.event, offsets: ALL_OFFSETS, allowance };
         self.0.entry((subject, allowance.cause)).or_default().push_mut(precedent)
     }
 
@@ -188,7 +193,7 @@ impl Ledger {
 
     /// Starts a search for a precedent of damage that became a fact at `date`. The causes are tried in their order.
     pub fn search<'a>(&'a self, date: EventId, subject: Subject, causes: &'a [Cause]) -> Search<'a> {
-        Search { ledger: self, subject, causes, offsets: Offset::ZERO..UNBOUNDED, since: date, date }
+        Search { ledger: self, subject, causes, offsets: ALL_OFFSETS, since: date, date }
     }
 }
 

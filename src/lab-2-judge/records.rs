@@ -7,7 +7,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use faultline_config::Acks;
-use faultline_protocol::observe::{BatchInfo, LogEvent, Observation};
+use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, Sequences};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
 use faultline_trace::{TraceEvent, TraceKind, broker_of};
@@ -72,7 +72,7 @@ pub(crate) struct Send {
     pub client: Name,
     pub event: EventId,
     pub at: Time,
-    /// The send of the client's last record that had been acknowledged by then.
+    /// The send of the client's last record that had been acknowledged by then, or else its start.
     pub settled: EventId,
 }
 
@@ -88,8 +88,10 @@ pub(crate) struct Attempt {
 pub(crate) struct Append {
     pub batch: BatchInfo,
     pub event: EventId,
+    pub at: Time,
     pub broker: BrokerId,
     pub producer_id: Option<i64>,
+    pub producer_epoch: Option<i16>,
     is_marker: bool,
 }
 
@@ -180,7 +182,10 @@ impl<'a> Judge<'a> {
             TraceKind::Committed { partition, offset } => {
                 self.log_mut(*partition)?.commits.push((now.event, client, Offset(*offset)))
             }
-            TraceKind::Process { process } => drop(self.clients.insert(*process, client)),
+            TraceKind::Process { process } => {
+                self.clients.insert(*process, client);
+                settled.entry(client).or_insert(now.event);
+            }
             TraceKind::Observed(Observation::Log(id, change)) => self.index_change(now, client, *id, change)?,
             _ => {}
         }
@@ -191,9 +196,7 @@ impl<'a> Judge<'a> {
         match *change {
             LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
                 let (log, broker) = (self.log_mut(id.name)?, broker_of(&machine)?);
-                batches
-                    .iter()
-                    .for_each(|batch| log.appended(*batch, now.event, broker, sequences.map(|of| of.producer_id)));
+                batches.iter().for_each(|batch| log.appended(*batch, now, broker, sequences));
             }
             // A leader that failed during an append has not reported it.
             LogEvent::Loaded { ref batches, .. } => {
@@ -202,7 +205,7 @@ impl<'a> Judge<'a> {
                     (known.batch.last_offset, known.batch.leader_epoch) == (last.last_offset, last.leader_epoch)
                 };
                 if !log.appends.iter().rev().any(is_same) {
-                    log.appended(*last, now.event, broker_of(&machine)?, None);
+                    log.appended(*last, now, broker_of(&machine)?, None);
                 }
             }
             LogEvent::TransactionEnded { offset, producer_id, is_commit } => {
@@ -282,9 +285,16 @@ impl<'a> Log<'a> {
         Log { id, partition, records, appends, longest_batch: 0, sent, markers, seen, commits, successors }
     }
 
-    fn appended(&mut self, batch: BatchInfo, event: EventId, broker: BrokerId, producer_id: Option<i64>) {
+    fn appended(
+        &mut self,
+        batch: BatchInfo,
+        Moment { event, at }: Moment,
+        broker: BrokerId,
+        sequences: Option<Sequences>,
+    ) {
+        let (producer_id, producer_epoch) = sequences.map(|of| (of.producer_id, of.producer_epoch)).unzip();
         self.longest_batch = self.longest_batch.max(batch.last_offset - batch.base_offset);
-        self.appends.push(Append { batch, event, broker, producer_id, is_marker: false });
+        self.appends.push(Append { batch, event, at, broker, producer_id, producer_epoch, is_marker: false });
     }
 
     /// The appends that cover an offset, the latest first.

@@ -31,7 +31,8 @@ mod prelude {
 
     pub(crate) use super::{Case, Definition, SLACK};
     pub(crate) use crate::breach::Breach;
-    pub(crate) use crate::ledger::{Search, UNBOUNDED};
+    pub(crate) use crate::ledger::{ALL_OFFSETS, Search, UNBOUNDED};
+    pub(crate) use crate::state::FileKind;
     pub(crate) use crate::state::faults::Disturbers;
     pub(crate) use crate::state::partition::{Partition, Replica};
     pub(crate) use crate::state::settings::Client;
@@ -206,11 +207,6 @@ impl<'a> Case<'a> {
     /// The deletion of the topic that the breach is about.
     fn deletion(&self) -> Option<Allowance> {
         self.precedent(Subject::Records(self.subject.partition()?), &[Cause::TopicDeleted]).find()
-    }
-
-    /// An allowed loss of committed records in a partition. It leaves transactions in doubt for the rest of the run.
-    fn earlier_loss(&self, partition: &Partition) -> Option<Allowance> {
-        self.precedent(Subject::Offsets(partition.id), Cause::REUSE).since(EventId::FIRST).find()
     }
 
     fn misconfiguration(&self, client: Name) -> Option<Allowance> {

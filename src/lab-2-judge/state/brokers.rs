@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent};
+use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerEpoch, BrokerId, Offset, TopicPartition};
 use faultline_trace::{Gone, broker_of, is_controller, machine_of};
 use faultline_world::Time;
@@ -44,10 +44,6 @@ pub(crate) struct Broker {
     pub has_shut_down: bool,
     /// Only a restart brings a failed log directory back.
     pub has_failed_dir: bool,
-    /// The deleted marker of a clean shutdown may be back after a power loss.
-    pub may_keep_marker: bool,
-    /// Its disk may have lost data between intact data. Changed data cannot hide so, because a CRC covers it.
-    pub has_holes: bool,
 }
 
 impl Brokers {
@@ -300,7 +296,12 @@ impl ClusterState {
 
     /// A broker that has not heard of the deletion still lets consumers advance.
     pub(super) fn observe_deleted(&mut self, observation: &Observation) {
-        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) = observation {
+        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. })
+        | Observation::Response(
+            id,
+            ResponseEvent::Served { to: offset, .. } | ResponseEvent::LatestOffset { offset },
+        ) = observation
+        {
             self.note_inherited_positions(*id, *offset);
         }
     }

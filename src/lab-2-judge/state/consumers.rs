@@ -10,10 +10,10 @@ use faultline_trace::history::HistoryEvent;
 use faultline_world::Time;
 use faultline_world::name::Name;
 
-use super::ClusterState;
 use super::groups::CoordinatorEpoch;
+use super::{ClusterState, FileKind};
 use crate::breach::Breach;
-use crate::ledger::Moment;
+use crate::ledger::{ALL_OFFSETS, Moment};
 use crate::rules::groups::{offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
 use crate::rules::producers::send_stuck;
 use crate::{Cause, EventId, Subject};
@@ -27,17 +27,19 @@ impl ClusterState {
             GroupEvent::RefusedJoin => self.report(subject, Some(Breach::RefusedJoin { broker })),
             GroupEvent::ExpiredEarly => self.report(subject, Some(Breach::SessionEndedEarly { broker })),
             GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
-                self.groups.expired(group, &partition, offset);
-                self.ledger.note(self.now, subject, Cause::OffsetsExpired);
+                if offset_rewind::may_expire(self, group, partition) {
+                    self.groups.expired(group, &partition, offset);
+                    self.ledger.note(self.now, subject, Cause::OffsetsExpired);
+                }
                 let breach = Breach::ExpiredInRebalance { broker, group: group.to_owned(), committed: offset };
                 self.report(partition, is_rebalancing.then_some(breach));
             }
             GroupEvent::Downgraded { generation } => {
                 self.groups.downgrades.insert(Name::of(group), (self.now.at, generation));
             }
-            // The coordinator's word counts only if some clock has been wrong.
-            GroupEvent::AssignmentAwaitsClock if self.clocks.spread(self.now.at).is_zero() => {}
-            GroupEvent::AssignmentAwaitsClock => self.ledger.begin(self.now, subject, Cause::CoordinatorClockBehind),
+            GroupEvent::AssignmentAwaitsClock => {
+                self.ledger.note(self.now, subject, Cause::CoordinatorClockBehind);
+            }
             GroupEvent::Unclaimed { partition } => {
                 self.ledger.begin(self.now, Subject::Assignment(partition.plain(), Name::of(group)), Cause::NotLetGo);
             }
@@ -51,7 +53,7 @@ impl ClusterState {
     pub(super) fn coordinator_moved(&mut self, at: usize, broker: BrokerId) {
         let id = self.partitions[at].id;
         if self.settings.topic(id).is_none()
-            && let Some(corruption) = self.corruption(id, broker)
+            && let Some(corruption) = self.corruption(id, broker, &[FileKind::Log], ALL_OFFSETS)
         {
             self.ledger.follow(self.now, Subject::Offsets(id), corruption);
         }
@@ -65,7 +67,7 @@ impl ClusterState {
     }
 
     pub(super) fn client_started(&mut self, client: Name) {
-        if *self.groups.first_started.entry(client).or_insert(self.now.at) < self.now.at {
+        if *self.groups.first_started.entry(client).or_insert(self.now) != self.now {
             self.groups.last_joined.insert(client, None);
         }
     }

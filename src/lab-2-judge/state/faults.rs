@@ -1,17 +1,13 @@
-//! The faults of the schedule: when they were in force, and what they have done to disks, clocks and settings.
+//! The faults of the schedule: when they were in force, and whom they may have kept waiting.
 
 use std::time::Duration;
 
-use faultline_protocol::{BrokerId, TopicPartition};
 use faultline_scenario::Action;
-use faultline_scenario::disk::DiskAction;
 use faultline_trace::{broker_of, is_controller};
 use faultline_world::Time;
 use faultline_world::name::Name;
-use faultline_world::sim::{DiskFault, DiskScope};
 
 use super::ClusterState;
-use crate::{Allowance, Cause, Subject};
 
 /// After a fault, a request and then a connection may still time out.
 const AFTERMATH: Duration = Duration::from_secs(60);
@@ -38,10 +34,6 @@ pub(crate) enum Disturbers {
 }
 
 impl Faults {
-    pub fn healed(&mut self, at: Time) {
-        self.0.push((at, Change::Healed));
-    }
-
     /// How long no fault was in force between two times, nor had just ended.
     pub fn calm(&self, from: Time, to: Time, by: Disturbers) -> Duration {
         self.calm_after(AFTERMATH, from, to, by)
@@ -81,56 +73,28 @@ impl ClusterState {
         for target in targets {
             let (machine, file) = target.split_once(':').unwrap_or((target, ""));
             match (&action, broker_of(machine)) {
-                (Action::Clock(action), _) => self.clocks.disturb(self.now.at, action, machine),
-                (Action::Disk { what, on }, Some(broker)) => self.disturb_disk(broker, what, on, file),
+                (Action::Clock(action), _) => self.clocks.disturb(index, self.now.at, action, machine),
+                (Action::Disk { what, on }, Some(broker)) => self.disturb_disk(index, broker, what, on, file),
                 _ => {}
             }
         }
-        self.settings.start(action);
+        self.settings.start(index, action);
     }
 
-    pub(super) fn fault_ended(&mut self, targets: &[String]) {
+    pub(super) fn fault_ended(&mut self, index: usize, targets: &[String]) {
+        self.clocks.end(index, self.now.at);
+        self.disks.end(Some(index));
         self.faults.0.push((self.now.at, Change::Ended(targets.to_vec())));
         self.brokers.fault_changed(self.now.at, targets, -1);
     }
 
-    /// Nothing repairs a disk, so its precedents last. A disk that is slow or full, or that reports its errors, has none.
-    fn disturb_disk(&mut self, broker: BrokerId, action: &DiskAction, scope: &DiskScope, file: &str) {
-        use DiskFault::{SyncFail, SyncLie, WriteLost, WriteMisdirected};
-        match action {
-            DiskAction::BitRot(_) => {
-                let partition = file.split('/').nth(1).and_then(TopicPartition::parse);
-                self.ledger.note(self.now, Subject::Files(broker, partition), Cause::UntrustedDisk).lasting();
-            }
-            // After a failed fsync the pages count as clean, and the next one does not write them.
-            DiskAction::Fault(SyncFail | SyncLie | WriteLost | WriteMisdirected) => {
-                self.ledger.begin(self.now, Subject::Disk(broker), Cause::UntrustedDisk);
-                let marker = format!("{}/.kafka_cleanshutdown", scope.log_dir.as_deref().unwrap_or_default());
-                self.brokers.entry(broker).may_keep_marker |= scope.matches(&marker);
-            }
-            DiskAction::DropCache => self.drop_page_cache(broker),
-            // The runner reports each log that goes with a replaced disk.
-            DiskAction::Fault(_) | DiskAction::Replace => {}
-        }
+    pub(super) fn healed(&mut self) {
+        self.faults.0.push((self.now.at, Change::Healed));
+        self.disks.end(None);
     }
 
-    /// Without the page cache, it shows what a disk has not kept.
-    pub(super) fn drop_page_cache(&mut self, broker: BrokerId) {
-        if let Some(fault) = self.precedent(Subject::Disk(broker), &[Cause::UntrustedDisk]).find() {
-            self.ledger.follow(self.now, Subject::Files(broker, None), fault).lasting();
-            self.brokers.entry(broker).has_holes = true;
-        }
-    }
-
-    /// The fault after which the files of a replica may differ from what was written.
-    pub(crate) fn corruption(&self, partition: TopicPartition, broker: BrokerId) -> Option<Allowance> {
-        let of = |files| self.precedent(Subject::Files(broker, files), &[Cause::UntrustedDisk]).find();
-        of(Some(partition.plain())).or_else(|| of(None))
-    }
-
-    /// The fault after which a replica may lose even what it has flushed.
-    pub(crate) fn untrusted_disk(&self, partition: TopicPartition, broker: BrokerId) -> Option<Allowance> {
-        let forgets = || self.precedent(Subject::Disk(broker), &[Cause::UntrustedDisk]).find();
-        self.corruption(partition, broker).or_else(forgets)
+    /// Notes that the cluster has confirmed the administrative request of a fault.
+    pub fn confirmed(&mut self, fault: usize) {
+        self.settings.confirm(fault);
     }
 }

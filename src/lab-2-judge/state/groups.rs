@@ -205,7 +205,7 @@ pub struct Groups {
     has_ended: bool,
     /// The time and generation of each group's return to the classic protocol, until it has rebalanced.
     pub(super) downgrades: BTreeMap<Name, (Time, i32)>,
-    pub(crate) first_started: BTreeMap<Name, Time>,
+    pub(crate) first_started: BTreeMap<Name, Moment>,
     /// The last generation of each member, or `None` if it has restarted since.
     pub(super) last_joined: BTreeMap<Name, Option<i32>>,
 }
@@ -458,8 +458,18 @@ impl Groups {
         unsettled
     }
 
+    /// The event at which the first of these clients started.
+    pub(crate) fn started(&self, clients: &[Name]) -> EventId {
+        clients
+            .iter()
+            .filter_map(|client| self.first_started.get(client))
+            .map(|start| start.event)
+            .min()
+            .unwrap_or_default()
+    }
+
     /// The number of members that own a partition.
-    pub(super) fn owners(&self, group: &str, partition: &TopicPartition) -> usize {
+    pub(crate) fn owners(&self, group: &str, partition: &TopicPartition) -> usize {
         self.groups.get(group).and_then(|group| group.owners.get(partition)).map_or(0, |owners| owners.members.len())
     }
 

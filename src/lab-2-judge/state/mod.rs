@@ -7,6 +7,7 @@
 mod brokers;
 pub(crate) mod clocks;
 mod consumers;
+mod disks;
 pub(crate) mod faults;
 pub mod groups;
 mod outside;
@@ -22,6 +23,7 @@ use std::fmt;
 
 pub(crate) use brokers::Brokers;
 pub use consumers::Standstill;
+pub use disks::FileKind;
 use faultline_protocol::observe::Observation;
 use faultline_protocol::{BrokerId, Offset, TopicPartition, coordinators};
 use faultline_scenario::Variant;
@@ -51,6 +53,7 @@ pub struct ClusterState {
     pub groups: groups::Groups,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) clocks: clocks::Clocks,
+    disks: disks::Disks,
     pub(crate) faults: faults::Faults,
     pub(crate) ledger: Ledger,
     pub violations: Vec<Violation>,
@@ -106,9 +109,9 @@ impl ClusterState {
             TraceKind::Started => self.started(machine),
             TraceKind::Stopped { power_lost } => self.stopped(machine, *power_lost),
             TraceKind::FaultStarted { index, targets } => self.fault_started(*index, targets),
-            TraceKind::FaultEnded { targets, .. } => self.fault_ended(targets),
+            TraceKind::FaultEnded { index, targets } => self.fault_ended(*index, targets),
             TraceKind::Phase(Phase::Workload) => self.workloads_began = Some(event.at),
-            TraceKind::Phase(Phase::Healed) => self.faults.healed(event.at),
+            TraceKind::Phase(Phase::Healed) => self.healed(),
             TraceKind::Phase(Phase::FinalRead) => self.final_read = Some(id),
             TraceKind::Phase(Phase::Done)
             | TraceKind::Acked { .. }

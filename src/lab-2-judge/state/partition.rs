@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use faultline_protocol::observe::{BatchInfo, ControllerEvent};
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
@@ -31,7 +32,7 @@ pub struct Partition {
     /// The replica that may lead if none is eligible either.
     pub(crate) last_known_leader: Option<BrokerId>,
     pub replicas: Vec<BrokerId>,
-    /// The lowest replication factor so far. A leader may not have heard that it has grown.
+    /// The lowest replication factor that the leader may believe in. It may not have heard that it has grown.
     pub(crate) replicas_min: usize,
     pub(crate) created: Option<Moment>,
     pub(crate) leaderless_since: Option<Time>,
@@ -45,8 +46,8 @@ pub struct Partition {
     pub(crate) committed: Vec<BatchInfo>,
     /// The highest log start that retention or DeleteRecords made on any replica.
     pub(crate) expired_to: Offset,
-    /// For each of those events, the latest time at which a record may have been sent to be deleted by it.
-    pub(crate) expiries: BTreeMap<EventId, Time>,
+    /// For each of those events, the true age that a record with a right timestamp must have to be deleted by it.
+    pub(crate) expiries: BTreeMap<EventId, Duration>,
     /// Where the logs of leaders began. A follower's deletion takes nothing from consumers until that follower leads.
     pub(crate) leader_starts: Vec<LeaderStart>,
     /// The highest log start of a leader, below which nothing is compared. A leader that crashes may forget where its log

@@ -24,9 +24,9 @@ pub(crate) struct Producers {
     last: FxHashMap<i64, usize>,
     /// How often each batch was rejected as out of sequence, by its CRC.
     pub refusals: BTreeMap<u32, u32>,
-    /// A leader that did not know a producer took a later batch first, so it rejects the earlier ones for good (a known
-    /// issue of KIP-98).
-    pub has_late_beginner: bool,
+    /// A leader that did not know these clients took a later batch first, so it rejects the earlier ones for good (a
+    /// known issue of KIP-98). The client is `None` if it is not known.
+    pub late_beginners: Vec<Option<Name>>,
 }
 
 #[derive(Clone, Copy)]
@@ -87,6 +87,18 @@ impl Producers {
         self.appends.get(&(batch.base_offset, batch.leader_epoch))?
     }
 
+    /// The places of a producer's batches that leaders have appended after an event.
+    pub fn batches_since(&self, event: EventId, producer_id: i64) -> impl Iterator<Item = (Offset, LeaderEpoch)> {
+        let idempotent = self.appends.entries.iter().rev().filter_map(|(place, append)| Some((*place, (*append)?)));
+        let later = idempotent.take_while(move |(_, (_, appended))| *appended > event);
+        later.filter(move |(_, (sequences, _))| sequences.producer_id == producer_id).map(|(place, _)| place)
+    }
+
+    pub fn first_attempt(&self, client: Name) -> EventId {
+        let first = self.attempts.entries.iter().find(|(_, attempt)| attempt.client == client);
+        first.map_or(EventId::END, |(_, attempt)| attempt.event)
+    }
+
     pub fn sender_of(&self, crc: u32) -> Option<Name> {
         self.attempts.get(&crc).map(|attempt| attempt.client)
     }
@@ -109,7 +121,7 @@ impl Producers {
                 attempt: self.attempts.advance_to(&batch.crc),
             };
             match self.last.insert(sequences.producer_id, self.committed.len()).map(|last| &self.committed[last]) {
-                None => self.has_late_beginner |= sequences.first != 0,
+                None => self.late_beginners.extend((sequences.first != 0).then_some(next.attempt.map(|of| of.client))),
                 Some(last) => {
                     let found =
                         sequence_order::check(last, &next).into_iter().chain(producer_sequence::check(last, &next));

@@ -1,5 +1,6 @@
 //! Applies what brokers report about their replicas: changes of logs, of roles and of high watermarks, and responses.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use faultline_protocol::observe::{BatchInfo, LogEvent, LogStartReason, ReplicaEvent, ResponseEvent};
@@ -8,10 +9,10 @@ use faultline_scenario::{Action, AdminAction};
 use faultline_trace::{machine_of, range};
 use faultline_world::Time;
 
-use super::ClusterState;
 use super::partition::{Compacted, Partition, Replica, is_same_place};
+use super::{ClusterState, FileKind};
 use crate::breach::Breach;
-use crate::ledger::UNBOUNDED;
+use crate::ledger::{ALL_OFFSETS, UNBOUNDED};
 use crate::rules::producers::{producer_forgotten, producer_sequence, sequence_stuck};
 use crate::rules::replication::*;
 use crate::rules::storage::*;
@@ -28,6 +29,9 @@ impl ClusterState {
     pub(super) fn observe_log(&mut self, broker: BrokerId, id: TopicPartition, event: &LogEvent) {
         let at = self.index_of(id);
         self.partitions[at].replica_mut(broker);
+        if self.disks.has_lies() {
+            self.write_under_lie(at, broker, Some(event));
+        }
         self.before_log_change(at, broker, event);
         let partition = &mut self.partitions[at];
         let deleted_to = partition.expired_to;
@@ -99,7 +103,10 @@ impl ClusterState {
                 let too_early = tombstone_too_early::check(self, &self.partitions[at], broker, tombstones);
                 let invented = self.compacted(at, broker, from, to, batches);
                 let retention = Duration::from_millis(delete_retention_ms.unsigned_abs().min(u32::MAX.into()));
-                self.partitions[at].compactions.push((from..to, self.now.at + retention));
+                let behind = self.clocks.behind(&machine_of(broker), self.now.at);
+                self.partitions[at]
+                    .compactions
+                    .push((from..to, Time::ZERO + (self.now.at + retention).since(Time::ZERO + behind)));
                 [too_far, invented, too_early].into_iter().for_each(|breach| self.report(id, breach));
             }
             _ => {}
@@ -139,7 +146,7 @@ impl ClusterState {
     }
 
     fn log_start_moved(&mut self, at: usize, broker: BrokerId, to: Offset, reason: LogStartReason, log_bytes: u64) {
-        let sent_by = self.deletable(self.partitions[at].id, broker, to, reason, log_bytes);
+        let age = self.deletable(self.partitions[at].id, broker, to, reason, log_bytes);
         let partition = &mut self.partitions[at];
         let replica = partition.replica_mut(broker);
         replica.unflushed_from = replica.unflushed_from.max(to);
@@ -149,7 +156,7 @@ impl ClusterState {
         }
         if reason != LogStartReason::Leader {
             partition.expired_to = partition.expired_to.max(to);
-            partition.expiries.extend(sent_by.map(|sent_by| (self.now.event, sent_by)));
+            partition.expiries.extend(age.map(|age| (self.now.event, age)));
             self.ledger.note(self.now, Subject::Records(partition.id), Cause::Expired).over(Offset::ZERO..to);
         } else if log_bytes == 0 {
             // A follower that starts again with an empty log knows no producer (`truncateFullyAndStartAt`).
@@ -157,7 +164,7 @@ impl ClusterState {
         }
     }
 
-    /// The latest time at which a record may have been sent to be deleted now, or `None` if none may be. Retention by
+    /// The age that a record must have to be deleted now, or `None` if none may be. Retention by
     /// size leaves `retention.bytes` (`UnifiedLog.deleteRetentionSizeBreachedSegments`). DeleteRecords needs a request.
     fn deletable(
         &self,
@@ -166,13 +173,12 @@ impl ClusterState {
         to: Offset,
         reason: LogStartReason,
         log_bytes: u64,
-    ) -> Option<Time> {
+    ) -> Option<Duration> {
         let (now, topic) = (self.now.at, self.settings.topic(id)?);
         let by_age = || {
             // Timestamps are whole milliseconds.
-            let apparent = now + self.clocks.extra_age(&machine_of(broker), now) + Duration::from_millis(1);
-            let retention_ns = u64::try_from(topic.retention_ms).ok()?.saturating_mul(1_000_000);
-            apparent.as_nanos().checked_sub(retention_ns).map(Time::from_nanos)
+            let ahead = self.clocks.ahead(broker, now) + Duration::from_millis(1);
+            Some(Duration::from_millis(topic.retention_ms.try_into().ok()?).saturating_sub(ahead))
         };
         let asks_for_it = |action: &Action| {
             matches!(action, Action::Admin(AdminAction::DeleteRecords { of, before })
@@ -182,10 +188,10 @@ impl ClusterState {
             LogStartReason::RetentionSize
                 if u64::try_from(topic.retention_bytes).is_ok_and(|bytes| bytes <= log_bytes) =>
             {
-                Some(now)
+                Some(Duration::ZERO)
             }
             LogStartReason::RetentionSize | LogStartReason::RetentionTime => by_age(),
-            LogStartReason::DeleteRecords => self.settings.started.iter().any(asks_for_it).then_some(now),
+            LogStartReason::DeleteRecords => self.settings.started.iter().any(asks_for_it).then_some(Duration::ZERO),
             LogStartReason::Leader => None,
         }
     }
@@ -214,6 +220,12 @@ impl ClusterState {
     }
 
     fn change_role(&mut self, at: usize, broker: BrokerId, epoch: LeaderEpoch, log_end: Offset, leads: bool) {
+        if self.disks.has_lies()
+            && log_end == Offset::ZERO
+            && self.partitions[at].replica_mut(broker).leader_epoch.is_none()
+        {
+            self.write_under_lie(at, broker, None);
+        }
         let partition = &mut self.partitions[at];
         let led = partition.replica_mut(broker).leads;
         let mut between =
@@ -284,6 +296,8 @@ impl ClusterState {
     ) {
         let (now, partition) = (self.now.at, &mut self.partitions[at]);
         let (id, counts_all) = (partition.id, partition.isr.iter().all(|member| maximal_isr.contains(member)));
+        // A leader that counts so many replicas has heard that the partition has them.
+        partition.replicas_min = partition.replicas_min.max(isr.len().min(partition.replicas.len()));
         let view = &mut partition.replica_mut(broker).leadership;
         let asks_now = is_pending && !view.asks_for_isr;
         if view.maximal_isr.is_empty() && !is_pending {
@@ -391,11 +405,8 @@ impl ClusterState {
                 }
             }
             ResponseEvent::Served { from, to } => {
-                if let Some(corruption) = self.corruption(id, broker) {
-                    self.ledger.follow(self.now, Subject::Partition(id), corruption).over(from..UNBOUNDED);
-                    if self.brokers.get(broker).has_holes {
-                        self.ledger.follow(self.now, Subject::Offsets(id), corruption);
-                    }
+                if self.disks.has_struck {
+                    self.served_from_bad_disk(id, broker, from..to);
                 }
                 self.report(id, served_uncommitted::check(self.view(at, broker).1, to));
             }
@@ -419,6 +430,17 @@ impl ClusterState {
             ResponseEvent::LatestOffset { offset } => {
                 self.report(id, latest_offset_went_back::check(&self.partitions[at], broker, offset))
             }
+        }
+    }
+
+    /// A consumer may stop at a corrupt batch, or pass over a hole together with the rest of its segment.
+    #[cold]
+    fn served_from_bad_disk(&mut self, id: TopicPartition, broker: BrokerId, served: Range<Offset>) {
+        if let Some(corruption) = self.corruption(id, broker, &[FileKind::Log, FileKind::Index], ALL_OFFSETS) {
+            self.ledger.follow(self.now, Subject::Partition(id), corruption).over(served.start..UNBOUNDED);
+        }
+        if let Some((lie, hole)) = self.first_hole(id, broker) {
+            self.ledger.follow(self.now, Subject::Offsets(id), lie).over(hole..served.end);
         }
     }
 

@@ -1,16 +1,18 @@
 //! The settings that the rules depend on. A change counts from the start of the fault that makes it, and not before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use faultline_config::{Acks, BrokerConfig, GroupProtocol, Isolation, OffsetReset};
+use faultline_log::TimestampType;
 use faultline_protocol::{TopicPartition, coordinators};
-use faultline_scenario::{Action, CommitStyle, ProcessAction, SeekTo, Topic, Variant, Workload};
+use faultline_scenario::{Action, AdminAction, CommitStyle, ProcessAction, SeekTo, Topic, Variant, Workload};
 use faultline_world::name::Name;
 
 /// A client that waits longer between its connections may not get through before the run ends.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
+const UNCLEAN: &str = "unclean.leader.election.enable";
 const MIN_ISR: &str = "min.insync.replicas";
 
 #[derive(Default)]
@@ -25,6 +27,10 @@ pub(crate) struct Settings {
     pub actions: Vec<Action>,
     /// The faults that have started, in that order.
     pub started: Vec<Action>,
+    /// The faults that change `unclean.leader.election.enable` or reset it, and that the cluster has not confirmed.
+    unconfirmed: BTreeSet<usize>,
+    /// The topics for which that setting is certainly off now. `None` stands for the default of the brokers.
+    clean_only: BTreeSet<Option<String>>,
     declared: Vec<Topic>,
     topics: Vec<TopicSettings>,
 }
@@ -35,6 +41,7 @@ pub(crate) struct TopicSettings {
     pub min_insync_replicas: usize,
     pub may_elect_uncleanly: bool,
     pub flush_messages: u64,
+    pub has_log_append_time: bool,
     pub retention_ms: i64,
     pub retention_bytes: i64,
 }
@@ -48,6 +55,8 @@ pub(crate) struct Client {
     pub has_several_in_flight: bool,
     pub transactional_id: Option<String>,
     pub transaction_timeout: Option<Duration>,
+    /// The time by which it dates its records back.
+    pub backdated: Duration,
     /// The topic that it writes to.
     pub output: Option<String>,
     pub group: Option<Name>,
@@ -82,11 +91,25 @@ impl Settings {
     }
 
     /// Notes that a fault has started, which may change settings.
-    pub fn start(&mut self, action: Action) {
+    pub fn start(&mut self, fault: usize, action: Action) {
+        let is_reset = matches!(action, Action::Admin(AdminAction::DeleteTopic { .. }));
+        if is_reset || unclean_change(&action).is_some() {
+            self.unconfirmed.insert(fault);
+            self.clean_only.clear();
+        }
         let is_change = matches!(action, Action::Admin(_) | Action::Process(ProcessAction::Restart { .. }));
         self.started.push(action);
         if is_change {
             self.update_topics();
+        }
+    }
+
+    /// The controller obeys a change once it has confirmed it. Changes that overlap may be applied in any order.
+    pub fn confirm(&mut self, fault: usize) {
+        let last = self.started.iter().rfind(|action| unclean_change(action).is_some());
+        if self.unconfirmed.remove(&fault) && self.unconfirmed.is_empty() && last == Some(&self.actions[fault]) {
+            let switched_off = last.and_then(unclean_change).filter(|(_, value)| *value == "false");
+            self.clean_only.extend(switched_off.map(|(topic, _)| topic.clone()));
         }
     }
 
@@ -105,6 +128,7 @@ impl Settings {
                 min_insync_replicas: of_restarts.map_or(min_isr, |restarted| restarted.min(min_isr)),
                 may_elect_uncleanly: config.unclean_leader_election_enable,
                 flush_messages: config.log.flush_messages,
+                has_log_append_time: config.log.message_timestamp_type == TimestampType::LogAppendTime,
                 retention_ms: config.log.retention_ms,
                 retention_bytes: config.log.retention_bytes,
             }
@@ -128,7 +152,12 @@ impl Settings {
     pub fn may_elect_uncleanly(&self, partition: TopicPartition) -> bool {
         let is_of_offsets = partition.topic.0.as_str() == coordinators::OFFSETS_TOPIC;
         let of_internal = is_of_offsets && self.brokers.unclean_leader_election_enable;
-        self.topic(partition).map_or(of_internal, |topic| topic.may_elect_uncleanly)
+        let name = Some(partition.topic.0.to_string());
+        let has_own =
+            self.declared.iter().any(|topic| Some(&topic.name) == name.as_ref() && topic.config.contains_key(UNCLEAN))
+                || self.started.iter().filter_map(unclean_change).any(|(topic, _)| *topic == name);
+        let is_off = self.clean_only.contains(if has_own { &name } else { &None });
+        !is_off && self.topic(partition).map_or(of_internal, |topic| topic.may_elect_uncleanly)
     }
 
     pub fn members(&self, group: Name) -> impl Iterator<Item = (Name, &Client)> {
@@ -153,12 +182,19 @@ impl Settings {
     }
 }
 
+/// The topic and the value, if an action sets `unclean.leader.election.enable`.
+fn unclean_change(action: &Action) -> Option<(&Option<String>, &String)> {
+    let Action::Admin(AdminAction::AlterConfig { topic, config }) = action else { return None };
+    Some((topic, config.get(UNCLEAN)?))
+}
+
 impl Client {
     fn of(workload: &Workload, round_trip: Duration) -> Client {
         let is_in_vain = |timeout: Duration, backoff: Duration| timeout <= round_trip || backoff > BACKOFF_MAX;
         let transactional_id = workload.transactional_id();
         match workload {
-            Workload::Produce { topic, config, .. } => Client {
+            Workload::Produce { topic, config, load, .. } => Client {
+                backdated: Duration::from_millis(load.timestamp_offset_ms.min(0).unsigned_abs()),
                 acks: Some(config.acks),
                 is_idempotent: config.enable_idempotence,
                 has_several_in_flight: config.max_in_flight_requests_per_connection > 1,

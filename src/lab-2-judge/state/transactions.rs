@@ -25,7 +25,41 @@ pub(crate) struct Transactions {
     pub markers: BTreeMap<(TopicPartition, i64), Offset>,
     /// When the outcome of a producer's last transaction in a partition was decided. Its marker is no older.
     pub ended: BTreeMap<(TopicPartition, i64), Time>,
+    /// The events since which a loss can leave transactions of each id in doubt.
+    pub exposures: BTreeMap<String, Exposure>,
     legacy: Legacy,
+}
+
+/// A transaction that begins and ends properly repairs what earlier losses have left behind.
+#[derive(Default)]
+pub(crate) struct Exposure {
+    /// An event before the current transaction began.
+    current: EventId,
+    next: EventId,
+    /// An event before the last completed transaction began, or else the first report on the id.
+    pub coordinator: EventId,
+    /// The same for the last transaction of each producer id that got its marker in a partition.
+    pub partitions: BTreeMap<(TopicPartition, i64), EventId>,
+}
+
+impl Exposure {
+    fn advance(&mut self, now: EventId, producer_id: Option<i64>, event: &TransactionEvent) {
+        match event {
+            TransactionEvent::Initialized { .. } | TransactionEvent::Decided { .. } => self.next = now,
+            TransactionEvent::Added { producer_id, partitions, begins, .. } => {
+                self.current = if *begins { self.next } else { self.current };
+                for partition in partitions {
+                    self.partitions.entry((*partition, *producer_id)).or_insert(self.current);
+                }
+            }
+            TransactionEvent::Marked { partitions } => {
+                let marked = partitions.iter().filter_map(|partition| Some((*partition, producer_id?)));
+                self.partitions.extend(marked.map(|of| (of, self.current)));
+            }
+            TransactionEvent::Completed => self.coordinator = self.current,
+            TransactionEvent::AwaitsClock { .. } => {}
+        }
+    }
 }
 
 #[derive(Default)]
@@ -78,6 +112,12 @@ impl ClusterState {
         self.report(TopicPartition::new(TRANSACTION_TOPIC, 0), early);
         unawaited.into_iter().for_each(|(partition, breach)| self.report(partition, Some(breach)));
         late.into_iter().for_each(|(since, partition, breach)| self.report_since(since, partition.into(), breach));
+        let now = self.now.event;
+        let first = || Exposure { current: now, next: now, coordinator: now, ..Exposure::default() };
+        let exposure = self.transactions.exposures.entry(id.to_owned()).or_insert_with(first);
+        if !is_deposed {
+            exposure.advance(now, self.transactions.all[id].producer_id, event);
+        }
         self.advance_transaction(id, event, is_deposed);
         if self.has_legacy_transactions() {
             self.observe_legacy(id, event);
@@ -115,7 +155,7 @@ impl ClusterState {
                 (transaction.unmarked, transaction.is_open, transaction.decided) = (BTreeSet::new(), false, None);
             }
             // The coordinator's word counts only if some clock has been wrong.
-            TransactionEvent::AwaitsClock { .. } if self.clocks.spread(self.now.at).is_zero() => {}
+            TransactionEvent::AwaitsClock { .. } if self.clocks.spread(Time::ZERO, self.now.at).is_zero() => {}
             TransactionEvent::AwaitsClock { partitions } => {
                 for partition in partitions {
                     let subject = Subject::Transactions(*partition, transaction.producer_id.unwrap_or(-1));

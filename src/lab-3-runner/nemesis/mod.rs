@@ -97,7 +97,17 @@ impl Nemesis {
         self.boot_after_shutdown();
         self.note_hits();
         self.note_disk_hits();
+        self.note_confirmations();
         self.advance(now);
+    }
+
+    fn note_confirmations(&self) {
+        let state = &mut *self.cluster.recorder.state();
+        for (administrator, index) in &self.administrators {
+            if let Some(Ok(())) = state.admin_done.get(administrator) {
+                state.cluster.confirmed(*index);
+            }
+        }
     }
 
     /// Whether nothing is left that starts or ends by the clock.

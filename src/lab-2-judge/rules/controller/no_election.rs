@@ -27,6 +27,6 @@ fn allowance(case: &Case) -> Option<Allowance> {
         || case.state.precedent(Subject::Replica(partition.id, broker), &[Cause::InSyncReplicaLostPower]).find();
     let replaced = || partition.replica(broker).filter(|replica| replica.is_replaced).and_then(|_| power_loss());
     why_not_led(case, partition)
-        .or_else(|| case.state.untrusted_disk(partition.id, broker))
+        .or_else(|| case.state.corruption(partition.id, broker, &[FileKind::Other], ALL_OFFSETS))
         .or_else(|| Some(replaced()?.causing(Cause::DiskReplaced)))
 }

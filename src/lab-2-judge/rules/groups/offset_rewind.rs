@@ -13,17 +13,29 @@ pub const RULE: Definition =
 /// A group without members may lose its offsets after `offsets.retention.minutes` (KIP-211), which is no breach.
 pub fn check(state: &ClusterState, (group, member): (&str, &str), offset: Offset, rewind: &Rewind) -> Option<Breach> {
     let retention = Duration::from_mins(state.settings.brokers.groups.offsets_retention_minutes.into());
-    let apparent = state.now.at + state.clocks.spread(state.now.at);
-    let has_expired = rewind.expired_commit.is_some_and(|committed_at| apparent.since(committed_at) >= retention);
+    let age = |committed_at| state.now.at.since(committed_at) + state.clocks.spread(committed_at, state.now.at);
+    let has_expired = rewind.expired_commit.is_some_and(|committed_at| age(committed_at) >= retention);
     let (group, member) = (group.to_owned(), member.to_owned());
     (!has_expired).then_some(Breach::Rewound { group, member, offset, committed: rewind.committed })
+}
+
+/// Whether the group may have been without a subscriber when its coordinator let a commit expire. A member that owns the
+/// partition, and that no fault has kept from its heartbeats for a while, proves the opposite.
+pub fn may_expire(state: &ClusterState, group: &str, partition: TopicPartition) -> bool {
+    let now = state.now.at;
+    let is_calm = state.faults.calm(Time::ZERO + now.since(Time::ZERO + SLACK), now, Disturbers::All) >= SLACK;
+    let keeps_up = state.groups.guarantee(group).is_some_and(|guarantee| guarantee.keeps_up);
+    !is_calm || !keeps_up || state.groups.owners(group, &partition.plain()) == 0
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::Rewound { ref group, ref member, offset, committed } = *case.breach else { return None };
     let id = case.subject.partition()?;
-    let reused =
-        case.precedent(Subject::Offsets(id), Cause::REUSE).since(EventId::FIRST).covering(Offset(committed - 1));
+    let members: Vec<Name> = case.state.settings.members(Name::of(group)).map(|(name, _)| name).collect();
+    let reused = case
+        .precedent(Subject::Offsets(id), Cause::REUSE)
+        .since(case.state.groups.started(&members))
+        .covering(Offset(committed - 1));
     case.deletion()
         .or_else(|| reused.find())
         .or_else(|| why_overlapping(case, id, group))

@@ -28,6 +28,7 @@ pub fn check(
             let skip = Skip {
                 log,
                 consumers: &members,
+                positioned: state.groups.started(&members),
                 since: EventId::FIRST,
                 date: log.first_commit_beyond(offset, &members),
             };

@@ -22,8 +22,11 @@ pub fn allowance(case: &Case) -> Option<Allowance> {
 
 /// Why a group may make no progress. A member that writes in transactions also needs those to end.
 pub fn why_no_progress(case: &Case, group: Name) -> Option<Allowance> {
+    // The coordinator waits only until its clock has made up for all errors of clocks so far.
+    let waits = case.state.clocks.spread(Time::ZERO, case.state.now.at);
+    let clock = case.precedent(Subject::Group(group), &[Cause::CoordinatorClockBehind]).since(EventId::FIRST);
     why_no_coordinator(case, OFFSETS_TOPIC, &group)
-        .or_else(|| case.precedent(Subject::Group(group), &[Cause::CoordinatorClockBehind]).find())
+        .or_else(|| clock.find_by(|postponed| case.state.now.at < postponed.began.at + waits + SLACK))
         .or_else(|| case.state.settings.members(group).find_map(|(_, member)| why_stuck(case, member)))
 }
 
@@ -32,8 +35,16 @@ pub fn why_no_progress(case: &Case, group: Name) -> Option<Allowance> {
 fn why_unnoticed(case: &Case, partition: &Partition, group: Name) -> Option<Allowance> {
     let state = case.state;
     let created = partition.created.filter(|created| state.workloads_began <= Some(created.at))?;
+    // A leader that had seen one of the partitions that came together would have seen them all.
+    let is_new_name = |other: &Partition| state.deleted.keys().all(|deleted| deleted.plain() != other.id.plain());
+    let together =
+        state.of_topic(&partition.id.topic).filter(|other| other.created.is_some_and(|of| of.at >= created.at));
+    let mut unseen = together.filter(|other| is_new_name(other) || !is_new_name(partition));
+    if unseen.any(|other| state.groups.owners(&group, &other.id.plain()) > 0) {
+        return None;
+    }
     let heard = partition.takeovers.first().map_or(created.at, |first| first.at) + HEARD_WITHIN;
-    let knew_less = |member: &Name| state.groups.first_started.get(member).is_some_and(|started| *started < heard);
+    let knew_less = |member: &Name| state.groups.first_started.get(member).is_some_and(|started| started.at < heard);
     let returned =
         |member| state.precedent(Subject::Client(member), &[Cause::ReturningLeader]).since(created.event).find();
     state.settings.members(group).map(|(member, _)| member).filter(knew_less).find_map(returned)

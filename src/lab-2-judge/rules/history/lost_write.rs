@@ -4,6 +4,7 @@
 //! takeover allows this, or a deletion before it. Whatever happens to the offset later concerns another record.
 
 use faultline_config::Acks;
+use faultline_trace::machine_of;
 use rustc_hash::FxHashMap;
 use serde_json::Value as Json;
 
@@ -75,7 +76,7 @@ pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: Eve
     let mut behind = starts.filter(|start| offset < start.offset && (copy.event..=until).contains(&start.event));
     let is_gone = takeover.is_some() || behind.clone().next().is_some();
     let until = behind.find(|start| !start.is_deposed).map_or(until, |start| start.event);
-    let removed = expiry(judge, log, value, offset, copy.event..until)
+    let removed = expiry(judge, log, value, offset, copy, until)
         .filter(|_| is_gone)
         .or_else(|| compaction(judge, log, value, offset, copy, until));
     match takeover {
@@ -94,7 +95,7 @@ pub fn in_different_logs(judge: &Judge, log: &Log, one: (u64, Offset), other: (u
             if partition.was_ever_committed(&copy.batch) { other.batch.leader_epoch } else { partition.leader_epoch };
         let takeover = partition.left_behind(&copy.batch, |takeover| takeover.epoch <= epoch)?;
         let until = takeover.event.max(copy.event);
-        loss(judge, log, value, offset, copy, takeover).or_else(|| expiry(judge, log, value, offset, copy.event..until))
+        loss(judge, log, value, offset, copy, takeover).or_else(|| expiry(judge, log, value, offset, copy, until))
     };
     let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
     let deletion = || {
@@ -131,13 +132,17 @@ fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, tak
 }
 
 /// The deletion of a record that was old enough, or that somebody asked for.
-fn expiry(judge: &Judge, log: &Log, value: u64, offset: Offset, between: Range<EventId>) -> Option<Allowance> {
-    let (expiries, sent_at) = (&log.partition?.expiries, log.records.get(&value)?.sends.first()?.at);
-    let search =
-        judge.state.ledger.search(between.end, Subject::Records(log.id), &[Cause::Expired]).since(between.start);
-    search
-        .covering(offset)
-        .find_by(|expiry: &Precedent| expiries.get(&expiry.began.event).is_some_and(|by| sent_at <= *by))
+fn expiry(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, until: EventId) -> Option<Allowance> {
+    let (state, expiries, send) = (judge.state, &log.partition?.expiries, log.records.get(&value)?.sends.first()?);
+    // The timestamp comes from the producer's clock, or with LogAppendTime from the leader's.
+    let of_producer = state.clocks.behind(&send.client, send.at) + state.settings.clients.get(&send.client)?.backdated;
+    let is_stamped = state.settings.topic(log.id)?.has_log_append_time;
+    let of_leader = state.clocks.behind(&machine_of(copy.broker), copy.at);
+    let behind = if is_stamped { of_leader.max(of_producer) } else { of_producer };
+    let search = judge.state.ledger.search(until, Subject::Records(log.id), &[Cause::Expired]).since(copy.event);
+    search.covering(offset).find_by(|expiry: &Precedent| {
+        expiries.get(&expiry.began.event).is_some_and(|age| expiry.began.at.since(send.at) + behind >= *age)
+    })
 }
 
 /// The compaction of a tombstone, or of a record after a committed successor with its key had been appended.

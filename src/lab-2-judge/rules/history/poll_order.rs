@@ -33,6 +33,8 @@ pub const RESETS: &[Cause] = &[
 pub struct Skip<'a> {
     pub log: &'a Log<'a>,
     pub consumers: &'a [Name],
+    /// Their position comes from a log as it was at this event or later, so offsets reused before do not matter.
+    pub positioned: EventId,
     pub since: EventId,
     pub date: EventId,
 }
@@ -61,7 +63,7 @@ impl Skip<'_> {
 
     fn reused(&self, judge: &Judge, offset: Offset, date: EventId) -> Option<Allowance> {
         let search = judge.state.ledger.search(date, Subject::Offsets(self.log.id), Cause::REUSE);
-        search.since(EventId::FIRST).covering(offset).find()
+        search.since(self.positioned).covering(offset).find()
     }
 
     /// A rebalance of the partition after the earlier poll. Another member may have read the records meanwhile.
@@ -76,7 +78,7 @@ impl Skip<'_> {
 }
 
 pub fn allowance(judge: &Judge, jump: &Jump) -> Option<Allowance> {
-    let Jump { key, process, operations, offsets, distance, .. } = jump;
+    let Jump { key, process, operations, values, offsets, distance, .. } = jump;
     let (first, last, before, after) =
         (*operations.first()?, *operations.last()?, Offset(offsets[0]?), Offset(offsets[1]?));
     // A transaction may poll several times, so a move within one operation follows its invocation.
@@ -84,8 +86,10 @@ pub fn allowance(judge: &Judge, jump: &Jump) -> Option<Allowance> {
         |operation: &&HistoryEvent| operation.process == *process && operation.kind == EventType::Invoke;
     let invoked = || judge.history.get(..first as usize)?.iter().rfind(is_invocation).map(|operation| operation.index);
     let since = judge.date_of(if first == last { invoked()? } else { first });
-    let skip =
-        Skip { log: judge.log(key)?, consumers: &[*judge.clients.get(process)?], since, date: judge.date_of(last) };
+    let (log, consumers) = (judge.log(key)?, &[*judge.clients.get(process)?]);
+    let appended = values[0].as_u64().and_then(|value| Some(log.copies(value, before).last()?.event));
+    let positioned = judge.state.groups.started(consumers).max(appended.unwrap_or_default());
+    let skip = Skip { log, consumers, positioned, since, date: judge.date_of(last) };
     let rebalance = || skip.rebalance(judge, first..last, *process);
     if *distance > 1 && before < after {
         let of_records = skip.of_all(judge, before + 1, after);
@@ -106,7 +110,13 @@ pub fn missed_tombstone(judge: &Judge, case: &TombstoneMissed) -> Option<Allowan
     let mut later = judge.history.get(*operation as usize..)?.iter().filter(|later| later.process == *process);
     let passed = later.find(|later| later.ops().iter().any(is_beyond))?.index;
     let ((log, value), consumers) = (judge.find(key, tombstone)?, &[*judge.clients.get(process)?]);
-    let skip = Skip { log, consumers, since: judge.date_of(*operation), date: judge.date_of(passed) };
+    let skip = Skip {
+        log,
+        consumers,
+        positioned: judge.state.groups.started(consumers),
+        since: judge.date_of(*operation),
+        date: judge.date_of(passed),
+    };
     skip.allowance(judge, value, Offset(*tombstone_offset))
         .or_else(|| skip.rebalance(judge, *operation..passed, *process))
 }
@@ -115,8 +125,13 @@ pub fn committed_too_far(judge: &Judge, case: &CommittedTooFar) -> Option<Allowa
     let CommittedTooFar { key, group, operation, committed, handed, .. } = case;
     let (settings, group) = (&judge.state.settings, Name::of(group.as_deref()?));
     let consumers: Vec<Name> = settings.members(group).map(|(name, _)| name).collect();
-    let skip =
-        Skip { log: judge.log(key)?, consumers: &consumers, since: EventId::FIRST, date: judge.date_of(*operation) };
+    let skip = Skip {
+        log: judge.log(key)?,
+        consumers: &consumers,
+        positioned: judge.state.groups.started(&consumers),
+        since: EventId::FIRST,
+        date: judge.date_of(*operation),
+    };
     let may_begin_at_end = settings.members(group).any(|(_, member)| member.may_begin_at_end);
     skip.of_all(judge, Offset(handed.map_or(0, |handed| handed + 1)), Offset(*committed))
         .or(may_begin_at_end.then(|| Setting::BeganAtEnd.into()))

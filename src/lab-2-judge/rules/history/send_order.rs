@@ -30,14 +30,19 @@ pub fn allowance(judge: &Judge, Jump { key, values, offsets, .. }: &Jump) -> Opt
             let known = Subject::ProducerState(log.id, behind.broker, behind.producer_id?);
             forgetting(state, known, ahead.batch.base_offset, ahead.event..date)
         };
+        // Within one epoch the sequences keep the order, also for batches that were renumbered.
+        let restated = || {
+            let mut records = records
+                .iter()
+                .filter(|_| behind.producer_epoch != ahead.producer_epoch || behind.producer_id != ahead.producer_id);
+            records.find_map(|record| state.ledger.search(date, *record, &[Cause::NewProducerEpoch]).find())
+        };
         retried
             .filter(|_| producer.has_several_in_flight)
             .map(|retry| retry.causing(Cause::RetryOvertaken))
             // A request that its producer has stopped waiting for may still arrive.
             .or_else(|| judge.ledger.search(date, records[0], &[Cause::RetryOvertaken]).find())
-            .or_else(|| {
-                records.iter().find_map(|record| state.ledger.search(date, *record, &[Cause::NewProducerEpoch]).find())
-            })
+            .or_else(restated)
             .or_else(forgotten)
     };
     overtaken()

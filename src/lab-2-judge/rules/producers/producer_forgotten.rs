@@ -9,10 +9,16 @@ pub const RULE: Definition = Definition::new(
 .allowed_by(allowance);
 
 pub fn check(state: &ClusterState, partition: &Partition, broker: BrokerId, expired: &[i64]) -> Option<Breach> {
-    // A marker's timestamp is rounded down to a millisecond.
-    let slack = state.clocks.spread(state.now.at) + Duration::from_millis(1);
     expired.iter().filter(|_| partition.is_led_by(broker)).find_map(|&producer_id| {
-        let age = state.now.at.since(*state.transactions.ended.get(&(partition.id, producer_id))?);
+        let ended_at = *state.transactions.ended.get(&(partition.id, producer_id))?;
+        let age = state.now.at.since(ended_at);
+        // A later batch has the timestamp of its producer's clock. A marker's is rounded down to a millisecond.
+        let of_writers = state.settings.writers().map(|(name, writer)| {
+            state.clocks.behind(&name, ended_at).max(state.clocks.behind(&name, state.now.at)) + writer.backdated
+        });
+        let slack = state.clocks.spread(ended_at, state.now.at)
+            + of_writers.max().unwrap_or_default()
+            + Duration::from_millis(1);
         let breach = Breach::ProducerForgotten { broker, producer_id, ms: age.as_millis() as u64 };
         (age + slack <= state.settings.brokers.producer_id_expiration).then_some(breach)
     })

@@ -28,10 +28,16 @@ pub fn check(last: &Committed, next: &Committed) -> Option<Breach> {
 
 /// A leader has rejected a batch as out of sequence. Returns the breach with the append of that batch.
 pub fn check_refusal(partition: &Partition, leader: &Replica, crc: u32) -> Option<(EventId, Breach)> {
-    let mut latest = leader.log.batches.iter().rev().take(KNOWN_BATCHES).enumerate();
-    let (_, known) =
-        latest.find(|(n, batch)| batch.crc == crc && (*n == 0 || batch.base_offset >= leader.known_from))?;
-    let appended = partition.producers.append_of(known).map_or(EventId::END, |(_, event)| event);
+    let known = leader.log.batches.iter().rfind(|batch| batch.crc == crc)?;
+    let (sequences, appended) = partition.producers.append_of(known)?;
+    let later = partition.producers.batches_since(appended, sequences.producer_id).filter(|&(offset, epoch)| {
+        covering(&leader.log.batches, offset).is_some_and(|batch| batch.leader_epoch == epoch)
+    });
+    // A replica that has built its state again knows only the last batch from before that.
+    let room = if known.base_offset >= leader.known_from { KNOWN_BATCHES } else { 1 };
+    if later.take(room).count() == room {
+        return None;
+    }
     Some((appended, Breach::RefusedKnownBatch { broker: leader.broker, offset: known.base_offset }))
 }
 

@@ -40,10 +40,11 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name)
     Some(reason.causing(Cause::NewProducerEpoch))
 }
 
-/// The send of the producer's last committed batch that cannot be in flight any more. Nothing before it matters.
+/// The send of the producer's last committed batch that cannot be in flight any more, or else its first send. Nothing before it matters.
 fn settled(partition: &Partition, producer: Name) -> EventId {
     let batch = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer)).nth(KNOWN_BATCHES);
-    batch.map_or(EventId::FIRST, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
+    let first = || partition.producers.first_attempt(producer);
+    batch.map_or_else(first, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
 }
 
 /// A batch that a broker has changed may be anybody's.

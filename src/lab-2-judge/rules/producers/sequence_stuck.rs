@@ -15,7 +15,8 @@ const REFUSALS_MAX: u32 = 20;
 pub fn check(producers: &mut Producers, crc: u32) -> Option<Breach> {
     let times = *producers.refusals.entry(crc).and_modify(|times| *times += 1).or_insert(1);
     let producer = producers.sender_of(crc);
-    (times == REFUSALS_MAX && !producers.has_late_beginner).then_some(Breach::SequenceStuck { producer, times })
+    let began_late = producers.late_beginners.iter().any(|late| late.is_none() || *late == producer);
+    (times == REFUSALS_MAX && !began_late).then_some(Breach::SequenceStuck { producer, times })
 }
 
 fn allowance(case: &Case) -> Option<Allowance> {

@@ -17,5 +17,7 @@ pub fn check(&Replica { broker, truncations: times, .. }: &Replica) -> Option<Br
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::EndlessTruncation { broker, .. } = *case.breach else { return None };
     let partition = case.partition()?;
-    [broker, partition.leader].into_iter().find_map(|broker| case.state.untrusted_disk(partition.id, broker))
+    [broker, partition.leader].into_iter().find_map(|broker| {
+        case.state.corruption(partition.id, broker, &[FileKind::Log, FileKind::LeaderEpochs], ALL_OFFSETS)
+    })
 }

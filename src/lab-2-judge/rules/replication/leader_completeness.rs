@@ -39,8 +39,8 @@ pub fn loss(
         return Some((unclean, lacks.unwrap_or(end)..UNBOUNDED));
     }
     let from = lacks.unwrap_or(leader.log.log_end());
-    let (gone, gone_to) = leader.log.gone_to(from);
-    let offsets = from..gone_to.max(end);
+    let (gone, lost) = leader.log.removal(from);
+    let offsets = from..lost.end.max(end);
     // It may be fenced again before it hears of its election, which empties the ISR.
     let is_last = partition.isr.iter().all(|member| *member == broker);
     // Nothing is read after an orderly stop, and never below the recovery point. So a hole does not keep it out of the ISR.
@@ -68,10 +68,12 @@ pub fn loss(
 pub fn lost_copy(state: &ClusterState, partition: &Partition, broker: BrokerId, offset: Offset) -> Option<Allowance> {
     let (id, replica) = (partition.id, partition.replica(broker)?);
     let power_loss = state.precedent(Subject::Replica(id, broker), &[Cause::InSyncReplicaLostPower]).find();
-    match replica.log.gone(offset) {
-        Gone::PowerLoss => power_loss.or_else(|| state.corruption(id, broker)),
+    let (gone, lost) = replica.log.removal(offset);
+    let corruption = || state.corruption(id, broker, &[FileKind::Log], lost.clone());
+    match gone {
+        Gone::PowerLoss => power_loss.or_else(corruption),
         Gone::FlushedAndLost if replica.is_replaced => Some(power_loss?.causing(Cause::DiskReplaced)),
-        Gone::FlushedAndLost | Gone::Restart => state.corruption(id, broker),
+        Gone::FlushedAndLost | Gone::Restart => corruption(),
         Gone::NeverHad | Gone::Truncated(_) | Gone::Expired | Gone::TopicDeleted => None,
     }
 }

@@ -20,7 +20,10 @@ fn allowance(case: &Case) -> Option<Allowance> {
 pub fn why_not_in_sync(case: &Case, partition: &Partition) -> Option<Allowance> {
     let has_stopped = |broker| {
         let causes = [Cause::GrownByCleaning, Cause::BeginsWithinBatch];
-        case.precedent(Subject::Replica(partition.id, broker), &causes).find()
+        let epochs = |of| case.state.corruption(partition.id, of, &[FileKind::LeaderEpochs], ALL_OFFSETS);
+        case.precedent(Subject::Replica(partition.id, broker), &causes)
+            .find()
+            .or_else(|| epochs(broker).or_else(|| epochs(partition.leader)))
     };
     let reasons =
         out_of_sync(partition).map(|broker| why_absent(case, partition, broker).or_else(|| has_stopped(broker)));
@@ -63,9 +66,7 @@ pub fn why_no_coordinator(case: &Case, topic: &str, id: &str) -> Option<Allowanc
         OFFSETS_TOPIC => (config.groups.offsets_topic_replication_factor, Setting::NoOffsetsTopic),
         _ => (config.transactions.topic_replication_factor, Setting::NoTransactionTopic),
     };
-    if i64::from(replicas) > *broker_count
-        || (topic == OFFSETS_TOPIC && i32::from(replicas) < config.min_insync_replicas)
-    {
+    if i64::from(replicas) > *broker_count {
         return Some(setting.into());
     }
     // Too few brokers may be left to create the topic.
@@ -83,9 +84,9 @@ fn why_absent(case: &Case, partition: &Partition, broker: BrokerId) -> Option<Al
     let mut others =
         state.partitions.values().filter(|other| known.has_failed_dir || (!known.is_unfenced && is_unloaded(other)));
     state
-        .corruption(partition.id, broker)
+        .corruption(partition.id, broker, &[FileKind::Log, FileKind::Index], ALL_OFFSETS)
         .or_else(|| case.precedent(Subject::Broker(broker), &[Cause::Unregistered, Cause::LockedOut]).find())
-        .or_else(|| others.find_map(|other| state.corruption(other.id, broker)))
+        .or_else(|| others.find_map(|other| state.corruption(other.id, broker, FileKind::ALL, ALL_OFFSETS)))
 }
 
 fn out_of_sync(partition: &Partition) -> impl Iterator<Item = BrokerId> {

@@ -19,7 +19,7 @@ fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::Diverged { broker, offset, .. } = *case.breach else { return None };
     let (state, partition) = (case.state, case.partition()?);
     state
-        .corruption(partition.id, broker)
+        .corruption(partition.id, broker, &[FileKind::Log, FileKind::LeaderEpochs], Offset::ZERO..offset + 1)
         .or_else(|| hidden_by_compaction(state, partition, partition.replica(broker)?, offset))
         .or_else(|| unheard_loss(state, partition, broker, offset..offset + 1))
         .or_else(|| hole_in_committed_log(state, partition, offset..offset + 1))

@@ -13,5 +13,5 @@ pub fn check(&Replica { broker, high_watermark, .. }: &Replica, to: Offset) -> O
 /// The offsets are read from the bytes that were served, and a corrupt file may have changed those.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::ServedUncommitted { broker, .. } = *case.breach else { return None };
-    case.state.corruption(case.partition()?.id, broker)
+    case.state.corruption(case.partition()?.id, broker, &[FileKind::Log], ALL_OFFSETS)
 }

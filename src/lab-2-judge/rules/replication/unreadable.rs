@@ -2,7 +2,7 @@
 
 use super::liveness::why_not_writable;
 use crate::rules::prelude::*;
-use crate::rules::transactions::stuck_transaction::{why_open, why_stuck};
+use crate::rules::transactions::stuck_transaction::{lost_state, why_open, why_stuck};
 
 pub const RULE: Definition =
     Definition::new("unreadable", "a cluster in which every fault has ended can be read to the end")
@@ -20,7 +20,16 @@ pub fn why_not_readable(case: &Case, partition: &Partition) -> Option<Allowance>
     let is_writer = |client: &Client| client.output.as_deref() == Some(partition.id.topic.0.as_str());
     let mut writers = state.settings.writers().filter(|(_, client)| is_writer(client));
     why_not_writable(case, partition)
-        .or_else(|| partition.leaders_since(case.since).find_map(|leader| state.corruption(partition.id, leader)))
+        .or_else(|| {
+            partition.leaders_since(case.since).find_map(|leader| {
+                state.corruption(partition.id, leader, &[FileKind::Log, FileKind::Index], ALL_OFFSETS)
+            })
+        })
         .or_else(|| why_open(case, partition, &[Cause::NotVerified, Cause::BeganInFuture]))
-        .or_else(|| writers.find_map(|(_, writer)| why_stuck(case, writer).or_else(|| case.earlier_loss(partition))))
+        .or_else(|| {
+            writers.find_map(|(_, writer)| {
+                why_stuck(case, writer)
+                    .or_else(|| lost_state(case, writer.transactional_id.as_deref()?, Some(partition)))
+            })
+        })
 }

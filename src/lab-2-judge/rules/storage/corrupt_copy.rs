@@ -12,15 +12,13 @@ pub const RULE: Definition = Definition::new(
 /// A bad disk excuses the batch, unless a recovery has read it since the disk last changed anything.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::CorruptCopy { broker, offset } = *case.breach else { return None };
-    let (state, id) = (case.state, case.subject.partition()?);
-    let recovered = state.existing(&id).and_then(|partition| partition.replica(broker)?.recovered);
-    let checked_at = recovered.filter(|(_, from)| *from <= offset).map(|(event, _)| event);
-    let rot = |files| {
-        let search = state.precedent(Subject::Files(broker, files), &[Cause::UntrustedDisk]);
-        search.find_by(|rot| checked_at < Some(rot.began.event))
+    let (state, partition) = (case.state, case.state.existing(&case.subject.partition()?)?);
+    let checked_at = partition.replica(broker)?.recovered.filter(|(_, from)| *from <= offset).map(|(event, _)| event);
+    let file = Subject::File(broker, Some(partition.id), FileKind::Log);
+    let changed = state.precedent(file, &[Cause::UntrustedDisk]).covering(offset);
+    // Recovery skips a log by its marker or its recovery point.
+    let skipped = || {
+        state.corruption(partition.id, broker, &[FileKind::CleanShutdownMarker, FileKind::RecoveryPoints], ALL_OFFSETS)
     };
-    state
-        .precedent(Subject::Disk(broker), &[Cause::UntrustedDisk])
-        .find()
-        .or_else(|| rot(Some(id)).or_else(|| rot(None)))
+    changed.find_by(|change| checked_at < Some(change.began.event)).or_else(skipped)
 }

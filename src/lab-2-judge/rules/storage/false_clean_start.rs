@@ -14,6 +14,5 @@ pub fn check(state: &ClusterState, &Replica { broker, is_closed, .. }: &Replica)
 /// A disk that lies may bring back the deleted marker of an earlier shutdown.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::SkippedRecovery { broker } = *case.breach else { return None };
-    let lie = case.state.precedent(Subject::Disk(broker), &[Cause::UntrustedDisk]).find();
-    lie.filter(|_| case.state.brokers.get(broker).may_keep_marker)
+    case.state.corruption(case.partition()?.id, broker, &[FileKind::CleanShutdownMarker], ALL_OFFSETS)
 }

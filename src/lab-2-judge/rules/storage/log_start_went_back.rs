@@ -13,5 +13,5 @@ pub fn check(replica: &Replica, log_start: Offset) -> Option<Breach> {
 
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::LogStartWentBack { broker, .. } = *case.breach else { return None };
-    case.state.corruption(case.partition()?.id, broker)
+    case.state.corruption(case.partition()?.id, broker, &[FileKind::Log, FileKind::LogStarts], ALL_OFFSETS)
 }

@@ -10,7 +10,7 @@ pub const RULE: Definition = Definition::new(
 /// Compaction has removed `tombstones`.
 pub fn check(state: &ClusterState, partition: &Partition, broker: BrokerId, tombstones: &[Offset]) -> Option<Breach> {
     // Timestamps are whole milliseconds.
-    let apparent = state.now.at + state.clocks.spread(state.now.at) + Duration::from_millis(1);
+    let apparent = state.now.at + state.clocks.ahead(broker, state.now.at) + Duration::from_millis(1);
     let is_over =
         |offset: &Offset| partition.compactions.iter().any(|(seen, until)| seen.contains(offset) && *until <= apparent);
     tombstones

@@ -1,5 +1,6 @@
 //! A coordinator must wait until each partition has committed its marker.
 
+use super::stuck_transaction::lost_state;
 use crate::rules::prelude::*;
 use faultline_protocol::observe::TransactionEvent;
 
@@ -27,11 +28,5 @@ pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option
 /// The partition may have lost a marker that it had committed, or the coordinator its record of the partition.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::MarkerNotAwaited { transactional_id: id } = case.breach else { return None };
-    let (state, partition) = (case.state, case.partition()?.id);
-    let transaction = &state.transactions.all[id];
-    let marker = transaction.producer_id.and_then(|producer| state.transactions.markers.get(&(partition, producer)));
-    let lost = |offset: &Offset| {
-        case.precedent(Subject::Offsets(partition), Cause::REUSE).since(EventId::FIRST).covering(*offset).find()
-    };
-    marker.and_then(lost).or_else(|| case.earlier_loss(state.coordinator_log(TRANSACTION_TOPIC, id)?))
+    lost_state(case, id, case.partition())
 }

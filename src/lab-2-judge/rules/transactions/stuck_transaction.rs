@@ -36,7 +36,9 @@ fn allowance(case: &Case) -> Option<Allowance> {
         }
         Breach::MarkerLate { transactional_id: id, .. } => {
             let mut needed = state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(case.partition());
-            needed.find_map(|partition| why_not_in_sync(case, partition).or_else(|| case.earlier_loss(partition)))
+            needed
+                .find_map(|partition| why_not_in_sync(case, partition))
+                .or_else(|| lost_state(case, id, case.partition()))
         }
         _ => None,
     }
@@ -50,13 +52,17 @@ pub fn why_stuck(case: &Case, writer: &Client) -> Option<Allowance> {
     let mut written = writer.output.iter().flat_map(|topic| state.of_topic(topic)).chain(of_group);
     why_no_coordinator(case, TRANSACTION_TOPIC, id)
         .or_else(|| written.find_map(|partition| why_not_writable(case, partition)))
-        .or_else(|| {
-            state
-                .coordinator_log(TRANSACTION_TOPIC, id)
-                .into_iter()
-                .chain(of_group)
-                .find_map(|log| case.earlier_loss(log))
-        })
+        .or_else(|| lost_state(case, id, of_group))
+}
+
+/// An allowed loss that may have taken records of a transaction from its coordinator, or from one of its partitions.
+pub fn lost_state(case: &Case, id: &str, partition: Option<&Partition>) -> Option<Allowance> {
+    let exposure = case.state.transactions.exposures.get(id)?;
+    let written =
+        exposure.partitions.iter().filter(|((of, _), _)| partition.is_some_and(|partition| partition.id == *of));
+    let since = written.map(|(_, since)| *since).fold(exposure.coordinator, EventId::min);
+    let mut logs = case.state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(partition);
+    logs.find_map(|log| case.state.precedent(Subject::Offsets(log.id), Cause::REUSE).since(since).find())
 }
 
 /// Why some transaction may still be open in a partition.

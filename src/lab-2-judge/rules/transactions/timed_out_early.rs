@@ -1,5 +1,6 @@
 //! A transaction begins after its predecessor was decided, so its timeout cannot end earlier than that allows.
 
+use super::stuck_transaction::lost_state;
 use crate::rules::prelude::*;
 use faultline_protocol::observe::{EndedBy, TransactionEvent};
 
@@ -14,13 +15,14 @@ pub fn check(state: &ClusterState, id: &str, event: &TransactionEvent) -> Option
     let transaction = state.transactions.all.get(id).filter(|known| known.is_open && !known.is_uncertain)?;
     let timeout = state.settings.writers_with(id).filter_map(|writer| writer.transaction_timeout).min()?;
     // Timestamps are whole milliseconds.
-    let age =
-        state.now.at.since(transaction.not_before?) + state.clocks.spread(state.now.at) + Duration::from_millis(1);
+    let age = state.now.at.since(transaction.not_before?)
+        + state.clocks.spread(transaction.not_before?, state.now.at)
+        + Duration::from_millis(1);
     (age < timeout).then(|| Breach::TimedOutEarly { transactional_id: id.to_owned() })
 }
 
 /// A coordinator that has lost records may know only an older transaction.
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::TimedOutEarly { transactional_id } = case.breach else { return None };
-    case.earlier_loss(case.state.coordinator_log(TRANSACTION_TOPIC, transactional_id)?)
+    lost_state(case, transactional_id, None)
 }
