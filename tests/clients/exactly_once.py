@@ -10,9 +10,11 @@ import collections
 import multiprocessing
 import os
 import random
+import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -22,6 +24,7 @@ BROKER = f"127.0.0.1:{os.environ.get('PORT', 19392)}"
 CLIENT = {"bootstrap.servers": BROKER, "log_level": 0}
 PARTITIONS = 3
 RECORDS_PER_SECOND = 200
+SEND_OFFSETS_TIMEOUT_S = 30
 
 
 class Server:
@@ -40,6 +43,27 @@ class Server:
         self.process.kill()
         self.process.wait()
         self.kills += 1
+
+
+class Supervisor(threading.Thread):
+    """Runs one copier, and starts it again when the alarm of `send_offsets` has ended it."""
+
+    def __init__(self, context, *args):
+        super().__init__(daemon=True)
+        # A daemon process ends with the test.
+        self.new_copier = lambda: context.Process(target=copy, args=args, daemon=True)
+        self.hangs = 0
+
+    def run(self):
+        while True:
+            copier = self.new_copier()
+            copier.start()
+            # `join` can return without an exit code when another thread starts a process at the same time.
+            while copier.exitcode is None:
+                time.sleep(0.1)
+            if copier.exitcode != -signal.SIGALRM:
+                return
+            self.hangs += 1
 
 
 def create_topics():
@@ -92,10 +116,24 @@ def copy_until_failure(name, stop):
                 producer.produce("copy", message.value(), partition=message.partition())
             next_offsets = {message.partition(): message.offset() + 1 for message in messages}
             offsets = [TopicPartition("original", partition, offset) for partition, offset in next_offsets.items()]
-            producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 30)
+            send_offsets(producer, offsets, consumer.consumer_group_metadata())
             producer.commit_transaction(60)
     finally:
         consumer.close()
+
+
+def send_offsets(producer, offsets, group):
+    """Ends this process with SIGALRM if the call outlasts its own timeout.
+
+    librdkafka decommissions all brokers when all are down, and any broker that a Metadata response omits. It keeps
+    such a broker as the group's coordinator, and waits for it without sending a request
+    (confluentinc/librdkafka#5511). The call also ignores its timeout (confluentinc/librdkafka#5456).
+    """
+    signal.alarm(SEND_OFFSETS_TIMEOUT_S + 5)
+    try:
+        producer.send_offsets_to_transaction(offsets, group, SEND_OFFSETS_TIMEOUT_S)
+    finally:
+        signal.alarm(0)
 
 
 def read(topic):
@@ -123,11 +161,10 @@ def main(binary, seconds):
         written, failures = context.Value("q", 0), manager.dict()
         all_written, all_copied = context.Event(), context.Event()
         writer = context.Process(target=write, args=(all_written, written))
-        copiers = [context.Process(target=copy, args=(f"copier-{i}", all_copied, failures)) for i in range(3)]
-        programs = [writer, *copiers]
+        copiers = [Supervisor(context, f"copier-{i}", all_copied, failures) for i in range(3)]
         try:
             create_topics()
-            for program in programs:
+            for program in (writer, *copiers):
                 program.start()
             end = time.monotonic() + seconds
             while time.monotonic() < end:
@@ -147,13 +184,13 @@ def main(binary, seconds):
                 copier.join(120)
             copied, restarts = read("copy"), sum(failures.values())
         finally:
-            for program in programs:
-                if program.pid:
-                    program.kill()
+            if writer.pid:
+                writer.kill()
             server.kill()
     assert original.keys() == set(range(written.value)), "the original has gaps"
     missing, extra = original - copied, copied - original
-    print(f"{server.kills - 1} kills, {restarts} restarts of copiers, {original.total()} records, {copied.total()} copies")
+    print(f"{server.kills - 1} kills, {original.total()} records, {copied.total()} copies")
+    print(f"restarts of copiers: {restarts} after an error, {sum(copier.hangs for copier in copiers)} after a hang")
     assert not missing and not extra, f"missing: {sorted(missing)[:20]}, more than once: {sorted(extra)[:20]}"
     print("ok: every record was copied once")
 
