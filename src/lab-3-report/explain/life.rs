@@ -187,12 +187,19 @@ impl Life {
         }
     }
 
-    /// Replays `partition` and follows the record that event `appended_at` appended.
-    pub fn of(trace: &[TraceEvent], partition: &TopicPartition, record: Stored, appended_at: usize) -> Life {
+    /// Replays the [`events_of`] `partition` and follows the record that event `appended_at` appended.
+    pub fn of(
+        trace: &[TraceEvent],
+        partition: &TopicPartition,
+        events: &[usize],
+        record: Stored,
+        appended_at: usize,
+    ) -> Life {
+        let (before, after) = events.split_at(events.partition_point(|at| *at <= appended_at));
         let batch = record.batch;
         let mut replay = Replay::new(trace, partition);
         let mut deposed = None;
-        for at in 0..=appended_at {
+        for &at in before {
             replay.step(at);
             if deposed.is_none() && replay.leader_epoch > batch.leader_epoch && replay.leader != BrokerId::NONE {
                 let now = snapshot(&replay, &record, at);
@@ -214,7 +221,7 @@ impl Life {
             committed: false,
             served: false,
         };
-        for at in appended_at + 1..trace.len() {
+        for &at in after {
             follower.step(at);
         }
         let fate = follower.fate(deposed);
@@ -236,6 +243,22 @@ impl Life {
     pub fn losses(&self) -> impl Iterator<Item = &LostCopy> {
         self.turns.iter().filter_map(|(_, turn)| if let Turn::Lost(copy) = turn { Some(copy) } else { None })
     }
+}
+
+/// The events that can matter to a record of `partition`, by their indexes in the trace.
+pub fn events_of(trace: &[TraceEvent], partition: &TopicPartition) -> Vec<usize> {
+    let matters = |at: &usize| match &trace[*at].what {
+        TraceKind::Observed(Observation::Replica(_, ReplicaEvent::HighWatermark { as_leader: false, .. })) => false,
+        TraceKind::Observed(Observation::Log(of, _) | Observation::Replica(of, _) | Observation::Response(of, _)) => {
+            of == partition
+        }
+        TraceKind::Observed(Observation::Controller(_))
+        | TraceKind::Stopped { .. }
+        | TraceKind::FaultStarted { .. }
+        | TraceKind::FaultEnded { .. } => true,
+        _ => false,
+    };
+    (0..trace.len()).filter(matters).collect()
 }
 
 fn snapshot(replay: &Replay<'_>, record: &Stored, at: usize) -> Snapshot {

@@ -10,7 +10,7 @@ use faultline_trace::{TraceKind, broker_of, machine_of};
 use serde_json::Value as Json;
 
 use super::cases::{KEPT, LOSSES};
-use super::life::{Election, Fate, Life, Loss, LostCopy, Snapshot, Turn};
+use super::life::{Election, Fate, Life, Loss, LostCopy, Snapshot, Turn, events_of};
 use super::prose::{brokers, count, list, machines};
 use super::records::{Append, Sending};
 use super::remedies::{self, Promise};
@@ -121,7 +121,10 @@ impl<'a> Facts<'a> {
             return Some(self.never_appended(kind, record, sending, ruling));
         };
         let parsed = TopicPartition::parse(partition)?;
-        let mut life = Life::of(self.case.trace, &parsed, Stored { batch: append.batch, offset }, append.at);
+        let mut known = self.events_by_partition.borrow_mut();
+        let events = known.entry(parsed).or_insert_with(|| events_of(self.case.trace, &parsed));
+        let mut life = Life::of(self.case.trace, &parsed, events, Stored { batch: append.batch, offset }, append.at);
+        drop(known);
         life.note_replaced_disks(|at, broker| self.is_disk_replaced(at, broker));
         let is_kept = matches!(life.fate, Fate::Kept);
         let mut unread = (LOSSES.contains(&kind) && is_kept).then(|| match &ruling {

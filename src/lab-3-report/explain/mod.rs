@@ -22,12 +22,14 @@ mod settings;
 mod transactions;
 mod trouble;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 pub use cases::{Unknown, Wanted, broken, deleted, explain, first_lost, noticed};
 pub use clients::out_of_order;
 use faultline_judge::check::{self, Anomalies};
 use faultline_judge::{Judge, Ruling};
+use faultline_protocol::TopicPartition;
 use faultline_scenario::{Action, Variant, Workload};
 use faultline_trace::history::HistoryEvent;
 use faultline_trace::outcome::{RunOutcome, Violation};
@@ -177,6 +179,8 @@ impl Explanation {
 pub struct Facts<'a> {
     case: &'a Case<'a>,
     records: Records<'a>,
+    /// The records of a partition share its [`life::events_of`], because retention can delete thousands of them.
+    events_by_partition: RefCell<BTreeMap<TopicPartition, Vec<usize>>>,
     anomalies: Anomalies,
     started_at: Time,
     final_read_at: Option<Time>,
@@ -188,6 +192,7 @@ impl<'a> Facts<'a> {
         Facts {
             case,
             records: Records::of(case.trace, case.history),
+            events_by_partition: RefCell::default(),
             anomalies: check::analyze(case.history),
             started_at: phase(Phase::Workload).unwrap_or(Time::ZERO),
             final_read_at: phase(Phase::FinalRead),
