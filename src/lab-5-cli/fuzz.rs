@@ -27,7 +27,8 @@ use faultline_runner::pool::{cores, lock};
 /// Each seed is one scenario: a cluster, configurations, clients and a schedule of faults, with about 30 simulated
 /// seconds and 500 records. Every checker judges each run. A loss is a failure unless Kafka allows it with that
 /// configuration and those faults. Failures are grouped by the broken rule and the decision that broke it. Each group
-/// is shrunk to a scenario file that states what it shows and can run alone.
+/// is shrunk to a scenario file that states what it shows and can run alone. Damage by a defect that Kafka is known to
+/// have today is counted apart, and is no failure.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:
@@ -200,13 +201,14 @@ fn run_shard(campaign: &Campaign, shard: Shard, jobs: usize, directory: &Path) -
     log.finish(|blocks| {
         let tally = Tally::sum(blocks);
         let (failing, found) = (tally.failing_runs(), tally.found.len());
-        format!("{} runs, {failing} failing, distinct failures: {found}", tally.runs)
+        let known =
+            if tally.known.is_empty() { String::new() } else { format!(", known defects: {}", tally.known.len()) };
+        format!("{} runs, {failing} failing, distinct failures: {found}{known}", tally.runs)
     })
 }
 
 pub(super) fn exit(tally: &Tally) -> Exit {
-    let is_broken = |found: &Found| ["panicked", "unfinished"].contains(&found.failure.signature.rule.as_str());
-    if tally.found.iter().any(is_broken) {
+    if tally.found.iter().any(|found| !found.failure.signature.is_complete()) {
         return Exit::Broken;
     }
     if tally.found.is_empty() { Exit::AsExpected } else { Exit::Unexpected }

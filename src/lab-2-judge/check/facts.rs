@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, RecordMap};
+use faultline_world::name::Name;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 /// Position of a key in [`Facts::keys`].
@@ -30,8 +31,8 @@ pub struct SeenRecord {
 /// A completion. Its records are grouped by key, in the operation's order within a key.
 pub struct Op<'a> {
     pub event: &'a HistoryEvent,
-    sends: Range<usize>,
-    polls: Range<usize>,
+    sends: Range<u32>,
+    polls: Range<u32>,
     /// The completion's position in the history.
     pub position: usize,
     /// The invocation's position, if the history has one.
@@ -55,10 +56,10 @@ pub struct ValueFacts<'a> {
     pub is_tombstone: bool,
     /// The completion that sent it: an ok one if there is any, then an info one, then a failed one.
     pub writer: Option<OpId>,
-    /// First event that mentions sending it, invocations included: a position in the history.
-    pub sent_at: Option<usize>,
-    /// Last invocation that mentions sending it.
-    invoked: Option<usize>,
+    /// Some event mentions sending it, invocations included.
+    pub is_sent: bool,
+    /// Last invocation that mentions sending it: a position in the history.
+    invoked: Option<u32>,
     /// An invocation that sends it has no completion, so the outcome is unknown.
     pub has_open_send: bool,
     /// First ok operation that read it.
@@ -71,14 +72,13 @@ pub struct ValueFacts<'a> {
 #[derive(Default)]
 pub struct Facts<'a> {
     pub keys: Vec<&'a str>,
-    pub values: Vec<ValueFacts<'a>>,
+    pub values: RecordMap<ValueFacts<'a>>,
     pub ops: Vec<Op<'a>>,
     /// Per operation: it happened for certain (see checkers.md, "must have committed").
     committed: Vec<bool>,
     sends: Vec<SeenRecord>,
     polls: Vec<SeenRecord>,
-    key_ids: FxHashMap<&'a str, KeyId>,
-    value_ids: FxHashMap<(KeyId, &'a serde_json::Value), ValueId>,
+    key_ids: FxHashMap<Name, KeyId>,
 }
 
 /// Invocations of one process that have no completion yet, as positions in the history. A producer has
@@ -92,7 +92,11 @@ struct Open {
 
 impl<'a> Facts<'a> {
     pub fn of(history: &'a [HistoryEvent]) -> Facts<'a> {
-        let mut facts = Facts::default();
+        // Most records have two events. A vector that doubles would copy everything, and leave the old memory behind.
+        let records = history.len() / 2;
+        let (sends, polls) = (Vec::with_capacity(records), Vec::with_capacity(records));
+        let (values, ops) = (RecordMap::with_capacity(records), Vec::with_capacity(records));
+        let mut facts = Facts { values, ops, sends, polls, ..Facts::default() };
         let mut open: BTreeMap<i64, Open> = BTreeMap::new();
         for (position, event) in history.iter().enumerate() {
             if !is_transactional(event) {
@@ -152,11 +156,11 @@ impl<'a> Facts<'a> {
     }
 
     pub fn sends(&self, op: &Op<'a>) -> &[SeenRecord] {
-        &self.sends[op.sends.clone()]
+        &self.sends[op.sends.start as usize..op.sends.end as usize]
     }
 
     pub fn polls(&self, op: &Op<'a>) -> &[SeenRecord] {
-        &self.polls[op.polls.clone()]
+        &self.polls[op.polls.start as usize..op.polls.end as usize]
     }
 
     /// An ok operation; or an info operation of which at least one sent record was read by an ok one.
@@ -195,8 +199,8 @@ impl<'a> Facts<'a> {
         let mut invocations = &mut open.polling;
         for (key, value) in sent(event) {
             let facts = self.value_mut(key, value);
-            facts.sent_at.get_or_insert(position);
-            facts.invoked = Some(position);
+            facts.is_sent = true;
+            facts.invoked = Some(position as u32);
             invocations = &mut open.sending;
         }
         invocations.insert(position);
@@ -206,7 +210,7 @@ impl<'a> Facts<'a> {
     /// open poll. A completion that names no value belongs to the only open invocation.
     fn invocation_of(&mut self, event: &'a HistoryEvent, open: &mut Open, history: &[HistoryEvent]) -> Option<usize> {
         let first_sent = sent(event).next();
-        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked);
+        let named = first_sent.and_then(|(key, value)| self.value_mut(key, value).invoked).map(|at| at as usize);
         if named.is_some_and(|position| open.sending.remove(&position)) {
             return named;
         }
@@ -232,20 +236,20 @@ impl<'a> Facts<'a> {
         for micro_op in micro_ops {
             match micro_op {
                 MicroOp::Send { key, value, offset, record_key, tombstone } => {
-                    let key = self.intern_key(key);
-                    let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
+                    let value = self.intern_value(*key, value);
+                    let record = SeenRecord { key: self.value(value).key, value, offset: *offset };
                     let facts = &mut self.values[record.value.0 as usize];
-                    facts.sent_at.get_or_insert(position);
+                    facts.is_sent = true;
                     facts.record_key = record_key.as_deref();
                     facts.is_tombstone = *tombstone;
                     self.add_writer(record.value, id, event.kind);
                     self.sends.push(record);
                 }
                 MicroOp::Poll { records } => {
-                    for (key, pairs) in records {
-                        let key = self.intern_key(key);
+                    for (name, pairs) in records {
+                        let key = intern_key(&mut self.keys, &mut self.key_ids, *name);
                         for (offset, value) in pairs {
-                            let record = SeenRecord { key, value: self.intern_value(key, value), offset: *offset };
+                            let record = SeenRecord { key, value: self.intern_value(*name, value), offset: *offset };
                             self.add_reader(record.value, id, event.kind);
                             self.polls.push(record);
                         }
@@ -255,13 +259,13 @@ impl<'a> Facts<'a> {
         }
         group_by_key(&mut self.sends[sends_from..]);
         group_by_key(&mut self.polls[polls_from..]);
-        let (sends, polls) = (sends_from..self.sends.len(), polls_from..self.polls.len());
+        let sends = sends_from as u32..self.sends.len() as u32;
+        let polls = polls_from as u32..self.polls.len() as u32;
         self.ops.push(Op { event, sends, polls, position, invoked });
     }
 
     /// The facts about a value, which is interned if it is new.
-    fn value_mut(&mut self, key: &'a str, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
-        let key = self.intern_key(key);
+    fn value_mut(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueFacts<'a> {
         let id = self.intern_value(key, value);
         &mut self.values[id.0 as usize]
     }
@@ -288,38 +292,34 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn intern_key(&mut self, key: &'a str) -> KeyId {
-        let keys = &mut self.keys;
-        *self.key_ids.entry(key).or_insert_with(|| {
-            keys.push(key);
-            KeyId(keys.len() as u32 - 1)
-        })
-    }
-
-    fn intern_value(&mut self, key: KeyId, value: &'a serde_json::Value) -> ValueId {
-        let values = &mut self.values;
-        *self.value_ids.entry((key, value)).or_insert_with(|| {
-            values.push(ValueFacts {
-                key,
-                value,
-                record_key: None,
-                is_tombstone: false,
-                writer: None,
-                sent_at: None,
-                invoked: None,
-                has_open_send: false,
-                reader: None,
-                any_reader: None,
-            });
-            ValueId(values.len() as u32 - 1)
-        })
+    fn intern_value(&mut self, key: Name, value: &'a serde_json::Value) -> ValueId {
+        let new = || ValueFacts {
+            key: intern_key(&mut self.keys, &mut self.key_ids, key),
+            value,
+            record_key: None,
+            is_tombstone: false,
+            writer: None,
+            is_sent: false,
+            invoked: None,
+            has_open_send: false,
+            reader: None,
+            any_reader: None,
+        };
+        ValueId(self.values.place(key, value, new) as u32)
     }
 }
 
+fn intern_key(keys: &mut Vec<&str>, ids: &mut FxHashMap<Name, KeyId>, key: Name) -> KeyId {
+    *ids.entry(key).or_insert_with(|| {
+        keys.push(key.as_str());
+        KeyId(keys.len() as u32 - 1)
+    })
+}
+
 /// The keys and values that an event sends.
-fn sent(event: &HistoryEvent) -> impl Iterator<Item = (&str, &serde_json::Value)> {
+fn sent(event: &HistoryEvent) -> impl Iterator<Item = (Name, &serde_json::Value)> {
     event.ops().iter().filter_map(|micro_op| match micro_op {
-        MicroOp::Send { key, value, .. } => Some((key.as_str(), value)),
+        MicroOp::Send { key, value, .. } => Some((*key, value)),
         MicroOp::Poll { .. } => None,
     })
 }

@@ -17,7 +17,7 @@ pub fn history(text: &str) -> Vec<HistoryEvent> {
 
 /// Names and counts of what is found.
 pub fn found(text: &str) -> Vec<(&'static str, u64)> {
-    analyze(&history(text)).iter().map(|(name, evidence)| (name, evidence.len() as u64)).collect()
+    analyze(&history(text)).iter().map(|(name, evidence)| (name.name(), evidence.len() as u64)).collect()
 }
 
 fn event(index: u64, line: &str) -> HistoryEvent {
@@ -69,13 +69,15 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         kind,
         f,
         time: index,
+        after_event: 0,
         value: Some(value),
         error: None,
         after_event: 0,
         seek_to_beginning: name.ends_with('!').then_some(true),
-        group,
-        committed: (!committed.is_empty()).then_some(committed),
-        rebalance_log: (!rebalanced.is_empty()).then(|| vec![Rebalance { keys: strings(&rebalanced) }]),
+        group: group.map(Name::from),
+        committed: (!committed.is_empty()).then(|| Box::new(committed)),
+        rebalance_log: (!rebalanced.is_empty()).then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
+        after_event: 0,
     }
 }
 
@@ -95,7 +97,7 @@ fn micro_ops(f: Function, words: &[&str]) -> Ops {
                     None => (record, None),
                 };
                 let tombstone = record_key.is_some_and(|record_key| record_key.ends_with('!'));
-                let record_key = record_key.map(|record_key| record_key.trim_end_matches('!').to_owned());
+                let record_key = record_key.map(|record_key| record_key.trim_end_matches('!').into());
                 let (key, rest) = record.split_once(':').expect("key:value");
                 let (value, offset) = rest.split_once('@').unwrap_or((rest, "?"));
                 let (value, offset) = (serde_json::Value::from(value), offset.parse().ok());
