@@ -377,7 +377,9 @@ impl Controller {
                 before.state_change(&self.state.image, &record, &changes, observe);
             }
         }
-        if self.log.is_snapshot_due(now) && self.state.image.next_offset == high_watermark.0 {
+        // Kafka takes snapshots only of committed records (`SnapshotGenerator`). One at offset 0 would replace the bootstrap file.
+        let is_image_committed = high_watermark > Offset::ZERO && self.state.image.next_offset == high_watermark.0;
+        if is_image_committed && self.log.is_snapshot_due(now) {
             self.write_snapshot(now)?;
         }
         if !self.is_active && self.quorum.is_leader() && self.quorum.high_watermark().is_some() {
