@@ -202,11 +202,13 @@ impl<'a, F: Fn(BrokerId) -> bool> PartitionChangeBuilder<'a, F> {
         (self.target_isr.contains(&replica) || is_eligible) && (self.is_acceptable_leader)(replica)
     }
 
-    /// The last leader is the best choice when both the ISR and the ELR are empty (`canElectLastKnownLeader`).
+    /// The last leader is the best choice when both the ISR and the ELR are empty (`canElectLastKnownLeader`). A
+    /// reassignment, or its cancellation, may have removed its replica.
     fn last_known_leader(&self) -> Option<BrokerId> {
         let is_last_resort = self.elr_below.is_some() && self.target_isr.is_empty() && self.target_elr.is_empty();
+        let may_lead = |last: BrokerId| self.target.replicas.contains(&last) && (self.is_acceptable_leader)(last);
         match self.partition.last_known_elr.as_slice() {
-            [last] if is_last_resort && (self.is_acceptable_leader)(*last) => Some(*last),
+            [last] if is_last_resort && may_lead(*last) => Some(*last),
             _ => None,
         }
     }
