@@ -12,7 +12,7 @@ use faultline_judge::examine;
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_report::{RunReport, Verdict};
 use faultline_runner::run::run_one;
-use faultline_scenario::{Scenario, Workload, find_files, load, parse, render};
+use faultline_scenario::{Scenario, When, Workload, find_files, load, parse, render};
 use faultline_testkit::sweep;
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
@@ -209,5 +209,22 @@ fn a_defect_that_no_decision_comes_to_changes_nothing() {
                 assert_eq!(with.digest, without.digest, "{defect}, seed {seed} of {}", profile.name());
             }
         }
+    }
+}
+
+/// The checks of waiting count nothing for a minute after a fault, and then allow a client up to another minute.
+#[test]
+fn some_runs_have_a_long_fault_and_then_a_long_calm() {
+    let drawn = (1..=400).map(|seed| scenario(Profile::Replication, seed));
+    let mut quiet = drawn.filter(|drawn| drawn.duration > Some(Duration::from_secs(30))).peekable();
+    assert!(quiet.peek().is_some());
+    for drawn in quiet.take(sweep(1, 5)) {
+        let variant = &drawn.variants[0];
+        let fault = variant.faults.last().expect("the long fault");
+        let (When::At(start), Some(lasts)) = (&fault.when, fault.duration) else { panic!("{fault:?}") };
+        let config = &variant.cluster.config;
+        let timeout = (config.broker_session_timeout * 2).max(config.replica_lag_time_max * 3 / 2);
+        assert!(lasts > timeout + Duration::from_secs(10), "seed {}", drawn.seed);
+        assert!(drawn.duration > Some(*start + lasts + Duration::from_secs(120)), "seed {}", drawn.seed);
     }
 }

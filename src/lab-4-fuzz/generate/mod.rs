@@ -17,7 +17,10 @@ mod disks;
 mod episodes;
 mod faults;
 mod groups;
+mod limits;
 mod operations;
+mod quiet;
+mod quorum;
 mod topics;
 mod transactions;
 mod workloads;
@@ -124,10 +127,55 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     Scenario { seed, ..drawn.scenario(additions) }
 }
 
-type Additions = (operations::Operations, clients::Clients, corners::Corners);
+/// The parts of a scenario that have their own random stream. A new part goes last, so that the others keep their values.
+#[derive(Clone, Debug)]
+struct Additions {
+    operations: operations::Operations,
+    clients: clients::Clients,
+    corners: corners::Corners,
+    snapshots: quorum::Snapshots,
+    voter_changes: Option<quorum::VoterChanges>,
+    limit: Option<limits::Limit>,
+    quiet: Option<quiet::Quiet>,
+}
 
 fn additions() -> BoxedStrategy<Additions> {
-    (operations::operations(), clients::clients(), corners::corners()).boxed()
+    let drawn = (
+        operations::operations(),
+        clients::clients(),
+        corners::corners(),
+        quorum::snapshots(),
+        quorum::voter_changes(),
+        limits::limits(),
+        quiet::quiet(),
+    );
+    let additions = |(operations, clients, corners, snapshots, voter_changes, limit, quiet)| Additions {
+        operations,
+        clients,
+        corners,
+        snapshots,
+        voter_changes,
+        limit,
+        quiet,
+    };
+    drawn.prop_map(additions).boxed()
+}
+
+impl Additions {
+    /// Returns the duration of the scenario.
+    fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
+        self.operations.apply(variant, pace);
+        self.clients.apply(variant, pace);
+        self.corners.apply(variant, pace);
+        self.snapshots.apply(variant);
+        if let Some(changes) = self.voter_changes {
+            changes.apply(variant, pace);
+        }
+        if let Some(limit) = self.limit {
+            limit.apply(variant, pace);
+        }
+        self.quiet.map_or(Duration::from_secs(pace.seconds()), |quiet| quiet.apply(variant, pace))
+    }
 }
 
 /// The seed of variation `number` of the scenario of `seed`. A variation has the same brokers, topics and clients, and
@@ -285,7 +333,7 @@ impl Draft {
             .boxed()
     }
 
-    fn scenario(mut self, (operations, clients, corners): Additions) -> Scenario {
+    fn scenario(mut self, additions: Additions) -> Scenario {
         if let Some(absence) = &self.absence {
             absence.configure(&mut self.cluster);
         }
@@ -306,9 +354,7 @@ impl Draft {
         let faults = faults.chain(of_addresses).collect();
         let mut variant =
             Variant { point: Vec::new(), cluster, topics: shape.topics, workloads, faults, expect: Vec::new() };
-        operations.apply(&mut variant, shape.pace);
-        clients.apply(&mut variant, shape.pace);
-        corners.apply(&mut variant, shape.pace);
+        let duration = additions.apply(&mut variant, shape.pace);
         let drawn = Scenario {
             name: "generated".to_owned(),
             file: String::new(),

@@ -1,0 +1,69 @@
+//! Draws settings under which clients meet a limit that they otherwise never reach, and settings that change on all
+//! brokers at once. They are drawn with the operations, so a seed keeps the rest of its scenario.
+
+use std::time::Duration;
+
+use faultline_config::{OffsetReset, Partitioner};
+use faultline_scenario::{Action, AdminAction, Fault, Variant, Workload};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::{Pace, at_time};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    /// A producer's buffer holds two batches, and `send` waits this long for room.
+    SmallBuffer(Duration),
+    RoundRobin,
+    /// The last consumer gets an error instead of a new position.
+    NoOffsetReset,
+    /// `transactional.id.expiration.ms`
+    IdsExpire(Duration),
+    /// This property of all brokers changes at this time, in milliseconds of a brisk cluster.
+    Changed((&'static str, &'static str), u64),
+}
+
+pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
+    let properties =
+        vec![("min.insync.replicas", "1"), ("min.insync.replicas", "2"), ("unclean.leader.election.enable", "true")];
+    let limit = prop_oneof![
+        1 => (0..2_000_u64).prop_map(|ms| Limit::SmallBuffer(Duration::from_millis(ms))),
+        1 => Just(Limit::RoundRobin),
+        1 => Just(Limit::NoOffsetReset),
+        2 => (500..5_000_u64).prop_map(|ms| Limit::IdsExpire(Duration::from_millis(ms))),
+        1 => (select(properties), 0..25_000_u64).prop_map(|(property, at)| Limit::Changed(property, at)),
+    ];
+    prop::option::weighted(0.07, limit).boxed()
+}
+
+impl Limit {
+    pub fn apply(self, Variant { cluster, workloads, faults, .. }: &mut Variant, pace: Pace) {
+        let producers = workloads.iter_mut().filter_map(|workload| match workload {
+            Workload::Produce { load, config, .. } => Some((load.value_bytes, config)),
+            Workload::Consume { .. } => None,
+        });
+        match self {
+            Limit::SmallBuffer(max_block) => producers.for_each(|(value_bytes, config)| {
+                (config.buffer_memory, config.max_block) = (2 * config.batch_size.max(value_bytes + 200), max_block);
+            }),
+            Limit::RoundRobin => producers.for_each(|(_, config)| config.partitioner = Partitioner::RoundRobin),
+            Limit::NoOffsetReset => {
+                if let Some(Workload::Consume { config, .. }) = workloads.last_mut() {
+                    config.auto_offset_reset = OffsetReset::None;
+                }
+            }
+            Limit::IdsExpire(after) => {
+                if producers.into_iter().any(|(_, config)| !config.transactional_id.is_empty()) {
+                    let mut set = |key, value: &str| cluster.config.set(key, value).expect("a legal value");
+                    set("transactional.id.expiration.ms", &after.as_millis().to_string());
+                    set("transaction.remove.expired.transaction.cleanup.interval.ms", "500");
+                }
+            }
+            Limit::Changed((key, value), at) => {
+                let change =
+                    AdminAction::AlterConfig { topic: None, config: [(key.to_owned(), value.to_owned())].into() };
+                faults.push(Fault::generated(at_time(pace.time(at)), Action::Admin(change), None, None));
+            }
+        }
+    }
+}

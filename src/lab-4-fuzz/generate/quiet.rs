@@ -1,0 +1,130 @@
+//! Turns a few scenarios into long, quiet runs: the usual faults, then one long fault, then minutes without any.
+//!
+//! The checks of waiting allow ten seconds or more beyond a timeout, and count nothing for a minute after a fault. So
+//! they cannot fire in a run of the usual length. Few records and rare heartbeats keep a long run cheap.
+
+use std::time::Duration;
+
+use faultline_config::{BrokerConfig, GroupProtocol, ProducerConfig};
+use faultline_scenario::{Action, Fault, NetworkAction, ProcessAction, Rate, Target, Variant, Workload};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::{Pace, at_time};
+
+/// The long fault exceeds two sessions or one and a half `replica.lag.time.max.ms`, plus the checks' ten seconds.
+const LONG_FAULT: Duration = Duration::from_secs(35);
+const LAG_TIME_MAX: Duration = Duration::from_secs(10);
+/// The calm exceeds the minute after a fault, plus the longest wait that a check allows a client.
+const CALM: Duration = Duration::from_secs(135);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Quiet {
+    fault: LongFault,
+    /// The usual faults are left out, because some checks skip a run in which a message was delayed.
+    is_only_fault: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum LongFault {
+    /// The controller must fence the broker.
+    LeaderCrashes,
+    /// The leader must remove the followers from the ISR. The controller still receives their heartbeats.
+    FollowersAreCutOff,
+    /// The controller must resign if there are others.
+    ControllerIsIsolated,
+    /// The next coordinator must finish the rebalances and transactions of the old one.
+    CoordinatorCrashes,
+}
+
+pub(super) fn quiet() -> BoxedStrategy<Option<Quiet>> {
+    use LongFault::{ControllerIsIsolated, CoordinatorCrashes, FollowersAreCutOff, LeaderCrashes};
+    let fault = select(vec![LeaderCrashes, FollowersAreCutOff, ControllerIsIsolated, CoordinatorCrashes]);
+    let quiet = (fault, prop::bool::weighted(0.3)).prop_map(|(fault, is_only_fault)| Quiet { fault, is_only_fault });
+    prop::option::weighted(0.06, quiet).boxed()
+}
+
+impl Quiet {
+    /// Returns the new duration. A swift cluster keeps its own, because its short timeouts make idle time expensive.
+    pub fn apply(self, variant: &mut Variant, pace: Pace) -> Duration {
+        let usual = Duration::from_secs(pace.seconds());
+        if pace == Pace::Swift {
+            return usual;
+        }
+        if self.is_only_fault {
+            variant.faults.clear();
+        }
+        for fault in variant.faults.iter_mut().filter(|fault| fault.action.lasts()) {
+            fault.duration.get_or_insert(usual);
+        }
+        let (action, target) = self.fault.of(variant);
+        variant.faults.push(Fault::generated(at_time(usual), action, target, Some(LONG_FAULT)));
+        let duration = usual + LONG_FAULT + CALM;
+        slow_down_servers(&mut variant.cluster.config);
+        variant.workloads.iter_mut().for_each(|workload| slow_down_client(workload, duration));
+        duration
+    }
+}
+
+impl LongFault {
+    fn of(self, variant: &Variant) -> (Action, Option<Target>) {
+        let partition = format!("{}-0", variant.topics[0].name);
+        let leader = Target::Leader(partition.clone());
+        match self {
+            LongFault::FollowersAreCutOff if variant.topics[0].replication_factor > 1 => {
+                let groups = vec![vec![leader], vec![Target::Follower(partition, None)]];
+                (NetworkAction::Partition { groups, one_way: false }.into(), None)
+            }
+            LongFault::LeaderCrashes | LongFault::FollowersAreCutOff => (ProcessAction::Crash.into(), Some(leader)),
+            LongFault::ControllerIsIsolated => (NetworkAction::Isolate.into(), Some(Target::Controller)),
+            LongFault::CoordinatorCrashes => {
+                let group = variant.workloads.iter().find_map(|workload| match workload {
+                    Workload::Consume { config, .. } => config.group_id.clone(),
+                    Workload::Produce { .. } => None,
+                });
+                let key = variant.transactional_ids().pop_first().or(group);
+                (ProcessAction::Crash.into(), Some(key.map_or(leader, Target::Coordinator)))
+            }
+        }
+    }
+}
+
+fn slow_down_servers(config: &mut BrokerConfig) {
+    let second = Duration::from_secs(1);
+    config.replica_lag_time_max = config.replica_lag_time_max.clamp(5 * second, LAG_TIME_MAX);
+    config.replica_fetch_wait_max = 2 * second;
+    config.replica_socket_timeout = config.replica_socket_timeout.max(4 * second);
+    config.broker_heartbeat_interval = config.broker_heartbeat_interval.max(second);
+    config.broker_session_timeout = config.broker_session_timeout.max(4 * second);
+    let groups = &mut config.groups;
+    groups.consumer_heartbeat_interval = groups.consumer_heartbeat_interval.max(second);
+    groups.consumer_session_timeout = groups.consumer_session_timeout.max(4 * second);
+}
+
+fn slow_down_client(workload: &mut Workload, duration: Duration) {
+    let second = Duration::from_secs(1);
+    match workload {
+        Workload::Produce { load, config, .. } => {
+            // A leader that appends less often than every two seconds is not checked for laggards.
+            (load.records, load.rate) = (duration.as_secs() * 3 / 5, Some(Rate::new(3, 5)));
+            if !config.transactional_id.is_empty() {
+                load.transaction = load.transaction.min(3);
+            }
+            // A batch must outlive the calm that the check demands.
+            config.delivery_timeout = ProducerConfig::default().delivery_timeout;
+        }
+        Workload::Consume { config, membership, .. } => {
+            (config.fetch_max_wait, config.request_timeout) = (2 * second, config.request_timeout.max(5 * second));
+            if membership.is_none() {
+                return;
+            }
+            // The check of partitions without an owner also waits for this interval.
+            config.max_poll_interval = 20 * second;
+            config.auto_commit_interval = config.auto_commit_interval.max(2 * second);
+            if config.group_protocol == GroupProtocol::Classic {
+                config.heartbeat_interval = config.heartbeat_interval.max(second);
+                config.session_timeout = config.session_timeout.max(4 * second);
+            }
+        }
+    }
+}
