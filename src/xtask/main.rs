@@ -23,6 +23,8 @@ enum Command {
     Bench(bench::BenchArgs),
     /// Count the instructions and cache misses that one record costs, with valgrind.
     Cost,
+    /// Measure which lines of the decision code a fuzz campaign of 5,000 seeds reaches.
+    Coverage,
     Defects(defects::DefectsArgs),
     Gallery(gallery::GalleryArgs),
     Site(site::SiteArgs),
@@ -34,6 +36,7 @@ fn main() -> ExitCode {
         Command::Test(args) => suites::test(&args),
         Command::Bench(args) => bench::bench(&args).map(|()| true),
         Command::Cost => suites::COST.run(),
+        Command::Coverage => suites::COVERAGE.run(),
         Command::Defects(args) => defects::defects(&args),
         Command::Gallery(args) => gallery::gallery(&args),
         Command::Site(args) => site::site(&args).map(|()| true),

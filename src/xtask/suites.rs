@@ -211,6 +211,14 @@ pub const COST: Suite = Suite {
     ],
 };
 
+/// `cargo xtask coverage` is a measurement too. Its script says which version of LLVM's tools it needs.
+pub const COVERAGE: Suite = Suite {
+    name: "coverage",
+    about: "the lines that a campaign reaches",
+    needs: &[],
+    steps: &["tests/campaigns/coverage"],
+};
+
 /// Returns whether all suites have passed.
 pub fn test(args: &TestArgs) -> anyhow::Result<bool> {
     if args.suites.is_empty() {
