@@ -12,6 +12,8 @@ use super::{Pace, at_time};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Limit {
+    /// The first topic accepts only batches of a few records, so producers split theirs (KIP-126).
+    SmallBatches,
     /// A producer's buffer holds two batches, and `send` waits this long for room.
     SmallBuffer(Duration),
     RoundRobin,
@@ -27,6 +29,7 @@ pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
     let properties =
         vec![("min.insync.replicas", "1"), ("min.insync.replicas", "2"), ("unclean.leader.election.enable", "true")];
     let limit = prop_oneof![
+        2 => Just(Limit::SmallBatches),
         1 => (0..2_000_u64).prop_map(|ms| Limit::SmallBuffer(Duration::from_millis(ms))),
         1 => Just(Limit::RoundRobin),
         1 => Just(Limit::NoOffsetReset),
@@ -37,12 +40,22 @@ pub(super) fn limits() -> BoxedStrategy<Option<Limit>> {
 }
 
 impl Limit {
-    pub fn apply(self, Variant { cluster, workloads, faults, .. }: &mut Variant, pace: Pace) {
+    pub fn apply(self, Variant { cluster, topics, workloads, faults, .. }: &mut Variant, pace: Pace) {
         let producers = workloads.iter_mut().filter_map(|workload| match workload {
             Workload::Produce { load, config, .. } => Some((load.value_bytes, config)),
             Workload::Consume { .. } => None,
         });
         match self {
+            Limit::SmallBatches => {
+                const LINGER: Duration = Duration::from_millis(200);
+                let mut largest = 0;
+                for (value_bytes, config) in producers {
+                    (config.linger, config.delivery_timeout) = (LINGER, config.delivery_timeout + LINGER);
+                    largest = largest.max(value_bytes);
+                }
+                // The 200 bytes are for the headers, so that one record always fits.
+                topics[0].config.insert("max.message.bytes".to_owned(), (2 * largest + 200).to_string());
+            }
             Limit::SmallBuffer(max_block) => producers.for_each(|(value_bytes, config)| {
                 (config.buffer_memory, config.max_block) = (2 * config.batch_size.max(value_bytes + 200), max_block);
             }),
