@@ -21,6 +21,7 @@ mod limits;
 mod operations;
 mod quiet;
 mod quorum;
+mod reassignments;
 mod topics;
 mod transactions;
 mod workloads;
@@ -137,6 +138,7 @@ struct Additions {
     voter_changes: Option<quorum::VoterChanges>,
     limit: Option<limits::Limit>,
     quiet: Option<quiet::Quiet>,
+    reassignments: Option<reassignments::Reassignments>,
 }
 
 fn additions() -> BoxedStrategy<Additions> {
@@ -148,8 +150,9 @@ fn additions() -> BoxedStrategy<Additions> {
         quorum::voter_changes(),
         limits::limits(),
         quiet::quiet(),
+        reassignments::reassignments(),
     );
-    let additions = |(operations, clients, corners, snapshots, voter_changes, limit, quiet)| Additions {
+    let additions = |(operations, clients, corners, snapshots, voter_changes, limit, quiet, reassignments)| Additions {
         operations,
         clients,
         corners,
@@ -157,6 +160,7 @@ fn additions() -> BoxedStrategy<Additions> {
         voter_changes,
         limit,
         quiet,
+        reassignments,
     };
     drawn.prop_map(additions).boxed()
 }
@@ -170,6 +174,9 @@ impl Additions {
         self.snapshots.apply(variant);
         if let Some(changes) = self.voter_changes {
             changes.apply(variant, pace);
+        }
+        if let Some(reassignments) = self.reassignments {
+            reassignments.apply(variant, pace);
         }
         if let Some(limit) = self.limit {
             limit.apply(variant, pace);
