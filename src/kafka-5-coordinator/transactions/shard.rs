@@ -120,6 +120,12 @@ impl Entry {
     fn new(transaction: Transaction) -> Entry {
         Entry { transaction, is_busy: false, has_failed_fence: false, unmarked: BTreeSet::new() }
     }
+
+    /// Kafka prepares the completion before it sends the markers, so that transition is pending until they are written
+    /// (`pendingTransitionInProgress`). A request must then be retried, whatever its epoch is (KAFKA-18464).
+    fn has_pending_transition(&self) -> bool {
+        self.is_busy || self.transaction.state.is_ending()
+    }
 }
 
 impl Shard {
@@ -181,7 +187,7 @@ impl Shard {
             }
             TransactionRequest::Add { transactional_id, producer, partitions, client_version } => {
                 let entry = self.entries.get(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
-                if entry.is_busy {
+                if entry.has_pending_transition() {
                     return Err(ErrorCode::ConcurrentTransactions);
                 }
                 let transaction = &entry.transaction;
@@ -215,8 +221,8 @@ impl Shard {
             self.entries.insert(id.clone(), Entry::new(transaction));
             self.timers.set_if_absent(TimerKey::Expiration, moment.now + self.config.expiration_interval);
         }
-        let Entry { transaction, is_busy, .. } = &self.entries[id];
-        if *is_busy {
+        let entry @ Entry { transaction, .. } = &self.entries[id];
+        if entry.has_pending_transition() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         let is_its = |(producer_id, epoch): (i64, i16)| {
@@ -228,7 +234,7 @@ impl Shard {
             return Err(ErrorCode::ProducerFenced);
         }
         match transaction.state {
-            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
+            TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => unreachable!("its completion is pending"),
             TxnLogState::Ongoing => self.fence(moment, id, Ending::Successor(ticket)),
             TxnLogState::Empty | TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => {
                 let is_current = expected.is_none_or(|(_, epoch)| epoch == transaction.epoch);
@@ -267,7 +273,7 @@ impl Shard {
         client_version: i16,
         ending: Ending,
     ) -> Result<Outcome, ErrorCode> {
-        let Entry { transaction, is_busy, .. } = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        let entry @ Entry { transaction, .. } = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let bumps_epoch = client_version >= BUMPS_EPOCH;
         let is_after_rotation = bumps_epoch
             && producer_id == transaction.previous_producer_id
@@ -277,15 +283,12 @@ impl Shard {
         if !bumps_epoch {
             check_epoch(transaction, (producer_id, epoch))?;
         }
-        if *is_busy {
+        if entry.has_pending_transition() {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         if bumps_epoch {
-            let is_valid = match transaction.state {
-                TxnLogState::Ongoing | TxnLogState::Empty => epoch == transaction.epoch,
-                TxnLogState::PrepareCommit | TxnLogState::PrepareAbort => is_repeated && !is_after_rotation,
-                TxnLogState::CompleteCommit | TxnLogState::CompleteAbort => is_repeated || epoch == transaction.epoch,
-            };
+            let is_complete = matches!(transaction.state, TxnLogState::CompleteCommit | TxnLogState::CompleteAbort);
+            let is_valid = epoch == transaction.epoch || (is_complete && is_repeated);
             if transaction.producer_id != producer_id && !is_after_rotation {
                 return Err(ErrorCode::InvalidProducerIdMapping);
             }
@@ -297,9 +300,6 @@ impl Shard {
         let may_abort_nothing = bumps_epoch && !is_commit && !is_repeated;
         match (transaction.state, is_commit) {
             (TxnLogState::Ongoing, _) => {}
-            (TxnLogState::PrepareCommit, true) | (TxnLogState::PrepareAbort, false) => {
-                return Err(ErrorCode::ConcurrentTransactions);
-            }
             (TxnLogState::CompleteCommit, true) | (TxnLogState::CompleteAbort, false)
                 if is_repeated || !bumps_epoch =>
             {
