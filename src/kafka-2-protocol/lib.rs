@@ -7,6 +7,7 @@
 pub mod codec;
 pub mod coordinators;
 pub mod defect;
+pub mod detail;
 mod error_name;
 pub mod fetch;
 mod ids;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use uuid::Uuid;
 
+use crate::detail::Detail;
 use crate::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, TopicPartition};
 
 /// Receives each observation with its time and its machine.
@@ -126,6 +127,9 @@ pub enum Observation {
     Transaction(String, TransactionEvent),
     /// A broker changed its own state.
     Broker(BrokerEvent),
+    /// A process stated a fact that only the rules read.
+    #[serde(skip)]
+    Detail(Detail),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
@@ -373,6 +377,7 @@ impl Observation {
             | Observation::Group(..)
             | Observation::Transaction(..)
             | Observation::Broker(_)
+            | Observation::Detail(_)
             | Observation::Quorum(_) => None,
         }
     }
@@ -390,6 +395,7 @@ impl fmt::Display for Observation {
             Observation::Transaction(id, event) => event.describe(id, f),
             Observation::Broker(event) => event.fmt(f),
             Observation::Quorum(event) => event.fmt(f),
+            Observation::Detail(detail) => write!(f, "stated {detail:?}"),
         }
     }
 }

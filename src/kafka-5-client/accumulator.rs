@@ -532,6 +532,9 @@ impl RecordAccumulator {
         let mut batch = queue.batches.pop_front().expect("a candidate has a batch");
         self.queued -= 1;
         assert!(!queue.muted);
+        let is_overtaking =
+            queue.batches.front().is_some_and(|next| batch.producer.is_none() && next.producer.is_some());
+        assert!(!is_overtaking || self.defects.has(Defect::RetryUnordered), "a new batch waits for the retries");
         queue.muted = mute;
         if batch.encoded.is_empty() {
             batch.closed = true;

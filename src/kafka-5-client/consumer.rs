@@ -9,6 +9,7 @@ use std::vec;
 use bytes::Bytes;
 use faultline_config::{ConsumerConfig, Isolation, OffsetReset};
 use faultline_protocol::defect::{Defect, Defects};
+use faultline_protocol::detail::PositionStep;
 use faultline_protocol::rpc::{Completion, LinkState, PeerId, Reply, RpcClient, RpcConfig, RpcError};
 use faultline_protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, ResetReason, TopicAndIndex, TopicPartition, millis_of,
@@ -150,6 +151,7 @@ pub struct Consumer {
     found: Vec<OffsetLookup>,
     errors: Vec<ConsumerError>,
     resets: Vec<PositionReset>,
+    steps: Vec<(TopicPartition, PositionStep)>,
     /// The end of the next backoff, as of the last step.
     wake_at: Option<Time>,
     completions: Vec<Completion<Tag>>,
@@ -200,6 +202,7 @@ impl Consumer {
             found: Vec::new(),
             errors: Vec::new(),
             resets: Vec::new(),
+            steps: Vec::new(),
             wake_at: None,
             completions: Vec::new(),
         }
@@ -328,6 +331,7 @@ impl Consumer {
                     let assigned = self.partitions.iter_mut().find(|p| p.partition == partition);
                     if let Some(assigned) = assigned.filter(|p| p.is_initializing()) {
                         assigned.seek_committed(offset, epoch, leader);
+                        assigned.report(PositionStep::Placed { epoch }, &mut self.steps);
                     }
                 }
             }
@@ -337,7 +341,12 @@ impl Consumer {
     /// Sets the position for the next poll or event. Returns false if the partition is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
         let leader = self.metadata.leader(&partition.topic, partition.partition);
-        self.indexes.get(partition).map(|index| self.partitions[*index].seek(offset, leader)).is_some()
+        let Some(assigned) = self.indexes.get(partition).map(|index| &mut self.partitions[*index]) else {
+            return false;
+        };
+        assigned.seek(offset, leader);
+        assigned.report(PositionStep::Placed { epoch: LeaderEpoch::NONE }, &mut self.steps);
+        true
     }
 
     /// Resets the positions to the log start. An empty list means all assigned partitions.
@@ -378,7 +387,14 @@ impl Consumer {
             let index = fetch.index;
             let assigned = &mut self.partitions[index];
             let limit = self.config.max_poll_records - polled.len();
+            let before = fetch.records.next_offset;
             let collected = collect(assigned, fetch, self.config.check_crcs, self.config.defects, limit, &mut polled);
+            if let FetchState::Fetching(FetchPosition { leader, .. }) = assigned.state
+                && before < fetch.records.next_offset
+            {
+                let step = PositionStep::Read { epoch: fetch.records.last_epoch, leader_epoch: leader.epoch };
+                assigned.report(step, &mut self.steps);
+            }
             if let Collected::Error(error) = collected {
                 self.errors.push(*error);
             } else if let Collected::More = collected {
@@ -455,6 +471,11 @@ impl Consumer {
     /// Positions moved since the last call by truncation or `auto.offset.reset` (Kafka only logs them).
     pub fn take_resets(&mut self) -> vec::Drain<'_, PositionReset> {
         self.resets.drain(..)
+    }
+
+    /// The steps with positions since the last call, for the rules.
+    pub fn take_steps(&mut self) -> vec::Drain<'_, (TopicPartition, PositionStep)> {
+        self.steps.drain(..)
     }
 
     /// Returns false if the event belongs to another client.
@@ -613,6 +634,8 @@ impl Consumer {
         let mut fetched = Vec::with_capacity(of_node.len());
         let mut has_topic_ids = true;
         for &(_, _, index, position) in of_node {
+            let step = PositionStep::Fetches { leader_epoch: position.leader.epoch };
+            self.partitions[index].report(step, &mut self.steps);
             let TopicAndIndex { topic, partition, .. } = &*self.partitions[index].partition;
             let topic_id = self.metadata.topic_id(topic);
             has_topic_ids &= !topic_id.is_nil();
@@ -875,7 +898,16 @@ impl Consumer {
             }
             return;
         };
+        let is_from_preferred_replica = assigned.has_preferred_replica();
         self.on_fetch_error(now, fetched, error, data, all);
+        let assigned = &mut self.partitions[fetched.index];
+        let is_kept = assigned.valid_position().is_some();
+        match error {
+            ErrorCode::OffsetOutOfRange => {
+                assigned.report(PositionStep::OutOfRange { is_from_preferred_replica, is_kept }, &mut self.steps);
+            }
+            _ => assert!(!matches!(assigned.state, FetchState::AwaitReset { .. }), "no other error resets a position"),
+        }
     }
 
     /// `FetchCollector.handleInitializeErrors`. Kafka asks the same broker again at once, until metadata says
@@ -966,7 +998,13 @@ impl Consumer {
                 let leader = self.metadata.leader(topic, *partition);
                 let policy =
                     if asked.timestamp == EARLIEST_TIMESTAMP { OffsetReset::Earliest } else { OffsetReset::Latest };
-                self.resets.extend(self.partitions[index].complete_reset(policy, offset, leader));
+                let assigned = &mut self.partitions[index];
+                let before = assigned.state;
+                self.resets.extend(assigned.complete_reset(policy, offset, leader));
+                if assigned.state != before {
+                    assert!(matches!(before, FetchState::AwaitReset { .. }), "a late response moves no position");
+                    assigned.report(PositionStep::Placed { epoch: LeaderEpoch::NONE }, &mut self.steps);
+                }
             }
             Purpose::Lookup(id) => {
                 if let Some(entry) = self.lookup_entry(id, &asked.partition) {
@@ -1008,6 +1046,10 @@ impl Consumer {
                 Validated::Moved(reset) => self.resets.push(reset),
                 Validated::Truncated(error) => self.errors.push(error),
             }
+            let (end, next) = ((epoch, end_offset), assigned.valid_position().map(|(offset, _)| offset));
+            let FetchPosition { offset: position, offset_epoch: epoch, leader } = position;
+            let step = PositionStep::Validated { epoch, leader_epoch: leader.epoch, end, position, next };
+            assigned.report(step, &mut self.steps);
         }
     }
 }

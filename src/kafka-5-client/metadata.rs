@@ -68,10 +68,11 @@ impl TopicMetadata {
         }
     }
 
-    fn see_epoch(&mut self, index: usize, epoch: LeaderEpoch) {
+    fn see_epoch(&mut self, index: usize, epoch: LeaderEpoch, starts_over: bool) {
         if self.seen_epochs.len() <= index {
             self.seen_epochs.resize(index + 1, LeaderEpoch::NONE);
         }
+        assert!(starts_over || self.seen_epochs[index] <= epoch, "a client does not return to an older leader");
         self.seen_epochs[index] = epoch;
     }
 }
@@ -224,7 +225,7 @@ impl Metadata {
         }
         let of_partition = &mut topic.partitions[index];
         (of_partition.leader, of_partition.leader_epoch) = (Some(leader), epoch);
-        topic.see_epoch(index, epoch);
+        topic.see_epoch(index, epoch, false);
         self.version += 1;
         true
     }
@@ -427,14 +428,14 @@ fn latest(
     let epoch = LeaderEpoch(new.leader_epoch);
     let seen = topic.seen_epochs.get(index).copied().unwrap_or(LeaderEpoch::NONE);
     if epoch < LeaderEpoch(0) {
-        topic.see_epoch(index, LeaderEpoch::NONE);
+        topic.see_epoch(index, LeaderEpoch::NONE, true);
         return (PartitionMetadata { leader, leader_epoch: LeaderEpoch::NONE, online_replicas }, true);
     }
     if epoch < seen && !is_recreated {
         // The response comes from a stale broker, so the cached leader stays.
         return (old.cloned().unwrap_or(PartitionMetadata::UNKNOWN), false);
     }
-    topic.see_epoch(index, epoch);
+    topic.see_epoch(index, epoch, is_recreated);
     (PartitionMetadata { leader, leader_epoch: epoch, online_replicas }, epoch != seen || is_recreated)
 }
 

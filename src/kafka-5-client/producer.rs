@@ -25,7 +25,7 @@ use super::delivery::{Attempt, DeliveryReport, Outcome, ProducerRecord, RecordId
 use super::error::{ClientError, is_invalid_metadata};
 use super::metadata::{Metadata, MetadataConfig};
 use super::partitioner::partition_for_key;
-use super::transaction_manager::{ProducerState, Reassigned, TransactionManager};
+use super::transaction_manager::{ProducerIdAndEpoch, ProducerState, Reassigned, TransactionManager};
 use super::transactions::{Call, ConsumerGroupMetadata, TransactionState, Transactions};
 
 /// Produce v13 identifies topics by id (KIP-516).
@@ -55,6 +55,7 @@ enum Blocked {
 }
 
 struct InFlightBatch {
+    leader: BrokerId,
     topic: usize,
     /// The topic id in the request, or nil if it was unknown.
     topic_id: Uuid,
@@ -331,7 +332,14 @@ impl Producer {
         }
     }
 
-    fn fatal_error(&self) -> Option<ClientError> {
+    /// Returns the producer id and epoch, which are -1 without idempotence.
+    pub fn id_and_epoch(&self) -> (i64, i16) {
+        let producer = self.idempotence.as_ref().map_or(ProducerIdAndEpoch::NONE, TransactionManager::producer);
+        (producer.producer_id, producer.epoch)
+    }
+
+    /// Returns the error after which the producer can only be closed.
+    pub fn fatal_error(&self) -> Option<ClientError> {
         self.idempotence.as_ref().and_then(TransactionManager::fatal_error)
     }
 
@@ -574,6 +582,7 @@ impl Producer {
         if batches.is_empty() {
             return false;
         }
+        self.assert_order(leader, &batches);
         let tag = self.next_request;
         self.next_request += 1;
         self.in_flight.push_back((tag, batches));
@@ -599,6 +608,29 @@ impl Producer {
             }
         }
         true
+    }
+
+    /// Asserts the limits on which the order of records depends, for a request that is about to be sent.
+    fn assert_order(&self, leader: BrokerId, batches: &[InFlightBatch]) {
+        let limit = self.config.max_in_flight_requests_per_connection;
+        let earlier = || self.in_flight.iter().map(|(_, batches)| batches);
+        let awaited = earlier().filter(|batches| batches[0].leader == leader && self.config.acks != Acks::Zero);
+        assert!(awaited.count() < limit, "a broker has at most max.in.flight requests");
+        for new in batches {
+            let Sent::Pending(batch) = &new.batch else { continue };
+            if limit > 1 && (batch.attempts == 0 || batch.producer.is_none()) {
+                continue;
+            }
+            for other in earlier().flatten().filter(|of| (of.topic, of.partition) == (new.topic, new.partition)) {
+                assert!(limit > 1, "with max.in.flight=1 a partition has one batch in flight, whoever leads it");
+                // After UNKNOWN_PRODUCER_ID, which only this defect causes, the producer may forget its batches.
+                if let Sent::Pending(other) = &other.batch
+                    && !self.config.defects.has(Defect::ProducerStateDropsWithRecords)
+                {
+                    assert!(other.producer > batch.producer, "a retry waits for the batches before it");
+                }
+            }
+        }
     }
 
     /// Takes one batch per partition, up to `max.request.size` but at least one (`drainBatchesForOneNode`).
@@ -656,7 +688,7 @@ impl Producer {
                 }
             }
             let (topic, partition, crc) = (batch.topic, batch.partition, batch.crc());
-            batches.push(InFlightBatch { topic, topic_id: id, partition, crc, batch: Sent::Pending(batch) });
+            batches.push(InFlightBatch { leader, topic, topic_id: id, partition, crc, batch: Sent::Pending(batch) });
         }
         let timeout_ms = millis_of(self.config.request_timeout);
         let transactional_id = self.transactions.as_ref().map(|transactions| transactions.id());
@@ -744,7 +776,7 @@ impl Producer {
     /// Reports the records of an acknowledged batch. `base_offset` is `None` under acks=0, and for a duplicate that the
     /// broker recognized only by its sequence.
     fn complete_batch(&mut self, in_flight: InFlightBatch, base_offset: Option<Offset>) {
-        let InFlightBatch { topic, topic_id: _, partition, crc: _, batch } = in_flight;
+        let InFlightBatch { leader: _, topic, topic_id: _, partition, crc: _, batch } = in_flight;
         self.accumulator.unmute(topic, partition);
         let sequences = match &batch {
             Sent::Pending(batch) => batch.producer.map(|producer| (producer, batch.ids.len())),
@@ -766,7 +798,7 @@ impl Producer {
 
     /// Retries a batch or fails it (`Sender.completeBatch`, `canRetry`).
     fn on_batch_error(&mut self, now: Time, in_flight: InFlightBatch, rejection: Rejection) {
-        let InFlightBatch { topic, topic_id, partition, crc, batch } = in_flight;
+        let InFlightBatch { leader, topic, topic_id, partition, crc, batch } = in_flight;
         let Rejection { code, maybe_appended, log_start } = rejection;
         self.accumulator.unmute(topic, partition);
         if is_invalid_metadata(code) {
@@ -799,7 +831,7 @@ impl Producer {
         if code == ErrorCode::DuplicateSequenceNumber {
             // The batch is in the log, but the broker no longer knows its offset.
             let batch = Sent::Pending(batch);
-            return self.complete_batch(InFlightBatch { topic, topic_id, partition, crc, batch }, None);
+            return self.complete_batch(InFlightBatch { leader, topic, topic_id, partition, crc, batch }, None);
         }
         if let (Some(idempotence), Some(producer)) = (&mut self.idempotence, batch.producer) {
             idempotence.fail_batch(key, producer, Some(code), has_attempts);

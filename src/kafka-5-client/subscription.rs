@@ -2,6 +2,7 @@
 //! from, must be validated against a new leader, or must be reset.
 
 use faultline_config::OffsetReset;
+use faultline_protocol::detail::PositionStep;
 use faultline_protocol::{BrokerId, ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition};
 use faultline_world::Time;
 
@@ -91,6 +92,9 @@ pub(super) struct AssignedPartition {
     pub is_paused: bool,
     /// The replica that the leader has named (KIP-392).
     preferred: Option<PreferredReadReplica>,
+    /// The last step that was reported of each kind that repeats with every fetch.
+    reported_read: Option<PositionStep>,
+    reported_fetch: Option<PositionStep>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -109,6 +113,8 @@ impl AssignedPartition {
             turn: 0,
             is_paused: false,
             preferred: None,
+            reported_read: None,
+            reported_fetch: None,
         }
     }
 
@@ -126,6 +132,10 @@ impl AssignedPartition {
         }
     }
 
+    pub fn has_preferred_replica(&self) -> bool {
+        self.preferred.is_some()
+    }
+
     /// Forgets the preferred replica, and returns whether there was one (`clearPreferredReadReplica`).
     pub fn return_to_leader(&mut self) -> bool {
         self.preferred.take().is_some()
@@ -137,6 +147,21 @@ impl AssignedPartition {
             FetchState::Fetching(position) | FetchState::AwaitValidation(position) => Some(position.offset),
             FetchState::Stopped { offset } => Some(offset),
             FetchState::Initializing | FetchState::AwaitReset { .. } => None,
+        }
+    }
+
+    /// Adds a step to `steps`, unless it repeats the last one of its kind.
+    pub fn report(&mut self, step: PositionStep, steps: &mut Vec<(TopicPartition, PositionStep)>) {
+        let last = match step {
+            PositionStep::Read { .. } => self.reported_read.replace(step),
+            PositionStep::Fetches { .. } => self.reported_fetch.replace(step),
+            PositionStep::Placed { .. } | PositionStep::Validated { .. } | PositionStep::OutOfRange { .. } => {
+                (self.reported_read, self.reported_fetch) = (None, None);
+                None
+            }
+        };
+        if last != Some(step) {
+            steps.push((self.partition, step));
         }
     }
 

@@ -14,6 +14,7 @@
 mod clients;
 mod cluster;
 mod configs;
+mod decided;
 mod features;
 mod heartbeats;
 mod metadata_log;
@@ -41,9 +42,11 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use decided::Input;
 use faultline_config::BrokerConfig;
 use faultline_config::features::{GROUP_VERSION, TRANSACTION_VERSION};
 use faultline_log::batch::crc32c;
+use faultline_protocol::detail::{Detail, PartitionRequest, RaftStep, Standing};
 use faultline_protocol::observe::{BrokerEvent, Observation, Observer, QuorumEvent};
 use faultline_protocol::rpc::RpcClient;
 use faultline_protocol::wire::{RequestFrame, WireError, encode_response};
@@ -176,6 +179,8 @@ struct ActiveRequest {
     key: ApiKey,
     to: ReplyTo,
     request: RequestFrame,
+    /// The end of the log after the decision on this request.
+    decided_to: Offset,
 }
 
 /// A response that is sent once everything up to `offset` is committed (`DeferredEventQueue`).
@@ -246,6 +251,7 @@ pub struct Controller {
     uncommitted: VecDeque<LoggedRecord>,
     /// An earlier process has already reported the changes below this offset.
     observes_from: Offset,
+    observed_standing: Option<Standing>,
     deferred: VecDeque<Deferred>,
     /// Requests to other controllers that wait for the disk, in send order.
     held: VecDeque<(Outgoing, IoWait)>,
@@ -301,6 +307,7 @@ impl Controller {
             is_active: false,
             // With several controllers, any of them may be the first to see a change. A sole one has reported them all.
             observes_from: if config.controllers.len() == 1 { log.end_offset() } else { Offset::ZERO },
+            observed_standing: None,
             peers: raft::peers(&world, &config),
             initial_voters,
             voter_change: None,
@@ -320,11 +327,13 @@ impl Controller {
             reschedule_checks: true,
             is_finished: false,
         };
-        controller.store_election()?;
+        let voters = controller.initial_voters.iter().map(Voter::key).collect();
+        controller.observe_step(RaftStep::Opened { key: controller.quorum.key(), voters });
         if let Some((end, snapshot)) = snapshot {
             controller.observe_snapshot(now, end, snapshot);
         }
         controller.observe_log(now);
+        controller.store_election()?;
         if controller.quorum.is_leader() {
             controller.begin_epoch(now)?;
             controller.commit(now)?;
@@ -346,7 +355,15 @@ impl Controller {
             return Ok(());
         }
         assert!(self.can_decide(), "a decision sees the effects of all before it");
+        assert!(self.quorum.is_leader() && self.state.image.next_offset == self.log.end_offset().0);
         self.append_in_epoch(records)
+    }
+
+    /// Reports a decision to the rules, and appends its records.
+    fn append_for(&mut self, input: &Input, records: Vec<MetadataRecord>) -> io::Result<()> {
+        let decision = input.describe(&self.state, self.log.end_offset(), &records);
+        self.observe(self.world.now(), Observation::Detail(Detail::Decided(Box::new(decision))));
+        self.append(records)
     }
 
     fn append_in_epoch(&mut self, records: Vec<MetadataRecord>) -> io::Result<()> {
@@ -383,6 +400,10 @@ impl Controller {
         if !self.is_active && self.quorum.is_leader() && self.quorum.high_watermark().is_some() {
             self.is_active = true;
             self.state.activate(now);
+            self.observe(
+                now,
+                Observation::Detail(Detail::Activated { are_brokers_dead: self.config.are_brokers_dead }),
+            );
         }
         self.reschedule_checks = true;
         Ok(())
@@ -486,7 +507,8 @@ impl Controller {
     /// Sends a response once the disk has finished the writes for it and for all responses before it. A request in an
     /// envelope gets its response in an envelope.
     fn respond(&mut self, conn: ConnId, response: impl Into<BytesList>, net: &mut Endpoint) {
-        let Some(ActiveRequest { key, to, .. }) = self.active.remove(&conn) else { return };
+        let Some(ActiveRequest { key, to, decided_to, .. }) = self.active.remove(&conn) else { return };
+        assert!(decided_to.0 <= self.state.image.next_offset, "a response waits until its records are committed");
         let mut response = response.into();
         if key == ApiKey::Envelope {
             let data = EnvelopeResponse::default().with_response_data(Some(response.into_bytes()));
@@ -575,7 +597,12 @@ impl Controller {
         let version = request.api_version;
         let to = ReplyTo { conn, api_version: version, correlation_id: request.correlation_id };
         let is_in_envelope = self.active.contains_key(&conn);
-        self.active.entry(conn).or_insert_with(|| ActiveRequest { key, to, request: request.clone() });
+        self.active.entry(conn).or_insert_with(|| ActiveRequest {
+            key,
+            to,
+            request: request.clone(),
+            decided_to: Offset::ZERO,
+        });
         match key {
             ApiKey::ApiVersions => Ok(Served::Response(self.node().api_versions(&request)?.into())),
             ApiKey::DescribeCluster => self.describe_cluster(&request),
@@ -664,7 +691,8 @@ impl Controller {
         decision: Decision<R::Response>,
     ) -> Result<Served, ServeError> {
         let encoded = encode_response::<R>(&decision.response, request.api_version, request.correlation_id)?;
-        self.append(decision.records)?;
+        self.append_for(&Input::of(&self.state, request)?, decision.records)?;
+        self.active.entry(conn).and_modify(|active| active.decided_to = self.log.end_offset());
         let Some((offset, ..)) = self.uncommitted.back() else {
             return Ok(Served::Response(encoded.into()));
         };
@@ -724,19 +752,19 @@ impl Controller {
             if records.is_empty() {
                 break;
             }
-            self.append(records)?;
+            self.append_for(&Input::session_check(&records), records)?;
             self.commit(now)?;
         }
         if self.can_decide() && self.balance_at.take_if(|at| *at <= now).is_some() {
             let records = replication::maybe_balance_partition_leaders(&self.state);
             self.balance_at = check_again(now, &records);
-            self.append(records)?;
+            self.append_for(&Input::election(PartitionRequest::PreferredElection), records)?;
             self.commit(now)?;
         }
         if self.can_decide() && self.elect_unclean_at.take_if(|at| *at <= now).is_some() {
             let records = replication::maybe_elect_unclean_leaders(&self.state);
             self.elect_unclean_at = check_again(now, &records);
-            self.append(records)?;
+            self.append_for(&Input::default(), records)?;
             self.commit(now)?;
         }
         Ok(())

@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use faultline_protocol::detail::{Detail, RaftStep};
 use faultline_protocol::fetch::{FetchResponse, FetchedTopic, PartitionResponse};
 use faultline_protocol::observe::{Observation, QuorumEvent};
 use faultline_protocol::rpc::{Completion, Reply, RpcClient, RpcConfig};
@@ -246,11 +247,14 @@ const FETCH_RESPONSE_VERSION: i16 = 16;
 impl Controller {
     /// Persists the election state before any message reveals it, because a vote must not be given twice.
     pub(super) fn store_election(&mut self) -> io::Result<()> {
-        self.log.store_election(self.quorum.election(), self.quorum.voters())
+        self.log.store_election(self.quorum.election(), self.quorum.voters())?;
+        self.observe_standing();
+        Ok(())
     }
 
     /// Polls the quorum, and takes over or steps down as the active controller.
     pub(super) fn poll_quorum(&mut self, now: Time, net: &mut Endpoint) -> io::Result<()> {
+        self.observe_standing();
         let outgoing = self.quorum.poll(now, self.log.end());
         self.store_election()?;
         if !self.quorum.is_leader() {
@@ -365,6 +369,10 @@ impl Controller {
     pub(super) fn receive_from(&mut self, now: Time, request: Request) -> io::Result<Response> {
         let response = self.quorum.receive(now, &request, self.log.end());
         self.store_election()?;
+        if let (true, RequestBody::Vote { log, is_pre_vote }) = (response.vote_granted, request.body) {
+            let (candidate, epoch, log) = (request.from, request.epoch, (log.epoch, log.offset));
+            self.observe_step(RaftStep::Granted { candidate, epoch, log, is_pre_vote });
+        }
         Ok(response)
     }
 
@@ -403,6 +411,7 @@ impl Controller {
         let up_to = if wanted.stores_log() { self.log.end_offset() } else { self.committed() };
         let read = self.log.read(wanted.offset, wanted.last_fetched_epoch, up_to)?;
         if matches!(read, Fetched::Records(_)) && wanted.replica.id != BrokerId::NONE {
+            self.observe_step(RaftStep::FetchedBy(wanted.replica));
             self.quorum.fetched_by(now, wanted.replica, wanted.offset);
         }
         Ok(Ok(read))
@@ -482,6 +491,7 @@ impl Controller {
             Err(error) => partition.error_code = error.code(),
             Ok(SnapshotPiece { file_bytes, content }) => {
                 let replica = ReplicaKey { id: BrokerId(request.replica_id.0), directory: asked.replica_directory_id };
+                self.observe_step(RaftStep::FetchedBy(replica));
                 self.quorum.snapshot_fetched_by(now, replica);
                 partition.snapshot_id = fetch_snapshot_response::SnapshotId::default()
                     .with_end_offset(snapshot.offset.0)
@@ -527,6 +537,8 @@ impl Controller {
         if !self.quorum.complete(now, to, id, response, self.log.end()) {
             return Ok(());
         }
+        self.observe_standing();
+        self.observe_step(RaftStep::Fetched);
         match fetched {
             Some(Content::Log(partition)) => self.store_fetched(now, partition),
             Some(Content::Snapshot(piece)) => self.store_piece(now, piece),
@@ -593,6 +605,20 @@ impl Controller {
     pub(super) fn observe_quorum(&self, now: Time, event: QuorumEvent) {
         if !self.is_alone() {
             self.observe(now, Observation::Quorum(event));
+        }
+    }
+
+    pub(super) fn observe_step(&self, step: RaftStep) {
+        if !self.is_alone() {
+            self.observe(self.world.now(), Observation::Detail(Detail::Raft(step)));
+        }
+    }
+
+    /// Reports a new standing once it is on disk, because no message reveals it earlier.
+    fn observe_standing(&mut self) {
+        let (standing, is_stored) = (self.quorum.standing(), self.log.election() == Some(self.quorum.election()));
+        if is_stored && self.observed_standing.replace(standing) != Some(standing) {
+            self.observe_step(RaftStep::Stands(standing));
         }
     }
 

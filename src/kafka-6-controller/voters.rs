@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_config::features::KRAFT_VERSION;
+use faultline_protocol::detail::RaftStep;
 use faultline_protocol::observe::QuorumEvent;
 use faultline_protocol::wire::{RequestFrame, encode_response, message_of};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, ReplicaKey, Voter};
@@ -75,8 +76,10 @@ impl Controller {
 
     fn append_voters(&mut self, now: Time, voters: Vec<Voter>) -> io::Result<()> {
         let version = (!self.has_voters_in_log()).then_some(ControlRecord::KRaftVersion(1));
+        let keys = voters.iter().map(Voter::key).collect();
         let records = version.into_iter().chain([ControlRecord::Voters(voters)]);
         self.append_in_epoch(records.map(MetadataRecord::Control).collect())?;
+        self.observe_step(RaftStep::AppendedVoters { offset: self.log.end_offset() + -1, voters: keys });
         self.read_voters(now);
         self.observe_voters(now);
         Ok(())

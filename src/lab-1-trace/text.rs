@@ -123,7 +123,7 @@ fn concerns(observation: &Observation, of: Option<&str>) -> bool {
         Observation::Replica(_, event) => !matches!(event, ReplicaEvent::HighWatermark { as_leader: false, .. }),
         Observation::Response(_, event) => matches!(event, ResponseEvent::ReferredTo { .. }),
         Observation::Controller(_) | Observation::Quorum(_) | Observation::Group(..) | Observation::Broker(_) => true,
-        Observation::Transaction(..) => false,
+        Observation::Transaction(..) | Observation::Detail(_) => false,
     };
     let partition = observation.partition();
     is_decision && of.is_none_or(|of| partition.is_none_or(|partition| partition.name.as_str() == of))

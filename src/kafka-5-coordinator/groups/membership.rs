@@ -435,6 +435,7 @@ impl GroupUpdate<'_> {
         let instance = request.group_instance_id.as_ref().expect("the caller found it by its instance");
         let leader = self.group.leader.clone();
         let mut former = self.group.replace_static_member(instance, old, new);
+        self.observations.push(GroupObservation::Replaced { group: self.group.id.clone(), instance: instance.clone() });
         // A request that waits under the old id is fenced.
         former.refuse_waiting(ErrorCode::FencedInstanceId, self.responses);
         self.reschedule_heartbeat(new);

@@ -68,6 +68,8 @@ pub enum GroupObservation {
     AssignmentAwaitsClock(StrBytes),
     /// A commit has been kept for `offsets.retention.minutes` and is removed.
     OffsetExpired { group: StrBytes, topic: StrBytes, partition: i32, offset: i64, is_rebalancing: bool },
+    /// A JoinGroup without a member id has taken the place of this static member.
+    Replaced { group: StrBytes, instance: StrBytes },
 }
 
 /// The coordinator of one broker. Every call may yield responses: [`GroupCoordinator::take_responses`].

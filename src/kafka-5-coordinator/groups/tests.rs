@@ -199,7 +199,9 @@ impl Bench {
             command => panic!("unknown command {command:?}"),
         }
         self.deliver();
-        for news in self.coordinator.take_observations() {
+        // The responses already show a replacement.
+        let is_news = |news: &GroupObservation| !matches!(news, GroupObservation::Replaced { .. });
+        for news in self.coordinator.take_observations().into_iter().filter(is_news) {
             self.say(format_args!("{news:?}"));
         }
         let group = self.group();

@@ -104,6 +104,10 @@ pub enum TransactionStep {
         partitions: Vec<TopicAndPartition>,
     },
     Completed,
+    /// The coordinator begins to end this producer's epoch, for a new producer or for a timeout.
+    Fencing {
+        producer: (i64, i16),
+    },
 }
 
 /// The party that ends a transaction.

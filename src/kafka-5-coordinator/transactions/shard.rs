@@ -245,6 +245,12 @@ impl Shard {
                     let expected = expected.map(|(_, epoch)| epoch);
                     transaction.increment_epoch(timeout_ms, expected, moment.wall_ms)?
                 };
+                if expected.is_none() {
+                    self.observe(
+                        id,
+                        TransactionStep::Fencing { producer: (transaction.producer_id, transaction.epoch) },
+                    );
+                }
                 Ok(self.transition(id, next, Cause::Begin(ticket)))
             }
         }
@@ -253,6 +259,8 @@ impl Shard {
     /// Aborts an open transaction in an epoch that its producer does not have (`prepareFenceProducerEpoch`).
     fn fence(&mut self, moment: Moment<'_>, id: &StrBytes, ending: Ending) -> Result<Outcome, ErrorCode> {
         let version = self.config.transaction_version;
+        let Transaction { producer_id, epoch, .. } = self.entries[id].transaction;
+        self.observe(id, TransactionStep::Fencing { producer: (producer_id, epoch) });
         let entry = self.entries.get_mut(id).expect("its caller has seen it");
         if version < BUMPS_EPOCH && !entry.has_failed_fence {
             entry.transaction.epoch = entry.transaction.epoch.saturating_add(1);

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use faultline_coordinator::{GroupCoordinator, GroupObservation, Response, Ticket, TopicMetadata};
 use faultline_protocol::Offset;
 use faultline_protocol::coordinators::OFFSETS_TOPIC;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_server::ReplyTo;
 use faultline_server::metadata::ImageChanges;
@@ -116,8 +117,8 @@ impl Groups {
         let done = replicas.with_logs(cx, OFFSETS_TOPIC, self.topic, ACKS_LEADER, |logs| {
             act(&mut self.coordinator, (cx.now, logs.wall_ms), logs)
         });
-        for (group, event) in self.coordinator.take_observations().into_iter().filter_map(|event| event_of(cx, event)) {
-            cx.observe(Observation::Group(group.to_string(), event));
+        for observation in self.coordinator.take_observations().into_iter().filter_map(|of| observation_of(cx, of)) {
+            cx.observe(observation);
         }
         done
     }
@@ -209,9 +210,13 @@ impl Groups {
     }
 }
 
-/// Translates an event of the coordinator into the group's id and an event of the trace.
-fn event_of(cx: &Context, event: GroupObservation) -> Option<(StrBytes, GroupEvent)> {
-    Some(match event {
+/// Translates an event of the coordinator into an observation.
+fn observation_of(cx: &Context, event: GroupObservation) -> Option<Observation> {
+    let (group, event) = match event {
+        GroupObservation::Replaced { group, instance } => {
+            let (group, instance) = (group.as_str().into(), instance.as_str().into());
+            return Some(Observation::Detail(Detail::MemberReplaced { group, instance }));
+        }
         GroupObservation::Deleted(group) => (group, GroupEvent::Deleted),
         GroupObservation::UnawaitedSync(group) => (group, GroupEvent::UnawaitedSync),
         GroupObservation::RefusedJoin(group) => (group, GroupEvent::RefusedJoin),
@@ -225,5 +230,6 @@ fn event_of(cx: &Context, event: GroupObservation) -> Option<(StrBytes, GroupEve
         GroupObservation::Unclaimed { group, topic, partition } => {
             (group, GroupEvent::Unclaimed { partition: cx.intern_partition(&topic, partition)? })
         }
-    })
+    };
+    Some(Observation::Group(group.to_string(), event))
 }

@@ -14,6 +14,7 @@ use faultline_coordinator::{
     Ticket, TopicAndPartition, TransactionCoordinator, TransactionMoment, TransactionObservation, TransactionStep,
 };
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{EndedBy, Observation, TransactionEvent};
 use faultline_protocol::{ErrorCode, TopicPartition};
 use faultline_server::ReplyTo;
@@ -125,7 +126,7 @@ impl Transactions {
             done
         });
         for TransactionObservation { transactional_id, step } in self.coordinator.take_observations() {
-            host.cx.observe(Observation::Transaction(transactional_id.to_string(), event_of(step)));
+            host.cx.observe(observation_of(&transactional_id, step));
         }
         done
     }
@@ -194,11 +195,14 @@ impl Transactions {
     }
 }
 
-fn event_of(step: TransactionStep) -> TransactionEvent {
+fn observation_of(id: &str, step: TransactionStep) -> Observation {
     let named = |partitions: Vec<TopicAndPartition>| {
         partitions.iter().map(|(topic, partition)| TopicPartition::new(topic.as_str(), *partition)).collect()
     };
-    match step {
+    let event = match step {
+        TransactionStep::Fencing { producer: (producer_id, producer_epoch) } => {
+            return Observation::Detail(Detail::Fencing { transactional_id: id.into(), producer_id, producer_epoch });
+        }
         TransactionStep::Initialized { producer: (producer_id, producer_epoch) } => {
             TransactionEvent::Initialized { producer_id, producer_epoch }
         }
@@ -216,5 +220,6 @@ fn event_of(step: TransactionStep) -> TransactionEvent {
         }
         TransactionStep::Marked { partitions } => TransactionEvent::Marked { partitions: named(partitions) },
         TransactionStep::Completed => TransactionEvent::Completed,
-    }
+    };
+    Observation::Transaction(id.to_owned(), event)
 }

@@ -29,6 +29,7 @@ use std::time::Duration;
 
 use faultline_config::QuorumConfig;
 use faultline_protocol::defect::Defect;
+use faultline_protocol::detail::{Role, Standing};
 use faultline_protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, ReplicaKey, Voter};
 use faultline_world::{HostPort, Rng, Time};
 use rand::RngExt;
@@ -225,6 +226,20 @@ impl Quorum {
 
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
+    }
+
+    pub fn standing(&self) -> Standing {
+        let role = match self.state {
+            State::Unattached { .. } => Role::Unattached,
+            State::Prospective { .. } => Role::Prospective,
+            State::Candidate { .. } => Role::Candidate,
+            State::Leader(_) => Role::Leader,
+            State::Follower { .. } => Role::Follower,
+            State::Resigned { .. } => Role::Resigned,
+        };
+        let ElectionState { epoch, leader, voted } = self.election;
+        let (voted, is_shutting_down) = (voted.map(|voted| voted.id), self.shut_down_by.is_some());
+        Standing { role, epoch, leader, voted, high_watermark: self.high_watermark, is_shutting_down }
     }
 
     pub fn key(&self) -> ReplicaKey {
