@@ -1,11 +1,14 @@
 //! The kinds of invariant violations. Each has its facts as fields, and its only wording is here.
 
 use faultline_protocol::observe::Sequences;
-use faultline_protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, ErrorName, LeaderEpoch, Offset, PartitionEpoch};
 use faultline_world::name::Name;
 use serde::Serialize;
 
 use crate::Rule;
+use crate::rules::controller::{broker_change, partition_change};
+use crate::rules::groups::consumer_position;
+use crate::rules::quorum::{quorum_election, quorum_log};
 
 /// One way to break a rule ([`Breach::rule`]). It prints as a sentence without a full stop, and is serialized as its fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
@@ -102,6 +105,20 @@ pub enum Breach {
     MetadataOverwritten { controller: Name, offset: Offset, epoch: LeaderEpoch, before: LeaderEpoch },
     #[error("{controller} committed offset {offset}, which {holders} controllers have on disk")]
     CommittedByMinority { controller: Name, offset: Offset, holders: usize },
+
+    // Single decisions. The rule's file has the kinds of each.
+    #[error("{controller} {wrong}")]
+    QuorumElection { controller: Name, wrong: quorum_election::Wrong },
+    #[error("{controller} {wrong}")]
+    QuorumLog { controller: Name, wrong: quorum_log::Wrong },
+    #[error("broker {broker} {wrong}")]
+    BrokerChange { broker: BrokerId, wrong: broker_change::Wrong },
+    #[error("{wrong}")]
+    PartitionChange { wrong: partition_change::Wrong },
+    #[error("{consumer} {wrong}")]
+    ConsumerPosition { consumer: Name, wrong: consumer_position::Wrong },
+    #[error("{client} stopped with {}, and nothing had happened that justifies it", error_name(*.error))]
+    FatalError { client: Name, error: i16 },
 
     // Producers and transactions.
     #[error(
@@ -236,6 +253,12 @@ impl Breach {
             | SnapshotUncommitted { .. }
             | MetadataOverwritten { .. } => Rule::MetadataLost,
             CommittedByMinority { .. } => Rule::MetadataMinority,
+            QuorumElection { .. } => Rule::QuorumElection,
+            QuorumLog { .. } => Rule::QuorumLog,
+            BrokerChange { .. } => Rule::BrokerChange,
+            PartitionChange { .. } => Rule::PartitionChange,
+            ConsumerPosition { .. } => Rule::ConsumerPosition,
+            FatalError { .. } => Rule::FatalError,
             SequencesReordered { .. } => Rule::SequenceOrder,
             SequenceGap { .. } | RefusedKnownBatch { .. } => Rule::ProducerSequence,
             SequenceStuck { .. } => Rule::SequenceStuck,
@@ -286,6 +309,10 @@ impl Breach {
         };
         Some(GroupCase { group: group.clone(), members })
     }
+}
+
+fn error_name(code: i16) -> ErrorName {
+    ErrorName(ErrorCode::try_from_code(code).unwrap_or(ErrorCode::Unknown(code)))
 }
 
 fn ids(brokers: &[BrokerId]) -> Vec<i32> {

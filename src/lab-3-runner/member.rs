@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use faultline_client::{CommitId, CommitResult, Consumer, GroupError, ProducerRecord, RebalanceEvent};
 use faultline_config::{ConsumerConfig, GroupProtocol, OffsetReset, ProducerConfig};
+use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::{CommitStyle, Ending, EndingKind, Membership, Pause, PoisonReaction, Seek, SeekTo};
 use faultline_trace::TraceKind;
@@ -210,6 +211,8 @@ impl MemberProcess {
         let partitions = state.cluster.partitions_of(&self.spec.topic);
         let names: Vec<TopicPartition> = partitions.iter().map(|partition| partition.plain()).collect();
         state.cluster.groups.add_member(self.who(), &names, self.spec.guarantee(), self.spec.keeps_place());
+        let (group, instance) = (Name::of(self.who().0), self.spec.config.group_instance_id.as_deref().map(Name::of));
+        state.note(now, self.spec.name, Detail::MemberStarted { group, instance });
         state.subscribed(now, self.process, &partitions, &self.spec.membership.group);
     }
 
@@ -720,6 +723,7 @@ impl MemberProcess {
         for error in &of_group {
             let what = TraceKind::ReadFailed { partition: None, error: error.to_string() };
             self.recorder.state().push(now, self.spec.name, what);
+            self.recorder.state().note(now, self.spec.name, Detail::MemberFailed { error: error.0.code() });
         }
         // Every error of the group is fatal.
         if !of_group.is_empty() && !matches!(self.activity, Activity::Down) {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use faultline_client::ConsumerRecord;
 use faultline_judge::breach::Breach;
 use faultline_judge::{ClusterState, EventId};
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
@@ -127,15 +128,10 @@ impl Recorder {
                 return;
             }
             let matters = state.may_be_awaited(&observation);
-            let is_detail =
-                matches!(observation, Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. }));
-            let what = TraceKind::Observed(observation);
-            if is_detail {
-                let last = EventId(state.trace.len().saturating_sub(1));
-                state.cluster.apply(last, &TraceEvent { at, machine, what });
-                state.trace_violations();
-            } else {
-                state.push(at, machine, what);
+            match observation {
+                Observation::Quorum(QuorumEvent::Stored { .. } | QuorumEvent::Committed { .. })
+                | Observation::Detail(_) => state.apply_untraced(at, machine, observation),
+                _ => state.push(at, machine, TraceKind::Observed(observation)),
             }
             drop(state);
             if matters {
@@ -225,6 +221,18 @@ impl RunState {
         self.trace_violations();
     }
 
+    /// Passes an observation to the rules, and leaves it out of the trace.
+    fn apply_untraced(&mut self, at: Time, machine: Name, observation: Observation) {
+        let last = EventId(self.trace.len().saturating_sub(1));
+        self.cluster.apply(last, &TraceEvent { at, machine, what: TraceKind::Observed(observation) });
+        self.trace_violations();
+    }
+
+    /// Passes a fact of a client to the rules.
+    pub fn note(&mut self, at: Time, client: Name, detail: Detail) {
+        self.apply_untraced(at, client, Observation::Detail(detail));
+    }
+
     /// Whether the supervisor may be waiting for an observation.
     fn may_be_awaited(&self, observation: &Observation) -> bool {
         match observation {
@@ -238,6 +246,7 @@ impl RunState {
             Observation::Log(..)
             | Observation::Response(..)
             | Observation::Group(..)
+            | Observation::Detail(_)
             | Observation::Transaction(..) => false,
         }
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{ControllerEvent, GroupEvent, LogEvent, Observation, ResponseEvent};
 use faultline_protocol::{Offset, TopicPartition};
 use faultline_world::name::Name;
@@ -84,6 +85,9 @@ impl Topics {
                 _,
                 GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
             ) => *partition = self.latest(*partition),
+            Observation::Detail(Detail::Decided(decision)) => {
+                decision.partitions.iter_mut().for_each(|of| of.partition = self.latest(of.partition));
+            }
             // Scenarios delete no topic that transactions write to.
             Observation::Transaction(..)
             | Observation::Controller(
@@ -93,6 +97,7 @@ impl Topics {
             )
             | Observation::Group(..)
             | Observation::Quorum(_)
+            | Observation::Detail(_)
             | Observation::Broker(_) => {}
         }
     }

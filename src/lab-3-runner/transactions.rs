@@ -14,7 +14,7 @@ use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 
 use super::recorder::{Completion, ProcessId, Recorder, Write};
-use super::workload::{Arrivals, ProduceSpec, into_value, trace_of, trace_resets_and_errors};
+use super::workload::{Arrivals, ProduceSpec, into_value, note_fatal_error, trace_of, trace_resets_and_errors};
 
 /// The delay before a program restarts after an exception.
 pub(super) const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -38,6 +38,7 @@ pub(super) struct Writer {
     producer: Producer,
     process: ProcessId,
     is_started: bool,
+    has_failed: bool,
     writes: Vec<Write>,
     /// The number of writes that were handed to the producer. `first` is the id of the first one.
     sent: usize,
@@ -77,6 +78,7 @@ impl Writer {
             process: recorder.new_process(world.now(), name),
             recorder,
             is_started: false,
+            has_failed: false,
             writes: Vec::new(),
             sent: 0,
             first: RecordId(0),
@@ -160,6 +162,8 @@ impl Writer {
         }
         self.producer.take_assigned();
         self.trace_requests(now);
+        self.has_failed =
+            self.has_failed || note_fatal_error(now, self.name, self.id, &self.producer, &mut self.recorder.state());
         if !self.is_open {
             return None;
         }

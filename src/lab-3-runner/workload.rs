@@ -12,6 +12,7 @@ use faultline_client::{
 use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_judge::breach::Breach;
 use faultline_judge::state::Standstill;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_scenario::{ProduceLoad, Rate, ValueFormat};
 use faultline_trace::TraceKind;
@@ -219,6 +220,7 @@ pub struct ProduceProcess {
     arrivals: Arrivals,
     sent: u64,
     finished: bool,
+    has_failed: bool,
     outstanding: Outstanding,
 }
 
@@ -237,6 +239,7 @@ impl ProduceProcess {
             started_at,
             sent: 0,
             finished: false,
+            has_failed: false,
             outstanding: Outstanding::default(),
         }
     }
@@ -340,6 +343,9 @@ impl ProduceProcess {
             }
         }
         self.spec.note_early_ends(&mut state, now, &ended);
+        if !ended.is_empty() && !self.has_failed {
+            self.has_failed = note_fatal_error(now, machine, Name::of(""), &self.producer, &mut state);
+        }
         drop(state);
         if unknown {
             self.process = self.recorder.new_process(now, self.spec.name);
@@ -373,6 +379,13 @@ impl Process for ProduceProcess {
     fn is_finished(&self) -> bool {
         self.finished
     }
+}
+
+/// Passes the fatal error of a producer with this transactional id to the rules. Returns whether there is one.
+pub(super) fn note_fatal_error(now: Time, client: Name, id: Name, producer: &Producer, state: &mut RunState) -> bool {
+    let Some(ClientError::Broker(error)) = producer.fatal_error() else { return false };
+    state.note(now, client, Detail::producer_failed(id, producer.id_and_epoch(), error));
+    true
 }
 
 /// Notes which incarnation of a recreated topic a batch is sent to, and moves its records there in the history.
@@ -638,6 +651,11 @@ impl ConsumeProcess {
 
 /// Records the consumer's position resets and errors in the trace.
 pub(super) fn trace_resets_and_errors(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
+    for (partition, step) in consumer.take_steps() {
+        let mut state = recorder.state();
+        let partition = state.topics.latest(partition);
+        state.note(now, name, Detail::Position(partition, step));
+    }
     for PositionReset { partition, from, to, reason } in consumer.take_resets() {
         let mut state = recorder.state();
         let partition = state.topics.latest(partition).name;

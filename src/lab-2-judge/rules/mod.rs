@@ -116,6 +116,12 @@ rules! {
     SkippedRecord: groups::skipped_record,
     StuckGroup: groups::stuck_group,
     StuckConsumer: groups::stuck_consumer,
+    QuorumElection: quorum::quorum_election,
+    QuorumLog: quorum::quorum_log,
+    BrokerChange: controller::broker_change,
+    PartitionChange: controller::partition_change,
+    ConsumerPosition: groups::consumer_position,
+    FatalError: producers::fatal_error,
 }
 
 impl Rule {

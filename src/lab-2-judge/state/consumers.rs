@@ -14,15 +14,19 @@ use super::ClusterState;
 use super::groups::CoordinatorEpoch;
 use crate::breach::Breach;
 use crate::ledger::Moment;
-use crate::rules::groups::{offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
+use crate::rules::groups::{consumer_position, offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
 use crate::rules::producers::send_stuck;
-use crate::{Cause, EventId, Subject};
+use crate::{Cause, EventId, Rule, Subject, Violation};
 
 impl ClusterState {
     pub(super) fn observe_group(&mut self, broker: BrokerId, group: &str, event: &GroupEvent) {
         let subject = Subject::Group(Name::of(group));
         match *event {
-            GroupEvent::Deleted => self.groups.deleted(self.now.at, group),
+            GroupEvent::Deleted => {
+                let members = self.decisions.members.values_mut().filter(|member| *member.group == *group);
+                members.for_each(|member| member.is_group_deleted = true);
+                self.groups.deleted(self.now.at, group);
+            }
             GroupEvent::UnawaitedSync => self.report(subject, Some(Breach::UnawaitedSync { broker })),
             GroupEvent::RefusedJoin => self.report(subject, Some(Breach::RefusedJoin { broker })),
             GroupEvent::ExpiredEarly => self.report(subject, Some(Breach::SessionEndedEarly { broker })),
@@ -71,6 +75,7 @@ impl ClusterState {
     }
 
     pub(super) fn generation_joined(&mut self, client: Name, generation: i32) {
+        self.decisions.members.entry(client).and_modify(|member| member.has_joined = true);
         let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else { return };
         if self.groups.downgrades.get(&group).is_some_and(|(_, downgraded)| generation > *downgraded) {
             self.groups.downgrades.remove(&group);
@@ -115,8 +120,13 @@ impl ClusterState {
             }
             _ => [from + -1, from].into_iter().find_map(|offset| earlier(Subject::Offsets(id), Cause::REUSE, offset)),
         };
+        // A loss that is a bug has its own report.
+        let is_loss = |found: &Violation| found.rule == Rule::LeaderCompleteness && found.subject == id.into();
         if let Some(justified) = justified {
             self.ledger.follow(self.now, position, justified).over(passed);
+        } else if expired.is_none() && !self.is_outside && !self.violations.iter().any(is_loss) {
+            let wrong = consumer_position::Wrong::MovedWithoutReason(from, to);
+            self.report(id, Some(Breach::ConsumerPosition { consumer: client, wrong }));
         }
     }
 

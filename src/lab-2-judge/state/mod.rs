@@ -7,12 +7,16 @@
 mod brokers;
 pub(crate) mod clocks;
 mod consumers;
+#[cfg(test)]
+mod decision_tests;
+pub(crate) mod decisions;
 pub(crate) mod faults;
 pub mod groups;
 mod outside;
 pub(crate) mod partition;
 pub(crate) mod producers;
 pub(crate) mod quorum;
+pub(crate) mod raft;
 mod replication;
 pub(crate) mod settings;
 pub(crate) mod transactions;
@@ -48,6 +52,8 @@ pub struct ClusterState {
     pub(crate) deleted: BTreeMap<TopicPartition, Partition>,
     pub(crate) brokers: Brokers,
     pub quorum: quorum::Quorum,
+    raft: raft::Raft,
+    pub(crate) decisions: decisions::Decisions,
     pub groups: groups::Groups,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) clocks: clocks::Clocks,
@@ -125,6 +131,7 @@ impl ClusterState {
     fn observe(&mut self, machine: Name, observation: &Observation) {
         match observation {
             Observation::Quorum(event) => return self.observe_quorum(machine, event),
+            Observation::Detail(detail) => return self.observe_detail(machine, detail),
             _ if self.is_outside => return self.observe_from_outside(observation),
             _ if self.brokers.is_check_due(self.now.at, self.settings.session_timeout) => self.check_controller(),
             _ => {}
@@ -141,7 +148,7 @@ impl ClusterState {
             Observation::Broker(event) => self.observe_broker(broker, event),
             Observation::Group(group, event) => self.observe_group(broker, group, event),
             Observation::Transaction(id, event) => self.observe_transaction(broker, id, event),
-            Observation::Quorum(_) => unreachable!("handled above"),
+            Observation::Quorum(_) | Observation::Detail(_) => unreachable!("handled above"),
         }
     }
 

@@ -14,7 +14,7 @@ use super::ClusterState;
 use crate::breach::Breach;
 
 /// The partition that the violations of the quorum are about.
-fn metadata() -> TopicPartition {
+pub(super) fn metadata() -> TopicPartition {
     TopicPartition::new("__cluster_metadata", 0)
 }
 
@@ -144,7 +144,7 @@ impl ClusterState {
             }
             QuorumEvent::Stored { log_end, last_epoch } => {
                 quorum.logs.insert(machine, (last_epoch, log_end));
-                None
+                return self.metadata_stored(machine, (last_epoch, log_end));
             }
             QuorumEvent::Snapshot { offset, last_epoch, crc } => {
                 let (known, first) = *quorum.snapshots.entry(offset).or_insert((crc, machine));

@@ -12,6 +12,7 @@ use super::ClusterState;
 use super::partition::{Compacted, Partition, Replica, is_same_place};
 use crate::breach::Breach;
 use crate::ledger::UNBOUNDED;
+use crate::rules::controller::partition_change;
 use crate::rules::producers::{producer_forgotten, producer_sequence, sequence_stuck};
 use crate::rules::replication::*;
 use crate::rules::storage::*;
@@ -197,6 +198,7 @@ impl ClusterState {
             }
             ReplicaEvent::BecameLeader { leader_epoch, log_end, .. } => {
                 self.change_role(at, broker, leader_epoch, log_end, true);
+                self.report(id, partition_change::check_role(&self.partitions[at], broker, leader_epoch));
                 self.became_leader(at, broker, leader_epoch);
             }
             ReplicaEvent::IsrView { ref isr, ref maximal_isr, pending, refused } => {

@@ -155,6 +155,9 @@ impl ClusterState {
     }
 
     pub(super) fn transaction_called(&mut self, client: Name, id: Name, call: TransactionCall) {
+        if call == TransactionCall::Begin {
+            self.decisions.members.entry(client).and_modify(|member| member.transaction_began = Some(self.now.at));
+        }
         if !self.has_legacy_transactions() {
             return;
         }
@@ -177,6 +180,11 @@ impl ClusterState {
     }
 
     #[inline]
+    /// Whether a delayed EndTxn of an earlier transaction has ended the client's current one.
+    pub(crate) fn is_ended_by_late_request(&self, client: Name) -> bool {
+        self.transactions.legacy.begun.get(&client).is_some_and(|begun| begun.is_ended_by_late_request)
+    }
+
     pub(super) fn sent_in_transaction(&mut self, client: Name, partition: Name, value: u64) {
         if self.transactions.legacy.begun.is_empty() {
             return;

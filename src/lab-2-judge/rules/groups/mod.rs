@@ -1,5 +1,6 @@
 //! The rules of consumers and their groups.
 
+pub mod consumer_position;
 pub mod expired_in_rebalance;
 pub mod offset_rewind;
 pub mod owned_twice;

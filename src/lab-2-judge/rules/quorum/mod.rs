@@ -3,3 +3,5 @@
 pub mod metadata_lost;
 pub mod metadata_minority;
 pub mod not_resigned;
+pub mod quorum_election;
+pub mod quorum_log;

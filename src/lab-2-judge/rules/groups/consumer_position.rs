@@ -1,0 +1,67 @@
+//! A consumer validates its position with each new leader, and moves it back to where the logs diverge (KIP-320). It
+//! gives a position up only if the leader says that it is out of range (KIP-392).
+
+use faultline_protocol::detail::PositionStep;
+use serde::Serialize;
+
+use crate::rules::prelude::*;
+
+pub const RULE: Definition = Definition::new(
+    "consumer-position",
+    "a consumer validates its position with each new leader, and moves it only for a reason (KIP-320)",
+);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum Wrong {
+    #[error("fetched from the leader of epoch {0} without validating its position")]
+    NotValidated(LeaderEpoch),
+    #[error("validated epoch {0}, although the record before its position has epoch {1}")]
+    ValidatedOtherEpoch(LeaderEpoch, LeaderEpoch),
+    #[error("was at offset {0} and learned that the logs agree up to {1}, but did not continue at the lower one")]
+    NotMovedBack(Offset, Offset),
+    #[error("gave its position up, although only a follower had called it out of range")]
+    BelievedFollower,
+    #[error("moved from offset {0} to {1}, although no committed record there was deleted or lost")]
+    MovedWithoutReason(Offset, Offset),
+}
+
+/// The leader epoch of the record before a position, and that of the leader whose log is known to have this record.
+#[derive(Clone, Copy)]
+pub(crate) struct Position {
+    epoch: LeaderEpoch,
+    confirmed_in: LeaderEpoch,
+}
+
+impl Position {
+    pub const UNKNOWN: Position = Position { epoch: LeaderEpoch::NONE, confirmed_in: LeaderEpoch::NONE };
+
+    /// Applies a step, and checks it.
+    pub fn check(&mut self, step: PositionStep) -> Option<Wrong> {
+        let before = *self;
+        match step {
+            PositionStep::Placed { epoch } => *self = Position { epoch, ..Position::UNKNOWN },
+            PositionStep::Read { epoch, leader_epoch } => *self = Position { epoch, confirmed_in: leader_epoch },
+            PositionStep::Fetches { leader_epoch } => {
+                self.confirmed_in = leader_epoch;
+                let can_validate = before.epoch != LeaderEpoch::NONE && leader_epoch != LeaderEpoch::NONE;
+                return (can_validate && before.confirmed_in != leader_epoch)
+                    .then_some(Wrong::NotValidated(leader_epoch));
+            }
+            PositionStep::Validated { epoch, leader_epoch, end: (end_epoch, end), position, next } => {
+                *self = Position { epoch: if end < position { end_epoch } else { epoch }, confirmed_in: leader_epoch };
+                // The leader responds with the highest epoch up to the requested one.
+                if epoch != before.epoch || epoch < end_epoch {
+                    return Some(Wrong::ValidatedOtherEpoch(epoch.max(end_epoch), before.epoch));
+                }
+                // After a truncation the consumer may also stop, or reset if the leader does not know the epoch.
+                let is_right = next.map_or(end < position, |next| next == end.min(position));
+                return (!is_right).then_some(Wrong::NotMovedBack(position, end));
+            }
+            PositionStep::OutOfRange { is_from_preferred_replica, is_kept } => {
+                return (is_from_preferred_replica && !is_kept).then_some(Wrong::BelievedFollower);
+            }
+        }
+        None
+    }
+}

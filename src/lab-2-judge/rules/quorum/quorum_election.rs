@@ -1,0 +1,117 @@
+//! Controllers vote, stand for election and resign by the rules of KRaft (KIP-595, KIP-996, KAFKA-15489).
+
+use faultline_protocol::detail::{RaftStep, Role, Standing};
+use serde::Serialize;
+
+use crate::rules::prelude::*;
+use crate::state::raft::{Ballot, Node, Raft};
+
+pub const RULE: Definition = Definition::new(
+    "quorum-election",
+    "a controller votes once in an epoch and only for a log as up to date as its own, and a majority elects the leader (KIP-595, KIP-996)",
+);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum Wrong {
+    #[error("went back from epoch {0} to epoch {1}")]
+    EpochWentBack(LeaderEpoch, LeaderEpoch),
+    #[error("forgot its vote or its leader in epoch {0}")]
+    Forgot(LeaderEpoch),
+    #[error("granted node {0} a vote in epoch {1}, but has stored another vote or none")]
+    SecondVote(BrokerId, LeaderEpoch),
+    #[error("supported node {0}, whose log is behind its own")]
+    VotedForOlderLog(BrokerId),
+    #[error("granted node {0} a pre-vote although its own leader is alive")]
+    PreVoteBesideLeader(BrokerId),
+    #[error("began epoch {0} without the pre-votes of a majority of its voters")]
+    CandidateWithoutMajority(LeaderEpoch),
+    #[error("leads epoch {0} without the votes of a majority of its voters")]
+    LeaderWithoutMajority(LeaderEpoch),
+    #[error("leads epoch {0} for the second time")]
+    LeadsAgain(LeaderEpoch),
+    #[error("follows node {0}, which was not elected in epoch {1}")]
+    FollowsNonLeader(BrokerId, LeaderEpoch),
+    #[error("left its leader in epoch {0} before the fetch timeout")]
+    LeftEarly(LeaderEpoch),
+    #[error("resigned in epoch {0} although a majority had fetched in time")]
+    ResignedEarly(LeaderEpoch),
+}
+
+pub(crate) fn check(raft: &Raft, node: &Node, step: &RaftStep, now: Time, fetch_timeout: Duration) -> Option<Wrong> {
+    let before = node.standing?;
+    let is_in_touch = now.since(node.since) < fetch_timeout;
+    match *step {
+        RaftStep::Stands(next) => {
+            let left = || check_leaving(raft, node, before, next, now, fetch_timeout).filter(|_| !node.is_starting);
+            check_memory(before, next).or_else(|| check_role(raft, node, before, next)).or_else(left)
+        }
+        RaftStep::Granted { candidate, epoch, log, is_pre_vote } => {
+            let earlier = raft.grants.get(&(epoch, candidate.id, false)).filter(|_| !is_pre_vote);
+            let has_leader = before.role == Role::Leader || (node.has_fetched && is_in_touch);
+            if !is_pre_vote && (before.epoch, before.voted) != (epoch, Some(candidate.id)) {
+                Some(Wrong::SecondVote(candidate.id, epoch))
+            } else if log < node.log && earlier.is_none_or(|voters| !voters.contains_key(&node.key)) {
+                Some(Wrong::VotedForOlderLog(candidate.id))
+            } else {
+                (is_pre_vote && has_leader).then_some(Wrong::PreVoteBesideLeader(candidate.id))
+            }
+        }
+        RaftStep::Opened { .. } | RaftStep::FetchedBy(_) | RaftStep::Fetched | RaftStep::AppendedVoters { .. } => None,
+    }
+}
+
+/// The epoch, the vote and the leader are on disk, so they also survive a restart. Only a leader drops its own vote.
+fn check_memory(before: Standing, next: Standing) -> Option<Wrong> {
+    let keeps = |before: Option<BrokerId>, next| before.is_none() || before == next;
+    let remembers = keeps(before.leader, next.leader) && (keeps(before.voted, next.voted) || next.role == Role::Leader);
+    if next.epoch < before.epoch {
+        return Some(Wrong::EpochWentBack(before.epoch, next.epoch));
+    }
+    (next.epoch == before.epoch && !remembers).then_some(Wrong::Forgot(next.epoch))
+}
+
+fn check_role(raft: &Raft, node: &Node, before: Standing, next: Standing) -> Option<Wrong> {
+    let Standing { epoch, role, leader, .. } = next;
+    // A grant counts only if the candidate's real log is as up to date as the voter's was.
+    let has_won = |ballot: Ballot| {
+        let voters = raft.grants.get(&ballot).into_iter().flatten().filter(|(_, log)| **log <= node.log);
+        raft.is_voter(node) && raft.is_majority(node, voters.map(|(voter, _)| *voter).chain([node.key]))
+    };
+    let elected = raft.epochs.get(&epoch).and_then(|epoch| epoch.leader);
+    match role {
+        Role::Leader if !node.is_starting && (before.role, before.epoch) == (role, epoch) => None,
+        Role::Leader if elected == leader => Some(Wrong::LeadsAgain(epoch)),
+        Role::Leader => (!has_won((epoch, node.key.id, false))).then_some(Wrong::LeaderWithoutMajority(epoch)),
+        Role::Candidate if before.epoch < epoch && !has_won((LeaderEpoch(epoch.0 - 1), node.key.id, true)) => {
+            Some(Wrong::CandidateWithoutMajority(epoch))
+        }
+        Role::Follower if (before.epoch, before.leader) != (epoch, leader) && elected != leader => {
+            Some(Wrong::FollowsNonLeader(leader?, epoch))
+        }
+        Role::Unattached | Role::Prospective | Role::Candidate | Role::Follower | Role::Resigned => None,
+    }
+}
+
+/// A needless election stops all decisions for a while. A leader waits 1.5 fetch timeouts for a majority.
+fn check_leaving(
+    raft: &Raft,
+    node: &Node,
+    before: Standing,
+    next: Standing,
+    now: Time,
+    fetch_timeout: Duration,
+) -> Option<Wrong> {
+    let epoch = raft.epochs.get(&next.epoch).filter(|_| before.epoch == next.epoch)?;
+    match (before.role, next.role) {
+        (Role::Follower, Role::Prospective) => {
+            (now.since(node.since) < fetch_timeout && !epoch.has_resigned).then_some(Wrong::LeftEarly(next.epoch))
+        }
+        (Role::Leader, Role::Resigned) if !next.is_shutting_down && raft.is_voter(node) => {
+            let recent = epoch.fetched.iter().filter(|(_, at)| now.since(**at) < fetch_timeout * 3 / 2);
+            let has_majority = raft.is_majority(node, recent.map(|(replica, _)| *replica).chain([node.key]));
+            has_majority.then_some(Wrong::ResignedEarly(next.epoch))
+        }
+        _ => None,
+    }
+}

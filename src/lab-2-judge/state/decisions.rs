@@ -1,0 +1,139 @@
+//! Applies the [`Detail`]s of single decisions, and asks their rules. It keeps the facts that later decisions depend on.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::detail::{Decision, Detail, Registration, Trigger};
+use faultline_protocol::{BrokerEpoch, BrokerId, Offset, TopicPartition};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use crate::Subject;
+use crate::breach::Breach;
+use crate::ledger::Moment;
+use crate::rules::controller::{broker_change, partition_change};
+use crate::rules::groups::consumer_position::Position;
+use crate::rules::producers::fatal_error;
+
+#[derive(Default)]
+pub(crate) struct Decisions {
+    /// A deposed controller may still decide, so each has its own sessions.
+    sessions: BTreeMap<Name, Sessions>,
+    /// The offset of each registration in the metadata log.
+    pub registered: BTreeMap<(BrokerId, BrokerEpoch), Offset>,
+    /// `min.insync.replicas` at the last change of each partition.
+    min_isr: BTreeMap<TopicPartition, Option<usize>>,
+    positions: BTreeMap<(Name, TopicPartition), Position>,
+    /// The producer ids and epochs that coordinators have begun to end, by transactional id.
+    pub fencings: BTreeMap<Name, Vec<(i64, i16)>>,
+    pub members: BTreeMap<Name, Member>,
+    /// A partition of a user's topic was created after the workloads had begun.
+    pub has_new_partitions: bool,
+}
+
+/// The latest process of a group's member.
+pub(crate) struct Member {
+    pub group: Name,
+    pub instance: Option<Name>,
+    pub started: Moment,
+    pub has_predecessor: bool,
+    /// How often a JoinGroup has taken the place of its instance since it started.
+    pub replacements: u32,
+    pub has_joined: bool,
+    pub is_group_deleted: bool,
+    pub transaction_began: Option<Time>,
+}
+
+/// The heartbeats that one controller has received since it became active.
+#[derive(Default)]
+pub(crate) struct Sessions {
+    /// When the unfenced brokers got new sessions. Brokers that are known to be dead get none.
+    pub began: Option<Time>,
+    /// The time of each broker's last heartbeat, and the last offset that it had applied.
+    pub heartbeats: BTreeMap<(BrokerId, BrokerEpoch), (Time, Offset)>,
+    /// The offset of the record that moved the last leadership away from a broker that shuts down.
+    pub handed_over: BTreeMap<(BrokerId, BrokerEpoch), Offset>,
+}
+
+/// The registrations of a decision's broker before and after it.
+pub(crate) fn registrations(decision: &Decision) -> [Option<Registration>; 2] {
+    let find = |all: &Vec<Registration>| all.iter().find(|known| Some(known.id) == decision.broker).copied();
+    [&decision.brokers_before, &decision.brokers_after].map(find)
+}
+
+impl ClusterState {
+    pub(super) fn observe_detail(&mut self, machine: Name, detail: &Detail) {
+        let Decisions { sessions, positions, fencings, members, .. } = &mut self.decisions;
+        match *detail {
+            Detail::Raft(ref step) => self.observe_raft(machine, step),
+            Detail::Activated { are_brokers_dead } => {
+                let began = (!are_brokers_dead).then_some(self.now.at);
+                sessions.insert(machine, Sessions { began, ..Sessions::default() });
+            }
+            Detail::Decided(ref decision) => self.controller_decided(machine, decision),
+            Detail::Position(partition, step) => {
+                let wrong = positions.entry((machine, partition.plain())).or_insert(Position::UNKNOWN).check(step);
+                self.report(partition, wrong.map(|wrong| Breach::ConsumerPosition { consumer: machine, wrong }));
+            }
+            Detail::Fencing { transactional_id, producer_id, producer_epoch } => {
+                fencings.entry(transactional_id).or_default().push((producer_id, producer_epoch));
+            }
+            Detail::ProducerFailed { transactional_id: id, producer_id, producer_epoch, error } => {
+                let breach = fatal_error::check_producer(self, machine, id, (producer_id, producer_epoch), error);
+                self.report(Subject::Client(machine), breach);
+            }
+            Detail::MemberStarted { group, instance } => {
+                let member = Member {
+                    group,
+                    instance,
+                    started: self.now,
+                    has_predecessor: members.contains_key(&machine),
+                    replacements: 0,
+                    has_joined: false,
+                    is_group_deleted: false,
+                    transaction_began: None,
+                };
+                members.insert(machine, member);
+            }
+            Detail::MemberReplaced { group, instance } => {
+                let replaced = members.values_mut().filter(|of| (of.group, of.instance) == (group, Some(instance)));
+                replaced.for_each(|member| member.replacements += 1);
+            }
+            Detail::MemberFailed { error } => {
+                self.report(Subject::Client(machine), fatal_error::check_member(self, machine, error));
+            }
+        }
+    }
+
+    fn controller_decided(&mut self, controller: Name, decision: &Decision) {
+        for transition in &decision.partitions {
+            let is_new = transition.before.is_none() && self.settings.topic(transition.partition).is_some();
+            self.decisions.has_new_partitions |= is_new && self.workloads_began.is_some();
+            let min_isr_before = self.decisions.min_isr.insert(transition.partition, transition.min_isr).flatten();
+            let wrong = partition_change::check(decision, transition, min_isr_before);
+            self.report(transition.partition, wrong.map(|wrong| Breach::PartitionChange { wrong }));
+        }
+        let (Some(broker), Some(sessions)) = (decision.broker, self.decisions.sessions.get(&controller)) else {
+            return;
+        };
+        let wrong = broker_change::check(self, sessions, decision);
+        self.report(Subject::Broker(broker), wrong.map(|wrong| Breach::BrokerChange { broker, wrong }));
+        let [before, Some(after)] = registrations(decision) else { return };
+        let sessions = self.decisions.sessions.entry(controller).or_default();
+        let (key, last_offset) = ((broker, after.epoch), decision.log_end + -1);
+        match decision.trigger {
+            Trigger::Heartbeat { applied, .. } if decision.broker_epoch == Some(after.epoch) => {
+                sessions.heartbeats.insert(key, (self.now.at, applied));
+                if after.is_shutting_down && before.is_some_and(|before| !before.is_shutting_down) {
+                    sessions.handed_over.insert(key, last_offset);
+                }
+            }
+            Trigger::Registration { .. } if before != Some(after) => {
+                // Two controllers may give out the same epoch, and only one of their records is committed.
+                let offset = self.decisions.registered.entry(key).or_insert(last_offset);
+                *offset = last_offset.min(*offset);
+            }
+            _ => {}
+        }
+    }
+}

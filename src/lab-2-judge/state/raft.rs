@@ -1,0 +1,159 @@
+//! The metadata log of each controller, its votes, and the leader of each epoch.
+//!
+//! Each epoch continues the log that its leader had at the election. So the end of a log names all its records.
+
+use std::collections::BTreeMap;
+
+use faultline_protocol::detail::{LogEnd, RaftStep, Role, Standing};
+use faultline_protocol::{BrokerId, LeaderEpoch, Offset, ReplicaKey};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::ClusterState;
+use super::quorum::metadata;
+use crate::breach::Breach;
+use crate::rules::quorum::{quorum_election, quorum_log};
+
+/// The end of a leader's log, for as long as it appends.
+pub(crate) const OPEN_END: Offset = Offset(i64::MAX);
+
+#[derive(Default)]
+pub(crate) struct Raft {
+    nodes: BTreeMap<Name, Node>,
+    pub epochs: BTreeMap<LeaderEpoch, Epoch>,
+    /// The voters that granted each ballot, with their logs at that time.
+    pub grants: BTreeMap<Ballot, BTreeMap<ReplicaKey, LogEnd>>,
+    /// The highest high watermark of any leader.
+    pub committed: Option<Offset>,
+}
+
+/// An epoch, a candidate, and whether it asks only for pre-votes.
+pub(crate) type Ballot = (LeaderEpoch, BrokerId, bool);
+
+/// One controller with one disk.
+pub(crate) struct Node {
+    pub key: ReplicaKey,
+    initial_voters: Vec<ReplicaKey>,
+    pub log: LogEnd,
+    pub standing: Option<Standing>,
+    /// The process has just started, so `log` and `standing` may be those of the one before.
+    pub is_starting: bool,
+    /// When it took its role, or last heard from its leader.
+    pub since: Time,
+    pub has_fetched: bool,
+}
+
+/// An epoch that had a leader.
+#[derive(Default)]
+pub(crate) struct Epoch {
+    pub leader: Option<BrokerId>,
+    /// The leader's log at the election.
+    pub follows: Option<LogEnd>,
+    voters: Vec<(Offset, Vec<ReplicaKey>)>,
+    /// The highest log end that each controller has stored with records of this epoch.
+    pub reached: BTreeMap<ReplicaKey, Offset>,
+    /// The last fetch of each replica since the voters changed.
+    pub fetched: BTreeMap<ReplicaKey, Time>,
+    pub has_resigned: bool,
+}
+
+impl Raft {
+    /// The parts of a log from its last epoch to its first, each given by its end.
+    fn parts(&self, log: LogEnd) -> impl Iterator<Item = LogEnd> {
+        let before = |(epoch, _): &LogEnd| self.epochs.get(epoch)?.follows.filter(|(older, _)| older < epoch);
+        std::iter::successors(Some(log), before)
+    }
+
+    /// The offset below which two logs have the same records.
+    pub fn common(&self, one: LogEnd, other: LogEnd) -> Offset {
+        let shared = |(epoch, end): LogEnd| Some(self.parts(other).find(|part| part.0 == epoch)?.1.min(end));
+        self.parts(one).find_map(shared).unwrap_or(Offset::ZERO)
+    }
+
+    /// The last voters in a controller's log, committed or not, and the offset of their record (KIP-853).
+    pub fn voters<'a>(&'a self, node: &'a Node) -> (Option<Offset>, &'a [ReplicaKey]) {
+        let leads = node.standing.filter(|standing| standing.role == Role::Leader);
+        let last = self
+            .parts(leads.map_or(node.log, |leads| (leads.epoch, OPEN_END)))
+            .find_map(|(epoch, end)| self.epochs.get(&epoch)?.voters.iter().rfind(|(offset, _)| *offset < end));
+        last.map_or((None, &node.initial_voters), |(offset, voters)| (Some(*offset), voters))
+    }
+
+    pub fn is_voter(&self, node: &Node) -> bool {
+        self.voters(node).1.iter().any(|voter| voter.names(node.key))
+    }
+
+    /// Whether these replicas are a majority of a controller's voters. A broker has no directory, and never counts.
+    pub fn is_majority(&self, node: &Node, replicas: impl Iterator<Item = ReplicaKey> + Clone) -> bool {
+        let (_, voters) = self.voters(node);
+        let is_there = |voter: &&ReplicaKey| replicas.clone().any(|of| !of.directory.is_nil() && voter.names(of));
+        voters.iter().filter(is_there).count() > voters.len() / 2
+    }
+
+    fn stands(&mut self, at: Time, machine: Name, next: Standing) {
+        let Some(node) = self.nodes.get_mut(&machine) else { return };
+        let before = node.standing.replace(next).filter(|_| !node.is_starting);
+        node.is_starting = false;
+        let is_new = before.is_none_or(|before| (before.role, before.epoch) != (next.role, next.epoch));
+        if is_new {
+            (node.since, node.has_fetched) = (at, false);
+        }
+        if next.role == Role::Leader && is_new {
+            self.epochs.insert(next.epoch, Epoch { leader: next.leader, follows: Some(node.log), ..Epoch::default() });
+        }
+        match next.role {
+            Role::Leader => self.committed = self.committed.max(next.high_watermark),
+            Role::Resigned => self.epochs.entry(next.epoch).or_default().has_resigned = true,
+            Role::Unattached | Role::Prospective | Role::Candidate | Role::Follower => {}
+        }
+    }
+
+    fn apply(&mut self, at: Time, machine: Name, step: &RaftStep) {
+        if let RaftStep::Opened { key, voters } = step {
+            let known = self.nodes.remove(&machine).filter(|known| known.key == *key);
+            let (log, standing) = known.map_or(((LeaderEpoch(0), Offset::ZERO), None), |of| (of.log, of.standing));
+            let (key, initial_voters) = (*key, voters.clone());
+            let node = Node { key, initial_voters, log, standing, is_starting: true, since: at, has_fetched: false };
+            self.nodes.insert(machine, node);
+        }
+        let Some(node) = self.nodes.get_mut(&machine) else { return };
+        let epoch = node.standing.and_then(|standing| self.epochs.get_mut(&standing.epoch));
+        match (step, epoch) {
+            (RaftStep::Stands(next), _) => self.stands(at, machine, *next),
+            (RaftStep::Granted { candidate, epoch, is_pre_vote, .. }, _) => {
+                let grants = self.grants.entry((*epoch, candidate.id, *is_pre_vote)).or_default();
+                grants.entry(node.key).or_insert(node.log);
+            }
+            (RaftStep::Fetched, _) => (node.since, node.has_fetched) = (at, true),
+            (RaftStep::FetchedBy(replica), Some(epoch)) => drop(epoch.fetched.insert(*replica, at)),
+            (RaftStep::AppendedVoters { offset, voters }, Some(epoch)) => {
+                epoch.voters.push((*offset, voters.clone()));
+                epoch.fetched.clear();
+            }
+            (RaftStep::Opened { .. } | RaftStep::FetchedBy(_) | RaftStep::AppendedVoters { .. }, _) => {}
+        }
+    }
+}
+
+impl ClusterState {
+    pub(super) fn observe_raft(&mut self, controller: Name, step: &RaftStep) {
+        if let Some(node) = self.raft.nodes.get(&controller) {
+            let election =
+                quorum_election::check(&self.raft, node, step, self.now.at, self.settings.brokers.quorum.fetch_timeout);
+            let log = quorum_log::check(&self.raft, node, step);
+            self.report(metadata(), election.map(|wrong| Breach::QuorumElection { controller, wrong }));
+            self.report(metadata(), log.map(|wrong| Breach::QuorumLog { controller, wrong }));
+        }
+        self.raft.apply(self.now.at, controller, step);
+    }
+
+    /// A controller has this log on its disk.
+    pub(super) fn metadata_stored(&mut self, controller: Name, log: LogEnd) {
+        let Some(node) = self.raft.nodes.get(&controller) else { return };
+        let (key, wrong) = (node.key, quorum_log::check_stored(&self.raft, node, log));
+        self.report(metadata(), wrong.map(|wrong| Breach::QuorumLog { controller, wrong }));
+        self.raft.nodes.entry(controller).and_modify(|node| node.log = log);
+        let reached = self.raft.epochs.entry(log.0).or_default().reached.entry(key).or_insert(log.1);
+        *reached = log.1.max(*reached);
+    }
+}
