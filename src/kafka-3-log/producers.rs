@@ -421,8 +421,12 @@ impl Producers {
         if !header.is_transactional() {
             return None;
         }
-        // The transaction has now written here or ended, so its verification is obsolete.
-        self.verifications.remove(&header.producer_id);
+        // The transaction has now written here or ended, so its verification is obsolete. Under `transaction.version` 2
+        // a marker has the epoch of the next transaction, whose verification may have begun already (KAFKA-18654).
+        let is_of_next = |of: &Verification| marker.is_some() && of.bumps_epoch && of.epoch == header.producer_epoch;
+        if !self.verifications.get(&header.producer_id).is_some_and(is_of_next) {
+            self.verifications.remove(&header.producer_id);
+        }
         let Some(marker) = marker else {
             if entry.transaction.is_none() && !header.is_control() {
                 entry.transaction = Some(header.base_offset);

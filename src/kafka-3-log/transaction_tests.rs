@@ -157,6 +157,17 @@ fn a_batch_that_comes_after_the_marker_opens_no_transaction() {
 }
 
 #[test]
+fn a_marker_keeps_the_verification_of_the_next_transaction() {
+    Machine::run(|machine| async move {
+        let (_, mut log) = create(&machine.disk(), &LogConfig::default());
+        write(&mut log, 1, 0, 0).unwrap();
+        let guard = log.producers_mut().verify((1, 1), 0, true, 0).unwrap();
+        end(&mut log, (1, 1), true, 2).unwrap();
+        assert_eq!(write_with(&mut log, (1, 1, 0), guard), Ok(2));
+    });
+}
+
+#[test]
 fn a_marker_needs_a_newer_epoch_unless_it_is_repeated() {
     Machine::run(|machine| async move {
         let (_, mut log) = create(&machine.disk(), &LogConfig::default());
