@@ -64,10 +64,11 @@ fn has_lost_its_place(state: &ClusterState, member: &Member) -> bool {
 }
 
 /// Kafka treats a static member that joins twice as its own rival (pull request 23542). A member does that after it
-/// was fenced, or when a fault has kept the first response from it.
+/// was fenced, when the coordinator's write of its first join has timed out, or when a fault has cost the response.
 fn joins_again(state: &ClusterState, client: Name, member: &Member) -> bool {
     let (from, to) = (member.started.at, state.now.at);
-    member.has_joined || state.faults.calm(from, to, Disturbers::ServersAnd(client)) < to.since(from)
+    let has_timed_out = to.since(from) >= state.settings.brokers.groups.offsets_commit_timeout;
+    member.has_joined || has_timed_out || state.faults.calm(from, to, Disturbers::ServersAnd(client)) < to.since(from)
 }
 
 /// A coordinator that has lost committed records knows an older epoch, or does not know the group.
