@@ -30,3 +30,6 @@ pub use outside::{findings_from_outside, is_seen_from_outside};
 pub use records::Judge;
 pub use rules::Rule;
 pub use state::ClusterState;
+
+#[cfg(test)]
+mod tests;

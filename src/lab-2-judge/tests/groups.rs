@@ -1,0 +1,160 @@
+//! Consumer groups. The number after `joins`, `owns`, `stored` and `begins` is a generation.
+
+use faultline_protocol::TopicPartition;
+use faultline_trace::outcome::GroupFigures;
+
+use super::story::{Story, told};
+
+stories! {
+    a_coordinator_keeps_to_the_protocol: "
+        group {misses-sync ! unawaited-sync|ends-session ! session-ended-early|refuses-join ! refused-join\
+        |expires 7 rebalancing ! expired-in-rebalance|expires 7|deleted}";
+
+    two_owners_break_the_rule_only_in_one_generation_whose_assignment_is_stored: "
+        c1 subscribes; c1 owns 1; c2 owns 2; c1 joins 2; c1 stored 2 ! owned-twice; c2 owns 2 ! owned-twice";
+
+    members_that_join_under_one_coordinator_are_in_one_generation_at_once: "
+        c1 subscribes; c1 owns 1; c2 owns 0; c2 stored -1; c1 joins 2 under=1; c2 joins 2 under={1|2}
+        c2 stored -1 {! owned-twice|}";
+
+    a_generation_of_the_same_number_under_the_next_coordinator_is_another_one: "
+        c1 subscribes; c2 owns 2; c1 joins 3 under=1; c2 joins 3 under=1; {|c1 joins 3 under=2}
+        c1 owns 3 {! owned-twice|}";
+
+    the_generations_of_a_deleted_group_are_others: "
+        c1 subscribes; c1 joins 1; c1 owns 1; group deleted; c2 joins 1; c2 owns 1; c2 begins 1 offset=0; c2 commits 10
+        // This member does not know of the deletion yet.
+        c1 owns 1; c1 begins 1 offset=0; c1 releases; c1 joins 1 as=new; c1 owns 1 ! owned-twice";
+
+    only_an_unclaimed_partition_may_be_owned_twice: "
+        c1 subscribes; c1 owns 1; group unclaimed in=orders-{0|7}; c2 owns 1 ! owned-twice{=NotLetGo|}";
+
+    a_group_is_stable_when_each_partition_has_one_owner: "
+        healthy; c1 subscribes; check owners ! stuck-group; c1 owns 1; check owners
+        c2 owns 2; check owners ! stuck-group; c2 ends; check owners; c1 ends; check owners";
+
+    a_group_that_rejects_members_need_not_become_stable: "healthy; c1 subscribes; c1 rejected; check owners";
+
+    a_partition_of_a_deleted_topic_needs_no_owner: "
+        healthy; c1 subscribes; c1 owns 1; delete; c1 releases; check owners
+        elect 1/0 123 in=orders#2-0; check owners ! stuck-group; c1 owns 2; check owners";
+
+    a_partition_gets_an_owner_within_a_rebalance: "
+        healthy; c1 subscribes; c1 owns 1; c1 releases; wait {59|61}; c1 owns 2 {|! unowned-too-long}";
+
+    a_new_partition_is_awaited_only_once_every_leader_must_know_of_it: "
+        healthy; c1 subscribes; c1 owns 1; at 1000; elect 1/0 123 in=orders-1; c1 owns 2 in=orders-1
+        c1 releases in=orders-1; at {360000|362000}; c1 owns 3 in=orders-1 {|! unowned-too-long}";
+
+    a_partition_that_a_static_member_had_yet_to_hand_over_may_stay_without_an_owner: "
+        healthy; c1 subscribes {cooperative||cooperative}; c1 joins 1; c1 owns 1; c2 joins 2; c1 ends
+        c1 subscribes; c1 joins 2 as=new; {||c1 joins 3 as=new}; check owners ! stuck-group{=HandoverForgotten||}";
+
+    a_returning_static_leader_may_overlook_a_new_partition: "
+        {c2|c2|c1} subscribes; {c2|c2|c1} joins 2; elect 1/0 123; {c2 starts; c2 joins 2||c1 starts; c1 joins 2}
+        check owners ! stuck-group{=ReturningLeader||}";
+
+    a_static_leader_overlooks_no_partition_that_it_has_seen_or_rebalanced: "
+        c2 subscribes; {c2 starts; c2 joins 2|c2 starts|c2 joins 2|c2 joins 2}; elect 1/0 123
+        {|c2 joins 2|c2 joins 2|c2 joins 3}; check owners ! stuck-group{|=ReturningLeader|=ReturningLeader|}";
+
+    a_static_leader_overlooks_only_a_partition_that_it_once_did_not_know: "
+        isr 1/0 123; wait {0|0|2}; b1 leads 0; wait {1|3|1}; c2 subscribes; c2 starts; c2 joins 2
+        check owners ! stuck-group{=ReturningLeader||=ReturningLeader}";
+
+    a_downgraded_group_may_forget_to_rebalance_when_its_coordinator_moves_soon_after: "
+        healthy; elect 1/0 123 in=offsets-0; c1 subscribes; c1 joins 3
+        {group downgraded 3|group downgraded 3||group downgraded 3|group downgraded 3; wait 301}
+        {elect 2/1 123 in=offsets-0||elect 2/1 123 in=offsets-0; group downgraded 3\
+        |elect 2/1 123 in=offsets-0; c1 joins 4; wait 1|elect 2/1 123 in=offsets-0}
+        check owners ! stuck-group{=RebalanceForgotten||||}";
+
+    a_member_begins_at_the_commit_or_at_one_that_may_have_come_late: "
+        c1 subscribes; c1 begins 1 offset=0; {||c1 may-commit 10|c1 may-commit 10||}; c1 commits 20
+        c2 begins {2 offset=20|2 offset=19 ! offset-rewind|2 offset=10|2 offset=9 ! offset-rewind\
+        |1 offset=5 ! offset-rewind|0 offset=0}";
+
+    a_commit_of_an_earlier_generation_comes_too_late_for_the_next: "
+        c1 subscribes; c1 may-commit 10; c1 commits 20; c2 begins 2 offset=20; c2 commits 30
+        c1 begins 3 offset=30; c2 begins 4 offset=29 ! offset-rewind";
+
+    only_the_offsets_of_a_group_that_was_empty_for_long_may_expire: "
+        c1 subscribes; c1 joins 1 as=old; c1 begins 1 offset=0; c1 commits 20; c1 joins 2 as={new|new|old|new|new}
+        {group expires 20|group expires 20|group expires 20||group expires 19}; wait {60|59|60|60|60}
+        c1 begins 2 offset=0 {|! offset-rewind|! offset-rewind|! offset-rewind|! offset-rewind}";
+
+    a_member_that_commits_where_it_will_begin_does_not_renew_what_has_expired: "
+        c1 subscribes; c1 joins 1 as=first; c1 begins 1 offset=0; c1 commits 20; c1 joins 2 as=second
+        c1 begins 2 offset=20; {group expires 20|}; wait 61; c1 joins 3 as=third; c1 commits 0; wait 8
+        c1 joins 4 as=fourth; c1 begins 4 offset=0 {|! offset-rewind}";
+
+    a_coordinator_that_loads_from_a_rotten_disk_may_not_find_a_commit: "
+        healthy; elect 1/0 123 in=offsets-0; c1 subscribes; c1 commits 2
+        {fault rot broker-3|fault rot broker-2|elect 3/1 123} in=offsets-0
+        {elect 3/1 123|elect 3/1 123|fault rot broker-3} in=offsets-0
+        c1 begins 2 offset=0 ! offset-rewind{=UntrustedDisk||}";
+
+    a_member_may_go_back_if_the_next_leaders_log_begins_earlier: "
+        healthy; c1 subscribes; c1 commits 5; b1 deletes {7|7|5|7} by-size; c1 resets 5 {2|2|2|7} by-leader
+        c1 begins 2 offset={2|1|2|2} ! offset-rewind{=BeginsEarlier|||}";
+
+    a_consumer_may_poll_again_only_from_where_its_reset_took_it: "
+        healthy; c3 polls a@0 b@1; b1 deletes {3|3|2} by-size; c3 resets 2 1 by-leader; c3 polls {b@1|a@0|b@1}
+        finds nonmonotonic-poll ! nonmonotonic-poll{=BeginsEarlier||}";
+
+    only_the_member_that_got_a_late_response_from_a_follower_may_rewind: "
+        healthy; c1 subscribes; c1 commits 5; c1 resets 5 {0 by-follower|0 by-leader|9 by-follower|0 by-follower}
+        {c1|c1|c1|c2} begins 2 offset=0 ! offset-rewind{=LateResponse|||}";
+
+    a_member_may_skip_only_what_a_late_response_made_it_pass: "
+        healthy; c1 subscribes; c1 processes a@0 {||b@1}; c1 resets 1 {2|0|0} by-follower; c1 commits 2
+        check skips {! skipped-record=LateResponse|! skipped-record|}";
+
+    a_loss_excuses_no_skip_below_it_or_before_it: "
+        healthy; isr 1/0 1; c1 subscribes; c1 processes {a@0|b@1|a@0}; {||c1 commits 2}; b3 truncates 1
+        elect 3/1 3 unclean ! leader-completeness=UncleanElection; c1 commits 2
+        check skips ! skipped-record{=UncleanElection||}";
+}
+
+fn figures(story: &Story) -> GroupFigures {
+    story.state.groups.figures(&story.history).expect("there is a group")
+}
+
+#[test]
+fn time_without_an_owner_counts_from_the_first_full_assignment_to_the_end() {
+    let mut story = told(
+        "c1 subscribes; c1 subscribes in=orders-1; c1 owns 1; c1 releases; c1 owns 2; c1 owns 2 in=orders-1
+         at 200; c1 releases in=orders-1; at 250; c2 owns 3 in=orders-1; at 300; c1 releases; at 307",
+    );
+    story.state.groups.end(story.now);
+    story.also("at 400; c2 releases in=orders-1");
+    assert_eq!((figures(&story).unowned_ms, figures(&story).rebalances), (57, 3));
+}
+
+#[test]
+fn time_without_a_topic_is_no_time_without_an_owner() {
+    let story = told(
+        "healthy; c1 subscribes; c1 owns 1; delete; c1 releases; at 100; isr 1/0 1 in=orders#2-0; at 107; c1 owns 2",
+    );
+    assert_eq!(figures(&story).unowned_ms, 7);
+}
+
+#[test]
+fn a_generation_of_a_deleted_group_counts_as_a_rebalance_of_its_own() {
+    assert_eq!(figures(&told("c1 subscribes; c1 owns 1; c1 releases; group deleted; c1 owns 1")).rebalances, 2);
+}
+
+#[test]
+fn a_committed_record_is_skipped_unless_a_member_has_processed_it_or_still_does() {
+    let mut story = told("p1 acked abcde@0; c1 subscribes; c1 processes a@0 b@1 b@1 d@3; c1 commits 4");
+    let mut while_working_on = |partition| {
+        let batch = (TopicPartition::new("orders", partition), 2..=3);
+        story.state.groups.began_work(("billing", "consumer-1"), vec![batch]);
+        let GroupFigures { processed, reprocessed, skipped, .. } = figures(&story);
+        (processed, reprocessed, skipped)
+    };
+    assert_eq!([0, 1].map(&mut while_working_on), [(3, 1, 0), (3, 1, 1)]);
+    while_working_on(0);
+    story.state.groups.finished_work(("billing", "consumer-1"));
+    assert_eq!(figures(&story).skipped, 1);
+}

@@ -1,0 +1,47 @@
+//! Tests of the state and the rules, told as stories. `story.rs` describes their language.
+
+/// Makes a test of each story, and lists the stories in `ALL`.
+macro_rules! stories {
+    ($($name:ident: $text:literal;)*) => {
+        pub const ALL: &[&str] = &[$($text),*];
+
+        $(#[test]
+        fn $name() {
+            super::story::check($text);
+        })*
+    };
+}
+
+mod controller;
+mod groups;
+mod losses;
+mod producers;
+mod replication;
+mod steps;
+mod storage;
+mod story;
+mod transactions;
+mod twins;
+mod waiting;
+
+use crate::Rule;
+
+#[test]
+fn every_rule_of_the_state_is_seen_as_a_bug() {
+    let areas = [
+        controller::ALL,
+        groups::ALL,
+        losses::ALL,
+        producers::ALL,
+        replication::ALL,
+        storage::ALL,
+        transactions::ALL,
+        waiting::ALL,
+    ];
+    let versions: Vec<String> = areas.concat().into_iter().flat_map(story::versions).collect();
+    let expected: Vec<&str> =
+        versions.iter().flat_map(|text| story::steps(text)).flat_map(|step| step.expected).collect();
+    let unseen: Vec<Rule> = Rule::ALL.iter().copied().filter(|rule| !expected.contains(&rule.name())).collect();
+    // The first has a test with a loop. Only the runner checks the others.
+    assert_eq!(unseen, [Rule::LaggardInIsr, Rule::GaveUpEarly, Rule::KeyMoved]);
+}

@@ -1,0 +1,47 @@
+//! The sequences of idempotent producers.
+
+stories! {
+    sequences_follow_on_one_another_and_begin_again_with_an_epoch: "
+        elect 1/0 1; b1 appends abc@0 sequence={0|9|2147483645}; b1 appends d@3 sequence={3|12|0}
+        b1 appends ef@4 epoch=1 sequence=0; b1 appends g@6 epoch=1 sequence=2; b1 hw 7";
+
+    a_repeat_a_gap_and_an_old_epoch_are_found: "
+        elect 1/0 1; b1 appends abc@0 epoch=1 sequence=0
+        b1 appends d@3 {epoch=1 sequence=0|epoch=1 sequence=4|epoch=0 sequence=3|epoch=2 sequence=3}
+        b1 hw 4 ! producer-sequence";
+
+    the_records_of_an_epoch_are_in_the_order_of_their_sends: "
+        elect 1/0 1; p1 sends a b c; b1 appends a@0 sequence=0; b1 appends {b|c|c}@1 sequence=1
+        b1 appends {c@2 sequence=2|b@2 sequence=2|b@2 epoch=1 sequence=0}; b1 hw 3 {|! sequence-order|}";
+
+    a_batch_that_nobody_heard_of_may_be_any_producers: "
+        elect 1/0 1; b1 appends a@0 sequence=0; {b1 loads a@0 b@1; elect 1/1 1|b1 appends b@1|b1 appends b@1 sequence=1}
+        b1 appends c@2e1 sequence=2; b1 hw 3 {|! producer-sequence|}";
+
+    a_lost_batch_may_be_sent_again: "
+        elect 1/0 1; b1 appends a@0 sequence=0; b1 appends b@1 sequence=1; b1 hw 2
+        b1 loses-power; b1 loads a@0; elect 1/1 1 ! leader-completeness=LastReplicaLostPower
+        b1 appends b@1e1 sequence=1; b1 hw 2; b1 appends b@2e1 sequence=1; b1 hw 3 ! producer-sequence";
+
+    a_leader_that_cannot_read_a_batch_still_counts_its_sequences: "
+        elect 1/0 1; b1 appends a@0 sequence=0; b1 appends b@1 sequence=1; b1 hw 2; {fault rot broker-1|}
+        b1 crashes; b1 loads a@0 end=2; elect 1/1 1 ! leader-completeness{=UntrustedDisk|}
+        b1 appends c@2e1 sequence=2; b1 hw 3 {! producer-sequence=UntrustedDisk|! producer-sequence}";
+
+    a_leader_knows_its_last_five_batches: "
+        healthy; {||b1 appends c@2 d@3 e@4 f@5|b1 appends c@2 d@3 e@4 f@5}
+        b1 rejects {a ! producer-sequence|x|a|b ! producer-sequence}";
+
+    a_restarted_leader_knows_its_last_batch_and_later_ones: "
+        healthy; b1 reloads; {||b1 appends c@2 d@3 e@4}; b1 rejects {a|b ! producer-sequence|d ! producer-sequence}";
+
+    a_producer_does_not_repeat_a_rejected_batch_forever: "
+        healthy; repeat 19 b1 rejects x; b1 rejects {x ! sequence-stuck|y}";
+
+    a_producer_fails_no_record_for_its_sequence_unless_its_leader_lost_track: "
+        healthy; {|b2 reloads|b1 reloads}; p1 refused ! sequence-refused{||=NewProducerEpoch}";
+
+    only_the_leader_that_forgot_the_producer_may_append_a_batch_again: "
+        elect 1/0 1; b1 appends a@0 sequence=0; {b1 forgets 7|b2 forgets 7|b1 forgets 8}
+        b1 appends a@1 sequence=0; b1 hw 2 ! producer-sequence{=ProducerForgotten||}";
+}

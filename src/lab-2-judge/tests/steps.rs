@@ -1,0 +1,503 @@
+//! The verbs of stories, and the events that they stand for.
+
+use std::time::Duration;
+
+use faultline_protocol::observe::*;
+use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ResetReason};
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Rebalance, Value};
+use faultline_trace::{Phase, TraceKind, TransactionCall, machine_of};
+use faultline_world::Time;
+use faultline_world::name::Name;
+
+use super::story::{FAULTS, Step, Story, Verdict};
+use crate::breach::Breach;
+use crate::state::Standstill;
+use crate::state::groups::DeliveryGuarantee;
+use crate::state::partition::Replica;
+use crate::{Judge, check};
+
+const HEALTHY: &str = "elect 1/0 123; p1 sends a b; b123 appends a@0 b@1; b1 hw 2; p1 acked a@0 b@1";
+
+const GUARANTEE: DeliveryGuarantee = DeliveryGuarantee {
+    keeps_up: true,
+    is_at_least_once: true,
+    reaches_end: true,
+    rebalance_max: Duration::from_secs(60),
+    longest_join: Duration::ZERO,
+    metadata_age: Duration::from_secs(300),
+};
+
+impl Story {
+    /// Returns the rulings on anomalies, if the step asks for them.
+    pub(super) fn perform(&mut self, step: &Step) -> Vec<Verdict> {
+        let (kind, digits) = step.words[0].split_at(1);
+        match (kind, digits.parse::<i64>()) {
+            ("b", Ok(_)) => brokers(digits).into_iter().for_each(|broker| self.of_broker(broker, step)),
+            ("p", Ok(number)) => self.of_producer(&format!("producer-{number}"), number, step),
+            ("c", Ok(number)) => self.of_consumer(&format!("consumer-{number}"), 10 + number, step),
+            ("q", Ok(number)) => self.of_voter(&format!("controller-{number}"), step),
+            _ if ["lost", "finds"].contains(&step.words[0]) => return self.anomalies(step),
+            _ => self.of_runner(step),
+        }
+        Vec::new()
+    }
+
+    /// `lost` rules on records that nobody finds any more, and `finds` on all cases of an anomaly in the history.
+    fn anomalies(&self, step: &Step) -> Vec<Verdict> {
+        let (judge, partition) = (Judge::new(&self.state, &self.trace, &self.history), step.partition());
+        let verdict = |rule: &str, ruling| Verdict { rule: rule.to_owned(), partition: Some(partition), ruling };
+        if step.words[0] == "lost" {
+            let lost = |(value, offset): (u64, i64)| judge.lost(&partition.name, Some(offset), &value.into());
+            return records(step).map(|record| verdict("lost", lost(record))).collect();
+        }
+        let (name, anomalies) = (step.words[1], check::analyze(&self.history));
+        anomalies.evidence(name).iter().map(|case| verdict(name, judge.anomaly(name, case))).collect()
+    }
+
+    fn observe(&mut self, machine: &str, observation: Observation) {
+        self.push(machine, TraceKind::Observed(observation));
+    }
+
+    fn of_runner(&mut self, step: &Step) {
+        let (id, now) = (step.partition(), self.now);
+        match step.words[..] {
+            ["set", ..] => {}
+            ["healthy"] => self.also(HEALTHY),
+            ["repeat", _, ..] => (0..step.at(1)).for_each(|_: u32| self.also(&step.words[2..].join(" "))),
+            ["at", _] => self.now = Time::from_millis(step.at(1)),
+            ["wait", _] => {
+                self.now += Duration::from_secs(step.at(1));
+                self.observe("broker-4", Observation::Response(id, ResponseEvent::Refused { error_code: 0 }));
+            }
+            ["phase", "workload"] => self.push("lab", TraceKind::Phase(Phase::Workload)),
+            ["phase", "final-read"] => self.push("lab", TraceKind::Phase(Phase::FinalRead)),
+            [verb @ ("fault" | "begin" | "end"), name, machine, ..] => {
+                let index = FAULTS.iter().position(|fault| *fault == name).expect("a fault of the scenario");
+                let file = if name == "rot" { format!(":data/{id}/0.log byte 7") } else { String::new() };
+                let targets = vec![format!("{machine}{file}")];
+                if verb != "end" {
+                    self.push("lab", TraceKind::FaultStarted { index, targets: targets.clone() });
+                }
+                if verb != "begin" {
+                    self.push("lab", TraceKind::FaultEnded { index, targets });
+                }
+            }
+            ["check", "whole", ..] => self.state.violate(now, id, self.state.partitions[&id].why_not_whole()),
+            ["check", "readable", ..] => {
+                if self.state.final_read.is_none() {
+                    self.also("phase final-read");
+                }
+                self.state.violate(now, id, Breach::Unreadable { seconds: 600 });
+            }
+            ["check", "markers"] => self.state.check_markers(now),
+            ["check", "owners"] => self.state.check_groups(now, false, true),
+            ["check", "positions"] => self.state.check_groups(now, true, false),
+            ["check", "skips"] => self.state.check_skips(&self.trace, &self.history),
+            ["check", "resignations"] => self.state.check_resignations(&self.variant, &self.trace),
+            ["group", ..] => self.of_group_coordinator(step),
+            ["job", ..] => self.of_transaction_coordinator(step),
+            _ => self.of_controller(step),
+        }
+    }
+
+    fn of_controller(&mut self, step: &Step) {
+        let partition = step.partition();
+        let event = match step.words[0] {
+            "isr" | "elect" => return self.change_partition(step),
+            verb @ ("fence" | "unfence") => {
+                let broker = BrokerId(step.at(1));
+                let epoch = step.option("epoch").map(BrokerEpoch).or(self.state.brokers.get(broker).epoch);
+                ControllerEvent::Fenced {
+                    broker,
+                    broker_epoch: epoch.unwrap_or(BrokerEpoch(1)),
+                    fenced: verb == "fence",
+                }
+            }
+            "unregister" => ControllerEvent::Unregistered { broker: BrokerId(step.at(1)) },
+            "clear-elr" => ControllerEvent::ElrCleared { partition },
+            "delete" => ControllerEvent::PartitionDeleted { partition, topic_id: uuid::Uuid::nil() },
+            _ => panic!("no such step: {:?}", step.words),
+        };
+        self.observe("controller", Observation::Controller(event));
+    }
+
+    /// `isr LEADER/EPOCH MEMBERS` is the controller's decision. With `elect`, the leader also takes over. A leader that
+    /// stays hears of its new ISR, unless that is `unheard`.
+    fn change_partition(&mut self, step: &Step) {
+        let (partition, members) = (step.partition(), step.words[2]);
+        let (leader, epoch) = step.words[1].split_once('/').expect("leader/epoch");
+        let leader = brokers(leader).pop().unwrap_or(BrokerId::NONE);
+        let leader_epoch = LeaderEpoch(epoch.parse().expect("an epoch"));
+        let known = self.state.partitions.get(&partition);
+        let next = known.map_or(0, |known| known.partition_epoch.0 + 1);
+        let stays = known.is_some_and(|known| known.is_led_by(leader) && known.leader_epoch == leader_epoch);
+        let hears = stays && !step.has("unheard");
+        let list = |name| step.option::<String>(name).map(|digits| brokers(&digits));
+        let change = ControllerEvent::PartitionChanged {
+            partition,
+            leader,
+            leader_epoch,
+            partition_epoch: PartitionEpoch(step.option("partition-epoch").unwrap_or(next)),
+            isr: brokers(members),
+            replicas: list("replicas").unwrap_or(brokers("123")),
+            elr: list("elr").unwrap_or_default(),
+            last_known_leader: step.option("last").map(BrokerId),
+            unclean: step.has("unclean"),
+        };
+        if hears {
+            self.also(&format!("b{leader} views {members} 1234 in={}", alias(step)));
+        }
+        self.observe("controller", Observation::Controller(change));
+        if hears {
+            self.also(&format!("b{leader} views {members} {members} in={}", alias(step)));
+        } else if step.words[0] == "elect" {
+            self.also(&format!("b{leader} leads {epoch} in={}", alias(step)));
+        }
+    }
+
+    fn replica(&self, broker: BrokerId, step: &Step) -> Option<&Replica> {
+        self.state.known(step.partition())?.replica(broker)
+    }
+
+    fn of_broker(&mut self, broker: BrokerId, step: &Step) {
+        let (machine, id) = (machine_of(broker), step.partition());
+        let registered = |epoch| Observation::Broker(BrokerEvent::Registered { broker_epoch: BrokerEpoch(epoch) });
+        match step.words[1] {
+            "starts" => self.push(&machine, TraceKind::Started),
+            "crashes" => self.push(&machine, TraceKind::Stopped { power_lost: false }),
+            "loses-power" => self.push(&machine, TraceKind::Stopped { power_lost: true }),
+            "loses-disk" => self.state.log_is_gone(&machine, &id),
+            "shuts-down" => self.observe(&machine, Observation::Broker(BrokerEvent::CleanShutdown)),
+            "registered" => self.observe(&machine, registered(step.at(2))),
+            "holds-corrupt" => {
+                self.state.violate(self.now, id, Breach::CorruptCopy { broker, offset: Offset(step.at(2)) })
+            }
+            "leads" | "follows" | "views" | "hw" | "stops-fetching" => self.of_replica(broker, step),
+            "acks" | "serves" | "refers" | "ends-at" | "rejects" | "oversleeps" => {
+                self.observe(&machine, Observation::Response(id, response(step)));
+            }
+            "marks" => {
+                self.also(&format!("b{broker} appends {} in={}", step.words[2], alias(step)));
+                let (offset, producer_id) = (batches(step)[0].base_offset, step.option("producer").unwrap_or(7));
+                let ended = LogEvent::TransactionEnded { offset, producer_id, is_commit: step.has("commit") };
+                self.observe(&machine, Observation::Log(id, ended));
+            }
+            _ => {
+                if step.words[1] == "deletes" && step.has("requested") {
+                    self.also(&format!("fault delete-{} lab", id.topic.0.as_str()));
+                }
+                self.observe(&machine, Observation::Log(id, log_change(self.replica(broker, step), step)));
+            }
+        }
+    }
+
+    fn of_replica(&mut self, broker: BrokerId, step: &Step) {
+        let (id, replica) = (step.partition(), self.replica(broker, step));
+        let log_end = step.option("end").map(Offset).or(replica.map(|of| of.log.log_end())).unwrap_or(Offset::ZERO);
+        let as_leader = replica.is_some_and(|replica| replica.leads.is_some());
+        let view = |isr, maximal_isr| ReplicaEvent::IsrView {
+            isr,
+            maximal_isr,
+            pending: step.has("pending"),
+            refused: step.has("refused"),
+        };
+        let events = match step.words[1] {
+            "leads" => {
+                let isr = self.state.known(id).map(|known| known.isr.clone()).filter(|isr| isr.contains(&broker));
+                let (isr, leader_epoch) = (isr.unwrap_or(vec![broker]), LeaderEpoch(step.at(2)));
+                vec![ReplicaEvent::BecameLeader { leader_epoch, log_end, isr: isr.clone() }, view(isr.clone(), isr)]
+            }
+            "follows" => {
+                vec![ReplicaEvent::BecameFollower {
+                    leader_epoch: LeaderEpoch(step.at(2)),
+                    leader: BrokerId::NONE,
+                    log_end,
+                }]
+            }
+            "views" => vec![view(brokers(step.words[2]), brokers(step.words[3]))],
+            "hw" => vec![ReplicaEvent::HighWatermark { offset: Offset(step.at(2)), as_leader, follower: None }],
+            _ if step.has("beyond-segment") => vec![ReplicaEvent::BeyondSegment],
+            _ => vec![ReplicaEvent::BeforeLogEnd],
+        };
+        events.into_iter().for_each(|event| self.observe(&machine_of(broker), Observation::Replica(id, event)));
+    }
+
+    fn of_voter(&mut self, machine: &str, step: &Step) {
+        let epoch = LeaderEpoch(step.at(2));
+        let event = match step.words[1] {
+            "elected" => {
+                QuorumEvent::Elected { leader_epoch: epoch, log_end: Offset(step.at(3)), last_epoch: LeaderEpoch(1) }
+            }
+            "stores" => QuorumEvent::Stored { log_end: Offset(step.at(3)), last_epoch: epoch },
+            "commits" => QuorumEvent::Committed { offset: Offset(step.at(3)), leader_epoch: epoch, as_leader: true },
+            "resigns" => QuorumEvent::Deposed { leader_epoch: epoch },
+            _ => panic!("no such step: {:?}", step.words),
+        };
+        self.state.quorum.voters = 3;
+        self.observe(machine, Observation::Quorum(event));
+    }
+
+    fn of_group_coordinator(&mut self, step: &Step) {
+        let partition = step.partition();
+        let event = match step.words[1] {
+            "deleted" => GroupEvent::Deleted,
+            "misses-sync" => GroupEvent::UnawaitedSync,
+            "refuses-join" => GroupEvent::RefusedJoin,
+            "ends-session" => GroupEvent::ExpiredEarly,
+            "downgraded" => GroupEvent::Downgraded { generation: step.at(2) },
+            "awaits-clock" => GroupEvent::AssignmentAwaitsClock,
+            "unclaimed" => GroupEvent::Unclaimed { partition },
+            "expires" => GroupEvent::OffsetExpired {
+                partition,
+                offset: Offset(step.at(2)),
+                is_rebalancing: step.has("rebalancing"),
+            },
+            _ => panic!("no such step: {:?}", step.words),
+        };
+        self.observe("broker-1", Observation::Group(step.option("of").unwrap_or("billing".to_owned()), event));
+    }
+
+    /// The transactional id `job` has the producer id 7.
+    fn of_transaction_coordinator(&mut self, step: &Step) {
+        let (producer_id, producer_epoch, partitions) = (7, 0, vec![step.partition()]);
+        let decided = |by| TransactionEvent::Decided { is_commit: step.words[1] == "commits", by };
+        let event = match step.words[1] {
+            "initialized" => TransactionEvent::Initialized { producer_id, producer_epoch },
+            "begins" => TransactionEvent::Added { producer_id, producer_epoch, partitions, begins: true },
+            "commits" | "aborts" => decided(EndedBy::Producer),
+            "times-out" => decided(EndedBy::Timeout),
+            "fenced" => decided(EndedBy::Successor),
+            "awaits-clock" => TransactionEvent::AwaitsClock { partitions },
+            "marked" => TransactionEvent::Marked { partitions },
+            "completed" => TransactionEvent::Completed,
+            _ => panic!("no such step: {:?}", step.words),
+        };
+        let log = self.state.coordinator_log("__transaction_state", "job");
+        self.observe(
+            &machine_of(log.map_or(BrokerId(1), |log| log.leader)),
+            Observation::Transaction("job".to_owned(), event),
+        );
+    }
+
+    /// A client starts with its first step, and again with each step `starts`.
+    fn start_client(&mut self, client: &str, process: i64, step: &Step) {
+        if step.words[1] == "starts" || !self.state.groups.first_started.contains_key(client) {
+            self.push(client, TraceKind::Process { process });
+        }
+    }
+
+    fn of_producer(&mut self, client: &str, process: i64, step: &Step) {
+        self.start_client(client, process, step);
+        let (id, producer, partition) = (step.partition(), Name::of(client), step.partition().name);
+        let calls = |call| TraceKind::Transaction { id: Name::of("job"), call };
+        let send = |(value, offset): (u64, i64)| {
+            let (record_key, tombstone) = (step.option("key"), step.has("tombstone"));
+            MicroOp::Send { key: partition, value: value.into(), offset: Some(offset), record_key, tombstone }
+        };
+        let operation = |kind, f, ops| HistoryEvent::new(process, kind, f, Some(Value::Ops(ops)));
+        match step.words[1] {
+            verb @ ("sends" | "retries" | "renumbers") => {
+                for letters in step.words[2..].iter().filter(|word| !word.contains('=')) {
+                    let (crc, values) = (crc(letters), letters.bytes().map(u64::from));
+                    if verb == "sends" {
+                        values.clone().for_each(|value| self.push(client, TraceKind::Sent { partition, value }));
+                    }
+                    let (values, broker, restated) = (values.collect(), BrokerId(1), verb == "renumbers");
+                    self.push(client, TraceKind::BatchSent { partition, crc, values, attempt: 1, broker, restated });
+                }
+            }
+            "acked" => records(step).for_each(|(value, offset)| {
+                self.push(client, TraceKind::Acked { partition, value, offset: Some(offset) });
+                self.record(operation(EventType::Ok, Function::Send, [send((value, offset))].into()));
+            }),
+            "abandons" => {
+                let value = step.words[2].as_bytes()[0].into();
+                self.push(client, TraceKind::Unknown { partition, value, error: String::new() });
+            }
+            "begins" => self.push(client, calls(TransactionCall::Begin)),
+            "commits" => self.push(client, calls(TransactionCall::Commit)),
+            "requests-commit" => self.push(client, calls(TransactionCall::CommitSent)),
+            "aborts" => self.push(client, calls(TransactionCall::Abort)),
+            "succeeded" => self.record(operation(EventType::Ok, Function::Txn, records(step).map(send).collect())),
+            "failed" => self.record(operation(EventType::Fail, Function::Txn, records(step).map(send).collect())),
+            "unsure" => self.record(operation(EventType::Info, Function::Txn, records(step).map(send).collect())),
+            "times-out" => self.state.send_timed_out(self.now, id, Time::ZERO, &self.trace),
+            "blocked" => self.state.violate(self.now, id, Breach::ProducerBlocked { producer }),
+            "refused" => {
+                let breach = Breach::SequenceRefused { producer, records: 1, ms: 1, error: String::new() };
+                self.state.violate(self.now, id, breach);
+            }
+            _ => panic!("no such step: {:?}", step.words),
+        }
+    }
+
+    fn of_consumer(&mut self, client: &str, process: i64, step: &Step) {
+        self.start_client(client, process, step);
+        let (id, consumer, partition) = (step.partition(), Name::of(client), step.partition().name);
+        let group = self.state.settings.clients[&consumer].group.map(|group| group.to_string());
+        match step.words[1] {
+            "starts" => {}
+            "sends" | "succeeded" => self.of_producer(client, process, step),
+            "polls" => {
+                let polled = records(step).map(|(value, offset)| (Some(offset), value.into())).collect();
+                let ops = [MicroOp::Poll { records: [(partition, polled)].into() }].into();
+                self.record(HistoryEvent {
+                    group,
+                    committed: step.option("committed").map(|offset| [(partition, offset)].into()),
+                    rebalance_log: step.has("rebalanced").then(|| vec![Rebalance { keys: vec![partition] }]),
+                    ..HistoryEvent::new(process, EventType::Ok, Function::Poll, Some(Value::Ops(ops)))
+                });
+            }
+            "resets" => {
+                let reason = match step.words[4] {
+                    "by-leader" => ResetReason::OutOfRange,
+                    "by-follower" => ResetReason::OutOfRangeAtFollower,
+                    "by-stale-leader" => ResetReason::StaleLeader,
+                    _ => ResetReason::Truncation,
+                };
+                self.push(client, TraceKind::PositionReset { partition, from: step.at(2), to: step.at(3), reason });
+            }
+            "seeks" => self.state.sought((&group.unwrap_or_default(), client), &id, Some(Offset(step.at(2)))),
+            "stays-at" => {
+                self.state.violate(self.now, id, Breach::ConsumerBehind { consumer, position: Offset(step.at(2)) })
+            }
+            "leaves" => {
+                let standstill = Standstill {
+                    consumer,
+                    partition: id,
+                    position: Offset(step.at(2)),
+                    from: Time::ZERO,
+                    to: self.now,
+                };
+                self.state.stood_still(standstill, Duration::ZERO, &self.trace);
+            }
+            _ => self.of_member((&group.expect("a member"), client), step),
+        }
+    }
+
+    fn of_member(&mut self, who: (&str, &str), step: &Step) {
+        let (id, now, group, state) = (step.partition(), self.now, who.0, &mut self.state);
+        match step.words[1] {
+            "subscribes" => state.groups.add_member(who, &[id], GUARANTEE, step.has("cooperative")),
+            "joins" => {
+                let membership = step.option("as").unwrap_or(who.1.to_owned());
+                let coordinator = step.option("under").map(|broker| (BrokerId(broker), LeaderEpoch(0)));
+                state.groups.joined(who, step.at(2), &membership, coordinator, now);
+                self.push(who.1, TraceKind::Joined { generation: step.at(2) });
+            }
+            "rejected" => state.groups.rejected_member(group),
+            "stored" => state.assignment_stored(now, who, step.at(2)),
+            "owns" => state.owned(now, who, step.at(2), &[id]),
+            "releases" => state.released(now, who, &[id]),
+            "ends" => state.member_ended(now, who),
+            "begins" => state.began(now, who, step.at(2), &id, Offset(step.option("offset").expect("an offset"))),
+            "processes" => records(step).for_each(|(value, offset)| {
+                state.groups.polled(group, &id, Offset(offset + 1));
+                state.groups.processed(group, &id, Offset(offset), Some(value));
+            }),
+            "may-commit" => state.groups.maybe_committed(group, &id, Offset(step.at(2))),
+            "commits" => {
+                self.push(who.1, TraceKind::Committed { partition: id.name, offset: step.at(2) });
+                self.state.committed(now, group, &id, Offset(step.at(2)));
+            }
+            _ => panic!("no such step: {:?}", step.words),
+        }
+    }
+}
+
+fn log_change(replica: Option<&Replica>, step: &Step) -> LogEvent {
+    let (batches, offset) = (batches(step), |name| step.option(name).map(Offset));
+    let (log_start, log_end) =
+        replica.map_or((Offset::ZERO, Offset::ZERO), |of| (of.log.log_start(), of.log.log_end()));
+    let loaded = |log_start, log_end, batches| {
+        let high_watermark = offset("hw").unwrap_or(Offset::ZERO);
+        LogEvent::Loaded { log_start, log_end, high_watermark, batches, dropped_bytes: 0, clean: step.has("clean") }
+    };
+    match step.words[1] {
+        "appends" => {
+            let sequences = step.option("sequence").map(|first: i32| Sequences {
+                producer_id: step.option("producer").unwrap_or(7),
+                producer_epoch: step.option("epoch").unwrap_or(0),
+                first,
+                last: first + (batches[0].last_offset - batches[0].base_offset) as i32,
+            });
+            let as_leader = replica.is_some_and(|replica| replica.leads.is_some());
+            LogEvent::Appended { as_leader, leader_epoch: batches[0].leader_epoch, batches: batches.into(), sequences }
+        }
+        "loads" => {
+            let end = offset("end").or(batches.last().map(|last| last.last_offset + 1)).unwrap_or(Offset::ZERO);
+            loaded(offset("start").unwrap_or(Offset::ZERO), end, batches)
+        }
+        "reloads" => loaded(log_start, log_end, replica.map(|of| of.log.batches.clone()).unwrap_or_default()),
+        "truncates" => {
+            LogEvent::Truncated { from: log_end, to: Offset(step.at(2)), reason: TruncationReason::DivergingEpoch }
+        }
+        "deletes" => {
+            let reason = match step.words[3] {
+                "by-age" => LogStartReason::RetentionTime,
+                "by-size" => LogStartReason::RetentionSize,
+                "as-follower" => LogStartReason::Leader,
+                _ => LogStartReason::DeleteRecords,
+            };
+            let log_bytes = step.option("bytes").unwrap_or(100);
+            LogEvent::StartMoved { from: log_start, to: Offset(step.at(2)), reason, log_bytes }
+        }
+        "compacts" => {
+            let (to, tombstones) = (Offset(step.at(2)), offset("tombstone").into_iter().collect());
+            LogEvent::Compacted { from: Offset::ZERO, to, batches, delete_retention_ms: 1_000, tombstones }
+        }
+        "flushes" => LogEvent::Flushed { offset: Offset(step.at(2)) },
+        "forgets" => LogEvent::ProducersExpired { producer_ids: vec![step.at(2)] },
+        _ => panic!("no such step: {:?}", step.words),
+    }
+}
+
+fn response(step: &Step) -> ResponseEvent {
+    let offset = || Offset(step.at(2));
+    match step.words[1] {
+        "acks" => ResponseEvent::Acknowledged { required_acks: -1, base_offset: offset(), last_offset: offset() },
+        "serves" => ResponseEvent::Served { from: Offset::ZERO, to: offset() },
+        "refers" => ResponseEvent::ReferredTo { offset: Offset::ZERO, replica: BrokerId(step.at(2)) },
+        "ends-at" => ResponseEvent::LatestOffset { offset: offset() },
+        "oversleeps" => ResponseEvent::NotWoken,
+        _ if step.has("too-large") => ResponseEvent::Refused { error_code: ErrorCode::RecordListTooLarge.code() },
+        _ => ResponseEvent::OutOfSequence { crc: crc(step.words[2]) },
+    }
+}
+
+/// The partition of a step, as steps write it.
+fn alias(step: &Step) -> String {
+    step.option("in").unwrap_or("orders-0".to_owned())
+}
+
+/// Each digit is a broker, so `-` is none.
+fn brokers(digits: &str) -> Vec<BrokerId> {
+    digits.chars().filter_map(|digit| digit.to_digit(10)).map(|id| BrokerId(id as i32)).collect()
+}
+
+fn crc(letters: &str) -> u32 {
+    letters.bytes().fold(0, |crc, letter| crc << 8 | u32::from(letter))
+}
+
+/// The words like `bc@1e2`, as letters, base offset and leader epoch.
+fn places<'a>(step: &'a Step) -> impl Iterator<Item = (&'a str, i64, i32)> {
+    step.words.iter().filter_map(|word| word.split_once('@')).map(|(letters, place)| {
+        let (offset, epoch) = place.split_once('e').unwrap_or((place, "0"));
+        (letters, offset.parse().expect("an offset"), epoch.parse().expect("an epoch"))
+    })
+}
+
+fn batches(step: &Step) -> Vec<BatchInfo> {
+    let batch = |(letters, offset, epoch): (&str, i64, i32)| BatchInfo {
+        base_offset: Offset(offset),
+        last_offset: Offset(offset + letters.len() as i64 - 1),
+        leader_epoch: LeaderEpoch(epoch),
+        crc: crc(letters),
+    };
+    places(step).map(batch).collect()
+}
+
+/// Each record's value, which is the code of its letter, and its offset.
+fn records(step: &Step) -> impl Iterator<Item = (u64, i64)> {
+    places(step).flat_map(|(letters, offset, _)| letters.bytes().map(u64::from).zip(offset..))
+}

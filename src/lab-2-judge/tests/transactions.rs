@@ -1,0 +1,62 @@
+//! Transactions. `job` is the coordinator of `p4`, whose producer id is 7.
+
+stories! {
+    a_transaction_gets_its_whole_timeout: "
+        job initialized; job begins; wait {9|10|9}; job {times-out ! timed-out-early|times-out|fenced}";
+
+    a_transaction_is_completed_when_its_markers_are_committed: "
+        elect 1/0 1; job initialized; job begins; job aborts; b1 marks m@0; {b1 hw 1||b1 hw 1}
+        {job marked|job marked ! marker-not-awaited|}; job completed {||! marker-not-awaited}";
+
+    a_coordinator_that_lost_records_excuses_only_its_own_transactions: "
+        elect 1/0 1 in=transactions-0; elect 1/0 1 in=transactions-1; elect 1/0 1
+        b1 appends t@0 in=transactions-{1|0}; b1 hw 1 in=transactions-{1|0}
+        b1 loses-power; b1 loads in=transactions-{1|0}
+        elect 1/1 1 in=transactions-{1|0} ! leader-completeness=LastReplicaLostPower; elect 1/1 1 in=transactions-{0|1}
+        job initialized; job begins; job aborts; job completed ! marker-not-awaited{=LastReplicaLostPower|}";
+
+    a_decided_transaction_gets_its_markers_soon_unless_a_fault_is_in_force: "
+        healthy; job begins; job commits; {|||begin crash broker-4}; wait {29|31|31|100}
+        {job marked|job marked ! stuck-transaction|check markers ! stuck-transaction|job marked}";
+
+    a_leader_remembers_a_producer_after_the_end_of_its_transaction: "
+        healthy; job initialized; at 5000; job commits; at 5500; job marked; at {5999|6000|5999|5999}
+        {b1 forgets 7 ! producer-forgotten|b1 forgets 7|b1 forgets 8|b2 forgets 7}";
+
+    a_leader_may_forget_a_producer_whose_last_marker_was_lost: "
+        healthy; isr 1/0 1; job initialized; job commits; job marked
+        {b1 loses-power; b1 loads; elect 1/1 1 ! leader-completeness=LastReplicaLostPower|}
+        b1 forgets 7 ! producer-forgotten{=LastReplicaLostPower|}";
+
+    only_a_transaction_of_unknown_outcome_may_be_aborted_unheard: "
+        elect 1/0 1; p4 sends a; p1 sends b; b1 appends a@0 sequence=0; b1 appends b@1 sequence=0 producer=8
+        b1 marks m@2 {|commit|}; b1 hw 3; p4 {unsure|unsure|succeeded} a@0; p1 unsure b@1
+        lost a@0 b@1 ! lost{=Aborted||} lost";
+
+    a_decision_that_the_application_has_not_asked_for_excuses_only_the_records_of_its_transaction: "
+        set cluster transaction.version 0; elect 1/0 1; p4 begins; p4 sends a; p4 requests-commit; job commits
+        p4 begins; p4 sends b; job {commits|times-out}; p4 sends c; p4 failed a@0 b@1 c@2; c3 polls a@0 b@1 c@2
+        finds aborted-read ! aborted-read aborted-read{=EndedByLateRequest|} aborted-read{=EndedByLateRequest|}";
+
+    a_late_batch_may_join_the_next_transaction_but_must_not_pass_verification_without_one: "
+        set cluster transaction.version 0; elect 1/0 1; job initialized; p4 begins; job begins; p4 sends a
+        {|p4 aborts; job aborts|p4 aborts; job aborts; job begins}; b1 appends a@0 sequence=0
+        p4 failed a@0; c3 polls a@0; finds aborted-read ! aborted-read{||=JoinedNextTransaction}";
+
+    only_a_failed_commit_excuses_wrong_sequences: "
+        set cluster transaction.version 0; healthy; p4 begins; p4 commits; {|p4 begins}; p4 aborts; p4 sends x
+        repeat 20 b1 rejects x ! sequence-stuck{=SequenceNotReset|}";
+
+    a_batch_after_the_end_of_its_transaction_excuses_one_that_hangs: "
+        set cluster transaction.version 0; set cluster transaction.partition.verification.enable false
+        elect 1/0 123; job initialized; job begins; b1 appends a@0 sequence=0; {|job aborts|job aborts}
+        b1 appends b@1 sequence=1 producer={7|8|7}; check readable ! unreadable{||=NotVerified}";
+
+    a_coordinator_waits_for_its_clock_only_if_some_clock_is_wrong: "
+        healthy; job initialized; {fault clock broker-1|}; job awaits-clock; check readable ! unreadable{=BeganInFuture|}";
+
+    a_group_may_write_twice_only_if_its_offsets_have_expired_in_between: "
+        elect 1/0 1; {||group expires 9 of=copiers|}; c4 sends a; b1 appends a@0; c4 succeeded a@0
+        {group expires 9 of=copiers|group expires 9||}; c4 sends a; b1 appends a@1; c4 succeeded a@1; b1 hw 2
+        {|||group expires 9 of=copiers}; finds duplicate ! duplicate{=OffsetsExpired|||}";
+}
