@@ -129,6 +129,10 @@ fn unrelated_events_excuse_nothing() {
         let rules: &[&str] = match name {
             "power-loss-after-read" => &["aborted-read"],
             "power-loss-after-retry" => &["nonmonotonic-send"],
+            "duplicates-then-deletion" | "duplicates-then-restart" => &["duplicate"],
+            "deletion-by-follower" => &["nonmonotonic-poll"],
+            "locked-out-after-lost-metadata" | "rot-in-another-topic" => &["liveness"],
+            "two-owners-after-recreation" => &["owned-twice"],
             _ => &["lost-write", "unseen"],
         };
         let failure = examine(&run_one(&scenario, 0, scenario.seed));

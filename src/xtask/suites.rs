@@ -173,9 +173,9 @@ const SUITES: &[Suite] = &[
         needs: &[],
         steps: &[
             "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
-             --test gallery --test scenarios",
+             --test gallery --test harmless_faults --test scenarios",
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-log \
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge -p faultline-log \
              -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
@@ -185,6 +185,12 @@ const SUITES: &[Suite] = &[
         about: "the sweeps over explanations, with all scenarios and more seeds",
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test explanations"],
+    },
+    Suite {
+        name: "harmless-faults",
+        about: "thousands of runs in which added faults must not excuse a planted defect",
+        needs: &[],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test harmless_faults"],
     },
     Suite {
         name: "schedules",
