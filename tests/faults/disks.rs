@@ -1,11 +1,11 @@
 //! Disks: a run with the fault and one without it differ as the reference says.
 
 use faultline_judge::RunOutcome;
-use faultline_protocol::observe::{LogEvent, Observation};
+use faultline_protocol::observe::{LogEvent, Observation, QuorumEvent};
 use faultline_trace::{TraceEvent, TraceKind};
 use faultline_world::Time;
 
-use crate::{run, run_with, slowest_ms};
+use crate::{run, run_text, run_with, slowest_ms};
 
 const FLUSH_ALL: &str = ", \"flush.messages\" = 1";
 
@@ -166,4 +166,17 @@ fn a_slow_disk_of_the_controller_holds_up_a_failover() {
     let stalled = slowest_ms(&stalled);
     assert!((7_800..12_000).contains(&stalled), "{stalled} and {quick} ms");
     assert_eq!((report.counts.acked, report.counts.lost), (200, 0));
+}
+
+#[test]
+fn a_controller_with_an_empty_disk_gets_a_snapshot() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/controller/return-through-snapshot.toml");
+    let (RunOutcome { trace, violations, .. }, _) = run_text(&std::fs::read_to_string(path).expect("it is shipped"));
+    assert!(violations.is_empty(), "{violations:?}");
+    let mut of_third = trace.iter().filter(|event| *event.machine == *"controller-3");
+    let returned = of_third.find(|event| matches!(event.what, TraceKind::Started)).expect("its disk was replaced");
+    let is_snapshot =
+        |what: &TraceKind| matches!(what, TraceKind::Observed(Observation::Quorum(QuorumEvent::Snapshot { .. })));
+    let loaded = of_third.find(|event| is_snapshot(&event.what)).expect("the log does not go back that far");
+    assert!(loaded.at.since(returned.at).as_secs() < 2, "it did not write this one itself");
 }
