@@ -129,7 +129,7 @@ fn unrelated_events_excuse_nothing() {
         let rules: &[&str] = match name {
             "power-loss-after-read" => &["aborted-read"],
             "power-loss-after-retry" => &["nonmonotonic-send"],
-            "duplicates-then-deletion" | "duplicates-then-restart" => &["duplicate"],
+            "duplicates-after-restart" | "duplicates-then-deletion" | "duplicates-then-restart" => &["duplicate"],
             "deletion-by-follower" => &["nonmonotonic-poll"],
             "locked-out-after-lost-metadata" | "rot-in-another-topic" => &["liveness"],
             "two-owners-after-recreation" => &["owned-twice"],

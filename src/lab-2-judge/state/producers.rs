@@ -91,6 +91,11 @@ impl Producers {
         self.attempts.get(&crc).map(|attempt| attempt.client)
     }
 
+    /// The first event at which a client sent a batch here.
+    pub fn first_attempt(&self, client: Name) -> Option<EventId> {
+        self.attempts.entries.iter().find(|(_, attempt)| attempt.client == client).map(|(_, attempt)| attempt.event)
+    }
+
     /// Commits batches. Returns those that do not continue their producer's last batch, each with the append of that
     /// one. A producer's first batch may have any sequence, as it may for a leader.
     pub fn commit(&mut self, batches: &[BatchInfo]) -> Vec<(EventId, Breach)> {

@@ -39,7 +39,8 @@ stories! {
         healthy; repeat 19 b1 rejects x; b1 rejects {x ! sequence-stuck|y}";
 
     a_producer_fails_no_record_for_its_sequence_unless_its_leader_lost_track: "
-        healthy; {|b2 reloads|b1 reloads}; p1 refused ! sequence-refused{||=NewProducerEpoch}";
+        elect 1/0 123; {|||b1 reloads}; p1 sends a; {|b2 reloads|b1 reloads|}
+        p1 refused ! sequence-refused{||=NewProducerEpoch|}";
 
     only_the_leader_that_forgot_the_producer_may_append_a_batch_again: "
         elect 1/0 1; b1 appends a@0 sequence=0; {b1 forgets 7|b2 forgets 7|b1 forgets 8}

@@ -27,6 +27,10 @@ pub fn why_new_epoch(state: &ClusterState, partition: &Partition, producer: Name
 /// has forgotten the producer, or has built its state again and recognises only the last batch.
 fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
     let (id, since) = (partition.id, settled(partition, producer));
+    let lost = state.precedent(Subject::Offsets(id), Cause::REUSE).since(since).find();
+    // No leader can forget a producer before its first batch. That batch may have been meant for a deleted namesake.
+    let first = partition.producers.committed.iter().find(|batch| is_of(batch, producer)).map(|batch| batch.appended);
+    let since = first.into_iter().chain(partition.producers.first_attempt(producer)).min().unwrap_or(since).max(since);
     let search = |subject, causes| state.precedent(subject, causes).since(since).find();
     let of_leader = |leader| {
         let mut own = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
@@ -35,8 +39,7 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name)
         });
         expired.or_else(|| search(Subject::Replica(id, leader), &[Cause::NewProducerEpoch]))
     };
-    let reason =
-        search(Subject::Offsets(id), Cause::REUSE).or_else(|| partition.leaders_since(since).find_map(of_leader))?;
+    let reason = lost.or_else(|| partition.leaders_since(since).find_map(of_leader))?;
     Some(reason.causing(Cause::NewProducerEpoch))
 }
 
