@@ -24,6 +24,8 @@ pub enum Detail {
     MemberStarted { group: Name, instance: Option<Name> },
     /// A coordinator gave a static member's place to a JoinGroup without a member id.
     MemberReplaced { group: Name, instance: Name },
+    /// A broker heard of the deletion of a topic, so the groups that it coordinates lose their commits under that name.
+    OffsetsDeleted { topic: Name },
     /// A member of a group stopped with a fatal error.
     MemberFailed { error: i16 },
 }

@@ -139,7 +139,7 @@ causes! {
     /// A replica that was moved to another broker is still eligible to lead, so the controller waits for it and does not elect
     /// the last leader (`PartitionChangeBuilder.maybePopulateTargetElr`).
     EligibleButMoved: KnownDefect("eligible-but-moved"),
-        "only a broker that no longer has a replica is eligible to lead, and nobody else is elected";
+        "a broker stayed eligible to lead after a reassignment had removed its replica";
     /// A static group leader that restarts treats the partitions of its topics as assigned already
     /// (`ConsumerCoordinator.onLeaderElected`, KIP-814).
     ReturningLeader: KnownDefect("static-leader-misses-growth"),
@@ -190,10 +190,10 @@ causes! {
 
 impl Cause {
     /// The causes for which a new leader may lack committed records.
-    pub(crate) const LOSS: &[Cause] = Cause::REUSE.split_at(7).0;
+    pub(crate) const LOSS: &[Cause] = Cause::REUSE.split_at(8).0;
 
     /// The causes for which offsets may get other records after consumers have seen them.
-    pub(crate) const REUSE: &[Cause] = Cause::TWO_OWNERS.split_at(10).0;
+    pub(crate) const REUSE: &[Cause] = Cause::TWO_OWNERS.split_at(11).0;
 
     /// The causes for which two members may work on one partition. Each list above is a beginning of this one.
     pub(crate) const TWO_OWNERS: &[Cause] = &[
@@ -204,6 +204,7 @@ impl Cause {
         Cause::UntrustedDisk,
         Cause::BegunAnew,
         Cause::EpochHidden,
+        Cause::EligibleButMoved,
         Cause::InSyncReplicaLostPower,
         Cause::GrantedLate,
         Cause::TopicRecreated,

@@ -2,6 +2,7 @@
 //! reader. They drive the Kafka clients and write the history.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -55,6 +56,8 @@ struct Outstanding {
     /// A record that has an outcome is `None`.
     records: VecDeque<Option<SentRecord>>,
     count: usize,
+    /// Each split of a batch: its partition, and the period from the oldest record that it may have held.
+    splits: Vec<(TopicPartition, RangeInclusive<Time>)>,
 }
 
 /// A record, the process that sent it, and its partition once that is chosen.
@@ -81,6 +84,19 @@ impl Outstanding {
     fn get_mut(&mut self, id: RecordId) -> Option<&mut SentRecord> {
         let place = self.place(id)?;
         self.records.get_mut(place)?.as_mut()
+    }
+
+    fn note_split(&mut self, partition: TopicPartition, now: Time) {
+        let oldest =
+            self.records.iter().flatten().find(|(.., chosen)| chosen.is_some_and(|of| of.plain() == partition));
+        let began = oldest.map(|(sent, ..)| self.batch_began(partition, sent.at));
+        self.splits.extend(began.map(|began| (partition, began..=now)));
+    }
+
+    /// The parts of a split batch keep its creation time (`ProducerBatch.createBatchOffAccumulatorForRecord`).
+    fn batch_began(&self, partition: TopicPartition, sent_at: Time) -> Time {
+        let split = self.splits.iter().find(|(of, period)| *of == partition.plain() && period.contains(&sent_at));
+        split.map_or(sent_at, |(_, period)| *period.start())
     }
 
     fn remove(&mut self, id: RecordId) -> Option<SentRecord> {
@@ -304,6 +320,9 @@ impl ProduceProcess {
             }
         }
         for mut attempt in self.producer.take_attempts() {
+            if let Attempt::Failed { partition, error: ClientError::Broker(ErrorCode::MessageTooLarge), .. } = attempt {
+                self.outstanding.note_split(partition, now);
+            }
             if state.topics.has_successors() {
                 follow_topic(now, machine, &mut attempt, &mut self.outstanding, &mut state);
             }
@@ -332,11 +351,11 @@ impl ProduceProcess {
                     state.send_acked(now, process, &partition, &sent, offset, is_promise);
                 }
                 Outcome::Failed { error } => {
-                    ended.push((partition, sent.at, error));
+                    ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
                     state.send_unacked(now, process, &partition, &sent, &error.to_string(), true);
                 }
                 Outcome::Unknown { error } => {
-                    ended.push((partition, sent.at, error));
+                    ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
                     unknown |= process == self.process;
                     state.send_unacked(now, process, &partition, &sent, &error.to_string(), false);
                 }

@@ -170,6 +170,9 @@ impl Groups {
         let deleted: Vec<_> = deleted.map(|(id, name)| (*id, StrBytes::from_string(name.clone()))).collect();
         if !deleted.is_empty() {
             self.coordinate(cx, replicas, |groups, clock, logs| groups.on_topics_deleted(clock, &deleted, logs));
+            for (_, topic) in &deleted {
+                cx.observe(Observation::Detail(Detail::OffsetsDeleted { topic: topic.as_str().into() }));
+            }
         }
         let changed: BTreeSet<Uuid> = changes.partitions.iter().map(|key| key.0).collect();
         let changed = changed.into_iter().filter_map(|id| cx.env.image.topics.get(&id));

@@ -218,7 +218,8 @@ impl ClusterState {
     }
 
     fn partition_changed(&mut self, id: TopicPartition, change: &ControllerEvent) {
-        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, unclean, .. } = change
+        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, replicas, unclean, .. } =
+            change
         else {
             return;
         };
@@ -233,7 +234,14 @@ impl ClusterState {
         }
         let went_back = partition_epoch_went_back::check(partition, *partition_epoch);
         // The product's word is not enough: the new leader must really have had no right to lead.
-        let is_unclean = *unclean && !partition.isr.contains(leader) && !partition.elr.contains(leader);
+        let is_outsider = |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
+        // A cancellation that removes every member of the ISR puts another replica there (`PartitionReassignmentRevert`).
+        let is_forced = isr.iter().any(is_outsider)
+            && partition.replicas.len() > replicas.len()
+            && partition.isr.iter().all(|member| !replicas.contains(member))
+            && isr.len() == 1
+            && *leader == BrokerId::NONE;
+        let is_unclean = (*unclean && is_outsider(leader)) || is_forced;
         // The last leader is elected again whatever it has lost, if nobody else may be.
         let is_last_resort =
             partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_leader.is_some();
@@ -274,6 +282,13 @@ impl ClusterState {
         ledger.set(now, Subject::Partition(id), Cause::EligibleButMoved, has_moved);
         for index in 0..partition.logs.len() {
             let broker = partition.logs[index].broker;
+            // Its log is deleted. If it is added again while it is eligible, it may be elected without any record.
+            if partition.may_lead(broker) && !partition.replicas.contains(&broker) {
+                ledger.begin(now, Subject::Replica(id, broker), Cause::EligibleButMoved);
+            }
+            if !partition.may_lead(broker) || (partition.isr.contains(&broker) && partition.isr.len() > 1) {
+                ledger.end(now, Subject::Replica(id, broker), Cause::EligibleButMoved);
+            }
             if !partition.may_lead(broker) {
                 ledger.end(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
             } else if partition.logs[index].is_loss_unheard {

@@ -70,6 +70,19 @@ impl ClusterState {
         }
     }
 
+    /// A coordinator that hears late of the deletion of a topic also removes the commits for the next topic of that name
+    /// (`OffsetMetadataManager.onPartitionsDeleted`).
+    pub(super) fn offsets_deleted(&mut self, machine: Name, topic: Name) {
+        let broker = self.broker_id(machine);
+        let groups = self.settings.clients.values().filter_map(|client| client.group);
+        let coordinated: Vec<Name> = groups.filter(|group| self.coordinator_epoch(group, broker).is_some()).collect();
+        for partition in self.partitions_of(&topic).into_iter().filter(|partition| partition.nth > 1) {
+            for group in &coordinated {
+                self.ledger.note(self.now, Subject::Assignment(partition.plain(), *group), Cause::TopicRecreated);
+            }
+        }
+    }
+
     pub(super) fn client_started(&mut self, client: Name) {
         if *self.groups.first_started.entry(client).or_insert(self.now) != self.now {
             self.groups.last_joined.insert(client, None);

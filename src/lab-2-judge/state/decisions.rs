@@ -99,6 +99,7 @@ impl ClusterState {
                 let replaced = members.values_mut().filter(|of| (of.group, of.instance) == (group, Some(instance)));
                 replaced.for_each(|member| member.replacements += 1);
             }
+            Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
             Detail::MemberFailed { error } => {
                 self.report(Subject::Client(machine), fatal_error::check_member(self, machine, error));
             }

@@ -7,10 +7,10 @@
 mod brokers;
 pub(crate) mod clocks;
 mod consumers;
-mod disks;
 #[cfg(test)]
 mod decision_tests;
 pub(crate) mod decisions;
+mod disks;
 pub(crate) mod faults;
 pub mod groups;
 mod outside;

@@ -281,6 +281,7 @@ impl ClusterState {
         }
         self.ledger.note(self.now, Subject::Records(id), Cause::LeadershipMoved);
         self.ledger.end(self.now, Subject::Partition(id), Cause::UncleanElection);
+        self.ledger.end(self.now, Subject::Replica(id, broker), Cause::EligibleButMoved);
         if lacks.is_some() {
             self.ledger.end(self.now, Subject::Partition(id), Cause::MissedDeposition);
         }

@@ -13,7 +13,10 @@ pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
     let is_back = |candidate: &&BrokerId| {
         let broker = state.brokers.get(**candidate);
         // The replica may be in a directory that has failed (KIP-858).
-        broker.is_unfenced && Some(since) < broker.unfenced_at && !broker.has_failed_dir
+        broker.is_unfenced
+            && Some(since) < broker.unfenced_at
+            && !broker.has_failed_dir
+            && partition.replicas.contains(candidate)
     };
     let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
     candidates.find(is_back).map(|broker| Breach::NoElection { broker: *broker })

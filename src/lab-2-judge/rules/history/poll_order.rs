@@ -25,6 +25,7 @@ pub const RESETS: &[Cause] = &[
     Cause::UntrustedDisk,
     Cause::BegunAnew,
     Cause::EpochHidden,
+    Cause::EligibleButMoved,
     Cause::GrantedLate,
     Cause::TopicRecreated,
 ];

@@ -76,6 +76,7 @@ pub fn why_lacking(
 ) -> Option<Allowance> {
     let of_isr = [Cause::UncleanElection, Cause::GrantedLate, Cause::MissedDeposition];
     lost_copy(state, partition, member, offset)
+        .or_else(|| state.precedent(Subject::Replica(partition.id, member), &[Cause::EligibleButMoved]).find())
         .or_else(|| state.precedent(Subject::Partition(partition.id), &of_isr).covering(offset).find())
         .or_else(|| unheard_loss(state, partition, leader, offset..offset + 1))
 }

@@ -38,6 +38,9 @@ pub fn loss(
         // A leader from outside the ISR has confirmed nothing.
         return Some((unclean, lacks.unwrap_or(end)..UNBOUNDED));
     }
+    if let Some(removed) = state.precedent(Subject::Replica(id, broker), &[Cause::EligibleButMoved]).find() {
+        return Some((removed, lacks.unwrap_or(end)..UNBOUNDED));
+    }
     let from = lacks.unwrap_or(leader.log.log_end());
     let (gone, lost) = leader.log.removal(from);
     let offsets = from..lost.end.max(end);
