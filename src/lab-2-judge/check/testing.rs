@@ -72,12 +72,10 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         after_event: 0,
         value: Some(value),
         error: None,
-        after_event: 0,
         seek_to_beginning: name.ends_with('!').then_some(true),
         group: group.map(Name::from),
         committed: (!committed.is_empty()).then(|| Box::new(committed)),
         rebalance_log: (!rebalanced.is_empty()).then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
-        after_event: 0,
     }
 }
 

@@ -94,11 +94,6 @@ impl Producers {
         later.filter(move |(_, (sequences, _))| sequences.producer_id == producer_id).map(|(place, _)| place)
     }
 
-    pub fn first_attempt(&self, client: Name) -> EventId {
-        let first = self.attempts.entries.iter().find(|(_, attempt)| attempt.client == client);
-        first.map_or(EventId::END, |(_, attempt)| attempt.event)
-    }
-
     pub fn sender_of(&self, crc: u32) -> Option<Name> {
         self.attempts.get(&crc).map(|attempt| attempt.client)
     }

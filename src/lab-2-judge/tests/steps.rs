@@ -11,6 +11,7 @@ use faultline_world::name::Name;
 
 use super::story::{FAULTS, Step, Story, Verdict};
 use crate::breach::Breach;
+use crate::check::Anomaly;
 use crate::state::Standstill;
 use crate::state::groups::DeliveryGuarantee;
 use crate::state::partition::Replica;
@@ -50,8 +51,8 @@ impl Story {
             let lost = |(value, offset): (u64, i64)| judge.lost(&partition.name, Some(offset), &value.into());
             return records(step).map(|record| verdict("lost", lost(record))).collect();
         }
-        let (name, anomalies) = (step.words[1], check::analyze(&self.history));
-        anomalies.evidence(name).iter().map(|case| verdict(name, judge.anomaly(name, case))).collect()
+        let (anomaly, found) = (Anomaly::named(step.words[1]).expect("an anomaly"), check::analyze(&self.history));
+        found.evidence(anomaly).iter().map(|case| verdict(anomaly.name(), judge.anomaly(anomaly, case))).collect()
     }
 
     fn observe(&mut self, machine: &str, observation: Observation) {
@@ -291,7 +292,7 @@ impl Story {
         let (id, producer, partition) = (step.partition(), Name::of(client), step.partition().name);
         let calls = |call| TraceKind::Transaction { id: Name::of("job"), call };
         let send = |(value, offset): (u64, i64)| {
-            let (record_key, tombstone) = (step.option("key"), step.has("tombstone"));
+            let (record_key, tombstone) = (step.option::<String>("key").map(Into::into), step.has("tombstone"));
             MicroOp::Send { key: partition, value: value.into(), offset: Some(offset), record_key, tombstone }
         };
         let operation = |kind, f, ops| HistoryEvent::new(process, kind, f, Some(Value::Ops(ops)));
@@ -334,7 +335,7 @@ impl Story {
     fn of_consumer(&mut self, client: &str, process: i64, step: &Step) {
         self.start_client(client, process, step);
         let (id, consumer, partition) = (step.partition(), Name::of(client), step.partition().name);
-        let group = self.state.settings.clients[&consumer].group.map(|group| group.to_string());
+        let group = self.state.settings.clients[&consumer].group;
         match step.words[1] {
             "starts" => {}
             "sends" | "succeeded" => self.of_producer(client, process, step),
@@ -343,8 +344,8 @@ impl Story {
                 let ops = [MicroOp::Poll { records: [(partition, polled)].into() }].into();
                 self.record(HistoryEvent {
                     group,
-                    committed: step.option("committed").map(|offset| [(partition, offset)].into()),
-                    rebalance_log: step.has("rebalanced").then(|| vec![Rebalance { keys: vec![partition] }]),
+                    committed: step.option("committed").map(|offset| Box::new([(partition, offset)].into())),
+                    rebalance_log: step.has("rebalanced").then(|| [Rebalance { keys: vec![partition] }].into()),
                     ..HistoryEvent::new(process, EventType::Ok, Function::Poll, Some(Value::Ops(ops)))
                 });
             }
@@ -357,7 +358,7 @@ impl Story {
                 };
                 self.push(client, TraceKind::PositionReset { partition, from: step.at(2), to: step.at(3), reason });
             }
-            "seeks" => self.state.sought((&group.unwrap_or_default(), client), &id, Some(Offset(step.at(2)))),
+            "seeks" => self.state.sought((&group.expect("a member"), client), &id, Some(Offset(step.at(2)))),
             "stays-at" => {
                 self.state.violate(self.now, id, Breach::ConsumerBehind { consumer, position: Offset(step.at(2)) })
             }

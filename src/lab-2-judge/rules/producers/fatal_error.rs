@@ -3,6 +3,7 @@
 use faultline_protocol::ErrorCode;
 
 use crate::rules::prelude::*;
+use crate::rules::transactions::stuck_transaction::lost_state;
 use crate::state::decisions::Member;
 
 pub const RULE: Definition =
@@ -30,7 +31,7 @@ pub fn check_producer(state: &ClusterState, client: Name, id: Name, own: (i64, i
 fn has_outlived_verification(state: &ClusterState, client: Name) -> bool {
     let (now, began) = (state.now.at, state.decisions.members.get(&client).and_then(|member| member.transaction_began));
     began.is_some_and(|began| {
-        now.since(began) + state.clocks.spread(now) >= state.settings.brokers.producer_id_expiration
+        now.since(began) + state.clocks.spread(began, now) >= state.settings.brokers.producer_id_expiration
     })
 }
 
@@ -75,7 +76,12 @@ fn joins_again(state: &ClusterState, client: Name, member: &Member) -> bool {
 fn allowance(case: &Case) -> Option<Allowance> {
     let Breach::FatalError { client, .. } = *case.breach else { return None };
     let Client { transactional_id, group, .. } = case.state.settings.clients.get(&client)?;
-    let loss = |topic, id: &str| case.earlier_loss(case.state.coordinator_log(topic, id)?);
-    let of_producer = transactional_id.as_ref().and_then(|id| loss(TRANSACTION_TOPIC, id));
-    of_producer.or_else(|| loss(OFFSETS_TOPIC, group.as_ref()?)).or_else(|| case.misconfiguration(client))
+    let of_group = || {
+        let log = case.state.coordinator_log(OFFSETS_TOPIC, group.as_ref()?)?;
+        case.precedent(Subject::Offsets(log.id), Cause::REUSE)
+            .since(case.state.decisions.members.get(&client)?.started.event)
+            .find()
+    };
+    let of_producer = transactional_id.as_ref().and_then(|id| lost_state(case, id, None));
+    of_producer.or_else(of_group).or_else(|| case.misconfiguration(client))
 }

@@ -27,10 +27,9 @@ pub fn why_new_epoch(state: &ClusterState, partition: &Partition, producer: Name
 /// has forgotten the producer, or has built its state again and recognises only the last batch.
 fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
     let (id, since) = (partition.id, settled(partition, producer));
-    let lost = state.precedent(Subject::Offsets(id), Cause::REUSE).since(since).find();
-    // No leader can forget a producer before its first batch. That batch may have been meant for a deleted namesake.
-    let first = partition.producers.committed.iter().find(|batch| is_of(batch, producer)).map(|batch| batch.appended);
-    let since = first.into_iter().chain(partition.producers.first_attempt(producer)).min().unwrap_or(since).max(since);
+    let recreated = state.precedent(Subject::Offsets(id), &[Cause::TopicRecreated]).since(since).find();
+    // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have got.
+    let since = partition.producers.first_attempt(producer).map_or(since, |first| first.max(since));
     let search = |subject, causes| state.precedent(subject, causes).since(since).find();
     let of_leader = |leader| {
         let mut own = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
@@ -39,15 +38,15 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name)
         });
         expired.or_else(|| search(Subject::Replica(id, leader), &[Cause::NewProducerEpoch]))
     };
+    let lost = recreated.or_else(|| search(Subject::Offsets(id), Cause::REUSE));
     let reason = lost.or_else(|| partition.leaders_since(since).find_map(of_leader))?;
     Some(reason.causing(Cause::NewProducerEpoch))
 }
 
-/// The send of the producer's last committed batch that cannot be in flight any more, or else its first send. Nothing before it matters.
+/// The send of the producer's last committed batch that cannot be in flight any more. Nothing before it matters.
 fn settled(partition: &Partition, producer: Name) -> EventId {
     let batch = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer)).nth(KNOWN_BATCHES);
-    let first = || partition.producers.first_attempt(producer);
-    batch.map_or_else(first, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
+    batch.map_or(EventId::FIRST, |batch| batch.attempt.map_or(batch.appended, |sent| sent.event.min(batch.appended)))
 }
 
 /// A batch that a broker has changed may be anybody's.

@@ -55,11 +55,12 @@ pub fn why_stuck(case: &Case, writer: &Client) -> Option<Allowance> {
         .or_else(|| lost_state(case, id, of_group))
 }
 
-/// An allowed loss that may have taken records of a transaction from its coordinator, or from one of its partitions.
+/// An allowed loss that may have taken records of a transaction from its coordinator, or from `partition`.
+/// Without a partition, the transactions in all of them count.
 pub fn lost_state(case: &Case, id: &str, partition: Option<&Partition>) -> Option<Allowance> {
     let exposure = case.state.transactions.exposures.get(id)?;
     let written =
-        exposure.partitions.iter().filter(|((of, _), _)| partition.is_some_and(|partition| partition.id == *of));
+        exposure.partitions.iter().filter(|((of, _), _)| partition.is_none_or(|partition| partition.id == *of));
     let since = written.map(|(_, since)| *since).fold(exposure.coordinator, EventId::min);
     let mut logs = case.state.coordinator_log(TRANSACTION_TOPIC, id).into_iter().chain(partition);
     logs.find_map(|log| case.state.precedent(Subject::Offsets(log.id), Cause::REUSE).since(since).find())
