@@ -2,6 +2,7 @@
 //! reader. They drive the Kafka clients and write the history.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use faultline_client::{
 use faultline_config::{Acks, ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_judge::breach::Breach;
 use faultline_judge::state::Standstill;
+use faultline_protocol::detail::Detail;
 use faultline_protocol::{ErrorCode, Offset, TopicPartition};
 use faultline_scenario::{ProduceLoad, Rate, ValueFormat};
 use faultline_trace::TraceKind;
@@ -54,6 +56,8 @@ struct Outstanding {
     /// A record that has an outcome is `None`.
     records: VecDeque<Option<SentRecord>>,
     count: usize,
+    /// Each split of a batch: its partition, and the period from the oldest record that it may have held.
+    splits: Vec<(TopicPartition, RangeInclusive<Time>)>,
 }
 
 /// A record, the process that sent it, and its partition once that is chosen.
@@ -80,6 +84,19 @@ impl Outstanding {
     fn get_mut(&mut self, id: RecordId) -> Option<&mut SentRecord> {
         let place = self.place(id)?;
         self.records.get_mut(place)?.as_mut()
+    }
+
+    fn note_split(&mut self, partition: TopicPartition, now: Time) {
+        let oldest =
+            self.records.iter().flatten().find(|(.., chosen)| chosen.is_some_and(|of| of.plain() == partition));
+        let began = oldest.map(|(sent, ..)| self.batch_began(partition, sent.at));
+        self.splits.extend(began.map(|began| (partition, began..=now)));
+    }
+
+    /// The parts of a split batch keep its creation time (`ProducerBatch.createBatchOffAccumulatorForRecord`).
+    fn batch_began(&self, partition: TopicPartition, sent_at: Time) -> Time {
+        let split = self.splits.iter().find(|(of, period)| *of == partition.plain() && period.contains(&sent_at));
+        split.map_or(sent_at, |(_, period)| *period.start())
     }
 
     fn remove(&mut self, id: RecordId) -> Option<SentRecord> {
@@ -219,6 +236,7 @@ pub struct ProduceProcess {
     arrivals: Arrivals,
     sent: u64,
     finished: bool,
+    has_failed: bool,
     outstanding: Outstanding,
 }
 
@@ -237,6 +255,7 @@ impl ProduceProcess {
             started_at,
             sent: 0,
             finished: false,
+            has_failed: false,
             outstanding: Outstanding::default(),
         }
     }
@@ -301,6 +320,9 @@ impl ProduceProcess {
             }
         }
         for mut attempt in self.producer.take_attempts() {
+            if let Attempt::Failed { partition, error: ClientError::Broker(ErrorCode::MessageTooLarge), .. } = attempt {
+                self.outstanding.note_split(partition, now);
+            }
             if state.topics.has_successors() {
                 follow_topic(now, machine, &mut attempt, &mut self.outstanding, &mut state);
             }
@@ -329,17 +351,20 @@ impl ProduceProcess {
                     state.send_acked(now, process, &partition, &sent, offset, is_promise);
                 }
                 Outcome::Failed { error } => {
-                    ended.push((partition, sent.at, error));
+                    ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
                     state.send_unacked(now, process, &partition, &sent, &error.to_string(), true);
                 }
                 Outcome::Unknown { error } => {
-                    ended.push((partition, sent.at, error));
+                    ended.push((partition, self.outstanding.batch_began(partition, sent.at), error));
                     unknown |= process == self.process;
                     state.send_unacked(now, process, &partition, &sent, &error.to_string(), false);
                 }
             }
         }
         self.spec.note_early_ends(&mut state, now, &ended);
+        if !ended.is_empty() && !self.has_failed {
+            self.has_failed = note_fatal_error(now, machine, Name::of(""), &self.producer, &mut state);
+        }
         drop(state);
         if unknown {
             self.process = self.recorder.new_process(now, self.spec.name);
@@ -373,6 +398,13 @@ impl Process for ProduceProcess {
     fn is_finished(&self) -> bool {
         self.finished
     }
+}
+
+/// Passes the fatal error of a producer with this transactional id to the rules. Returns whether there is one.
+pub(super) fn note_fatal_error(now: Time, client: Name, id: Name, producer: &Producer, state: &mut RunState) -> bool {
+    let Some(ClientError::Broker(error)) = producer.fatal_error() else { return false };
+    state.note(now, client, Detail::producer_failed(id, producer.id_and_epoch(), error));
+    true
 }
 
 /// Notes which incarnation of a recreated topic a batch is sent to, and moves its records there in the history.
@@ -638,6 +670,11 @@ impl ConsumeProcess {
 
 /// Records the consumer's position resets and errors in the trace.
 pub(super) fn trace_resets_and_errors(now: Time, name: Name, consumer: &mut Consumer, recorder: &Recorder) {
+    for (partition, step) in consumer.take_steps() {
+        let mut state = recorder.state();
+        let partition = state.topics.latest(partition);
+        state.note(now, name, Detail::Position(partition, step));
+    }
     for PositionReset { partition, from, to, reason } in consumer.take_resets() {
         let mut state = recorder.state();
         let partition = state.topics.latest(partition).name;

@@ -173,9 +173,9 @@ const SUITES: &[Suite] = &[
         needs: &[],
         steps: &[
             "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
-             --test gallery --test scenarios",
+             --test gallery --test harmless_faults --test scenarios",
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-log \
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge -p faultline-log \
              -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
@@ -185,6 +185,12 @@ const SUITES: &[Suite] = &[
         about: "the sweeps over explanations, with all scenarios and more seeds",
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test explanations"],
+    },
+    Suite {
+        name: "harmless-faults",
+        about: "thousands of runs in which added faults must not excuse a planted defect",
+        needs: &[],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test harmless_faults"],
     },
     Suite {
         name: "schedules",
@@ -209,6 +215,14 @@ pub const COST: Suite = Suite {
         "CARGO_PROFILE_RELEASE_DEBUG=line-tables-only cargo build --release --quiet --bin faultline",
         "benches/cost $FAULTLINE",
     ],
+};
+
+/// `cargo xtask coverage` is a measurement too. Its script says which version of LLVM's tools it needs.
+pub const COVERAGE: Suite = Suite {
+    name: "coverage",
+    about: "the lines that a campaign reaches",
+    needs: &[],
+    steps: &["tests/campaigns/coverage"],
 };
 
 /// Returns whether all suites have passed.

@@ -76,7 +76,6 @@ fn event(index: u64, line: &str) -> HistoryEvent {
         group: group.map(Name::from),
         committed: (!committed.is_empty()).then(|| Box::new(committed)),
         rebalance_log: (!rebalanced.is_empty()).then(|| [Rebalance { keys: strings(&rebalanced) }].into()),
-        after_event: 0,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent};
+use faultline_protocol::observe::{BrokerEvent, ControllerEvent, Observation, ReplicaEvent, ResponseEvent};
 use faultline_protocol::{BrokerEpoch, BrokerId, Offset, TopicPartition};
 use faultline_trace::{Gone, broker_of, is_controller, machine_of};
 use faultline_world::Time;
@@ -44,10 +44,6 @@ pub(crate) struct Broker {
     pub has_shut_down: bool,
     /// Only a restart brings a failed log directory back.
     pub has_failed_dir: bool,
-    /// The deleted marker of a clean shutdown may be back after a power loss.
-    pub may_keep_marker: bool,
-    /// Its disk may have lost data between intact data. Changed data cannot hide so, because a CRC covers it.
-    pub has_holes: bool,
 }
 
 impl Brokers {
@@ -117,7 +113,7 @@ impl ClusterState {
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some()) {
             let replica = partition.replica_mut(broker);
-            replica.leads = None;
+            (replica.leads, replica.is_loaded) = (None, false);
             replica.log.power_lost |= power_lost;
             replica.is_loss_unheard |= power_lost;
             replica.is_replaced &= !power_lost || replica.log.log_end() == Offset::ZERO;
@@ -222,7 +218,8 @@ impl ClusterState {
     }
 
     fn partition_changed(&mut self, id: TopicPartition, change: &ControllerEvent) {
-        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, unclean, .. } = change
+        let ControllerEvent::PartitionChanged { leader, leader_epoch, partition_epoch, isr, replicas, unclean, .. } =
+            change
         else {
             return;
         };
@@ -237,7 +234,14 @@ impl ClusterState {
         }
         let went_back = partition_epoch_went_back::check(partition, *partition_epoch);
         // The product's word is not enough: the new leader must really have had no right to lead.
-        let is_unclean = *unclean && !partition.isr.contains(leader) && !partition.elr.contains(leader);
+        let is_outsider = |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
+        // A cancellation that removes every member of the ISR puts another replica there (`PartitionReassignmentRevert`).
+        let is_forced = isr.iter().any(is_outsider)
+            && partition.replicas.len() > replicas.len()
+            && partition.isr.iter().all(|member| !replicas.contains(member))
+            && isr.len() == 1
+            && *leader == BrokerId::NONE;
+        let is_unclean = (*unclean && is_outsider(leader)) || is_forced;
         // The last leader is elected again whatever it has lost, if nobody else may be.
         let is_last_resort =
             partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_leader.is_some();
@@ -278,6 +282,13 @@ impl ClusterState {
         ledger.set(now, Subject::Partition(id), Cause::EligibleButMoved, has_moved);
         for index in 0..partition.logs.len() {
             let broker = partition.logs[index].broker;
+            // Its log is deleted. If it is added again while it is eligible, it may be elected without any record.
+            if partition.may_lead(broker) && !partition.replicas.contains(&broker) {
+                ledger.begin(now, Subject::Replica(id, broker), Cause::EligibleButMoved);
+            }
+            if !partition.may_lead(broker) || (partition.isr.contains(&broker) && partition.isr.len() > 1) {
+                ledger.end(now, Subject::Replica(id, broker), Cause::EligibleButMoved);
+            }
             if !partition.may_lead(broker) {
                 ledger.end(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
             } else if partition.logs[index].is_loss_unheard {
@@ -300,7 +311,12 @@ impl ClusterState {
 
     /// A broker that has not heard of the deletion still lets consumers advance.
     pub(super) fn observe_deleted(&mut self, observation: &Observation) {
-        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. }) = observation {
+        if let Observation::Replica(id, ReplicaEvent::HighWatermark { offset, as_leader: true, .. })
+        | Observation::Response(
+            id,
+            ResponseEvent::Served { to: offset, .. } | ResponseEvent::LatestOffset { offset },
+        ) = observation
+        {
             self.note_inherited_positions(*id, *offset);
         }
     }

@@ -10,34 +10,40 @@ use faultline_trace::history::HistoryEvent;
 use faultline_world::Time;
 use faultline_world::name::Name;
 
-use super::ClusterState;
 use super::groups::CoordinatorEpoch;
+use super::{ClusterState, FileKind};
 use crate::breach::Breach;
-use crate::ledger::Moment;
-use crate::rules::groups::{offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
+use crate::ledger::{ALL_OFFSETS, Moment};
+use crate::rules::groups::{consumer_position, offset_rewind, skipped_record, stuck_consumer, unowned_too_long};
 use crate::rules::producers::send_stuck;
-use crate::{Cause, EventId, Subject};
+use crate::{Cause, EventId, Rule, Subject, Violation};
 
 impl ClusterState {
     pub(super) fn observe_group(&mut self, broker: BrokerId, group: &str, event: &GroupEvent) {
         let subject = Subject::Group(Name::of(group));
         match *event {
-            GroupEvent::Deleted => self.groups.deleted(self.now.at, group),
+            GroupEvent::Deleted => {
+                let members = self.decisions.members.values_mut().filter(|member| *member.group == *group);
+                members.for_each(|member| member.is_group_deleted = true);
+                self.groups.deleted(self.now.at, group);
+            }
             GroupEvent::UnawaitedSync => self.report(subject, Some(Breach::UnawaitedSync { broker })),
             GroupEvent::RefusedJoin => self.report(subject, Some(Breach::RefusedJoin { broker })),
             GroupEvent::ExpiredEarly => self.report(subject, Some(Breach::SessionEndedEarly { broker })),
             GroupEvent::OffsetExpired { partition, offset, is_rebalancing } => {
-                self.groups.expired(group, &partition, offset);
-                self.ledger.note(self.now, subject, Cause::OffsetsExpired);
+                if offset_rewind::may_expire(self, group, partition) {
+                    self.groups.expired(group, &partition, offset);
+                    self.ledger.note(self.now, subject, Cause::OffsetsExpired);
+                }
                 let breach = Breach::ExpiredInRebalance { broker, group: group.to_owned(), committed: offset };
                 self.report(partition, is_rebalancing.then_some(breach));
             }
             GroupEvent::Downgraded { generation } => {
                 self.groups.downgrades.insert(Name::of(group), (self.now.at, generation));
             }
-            // The coordinator's word counts only if some clock has been wrong.
-            GroupEvent::AssignmentAwaitsClock if self.clocks.spread(self.now.at).is_zero() => {}
-            GroupEvent::AssignmentAwaitsClock => self.ledger.begin(self.now, subject, Cause::CoordinatorClockBehind),
+            GroupEvent::AssignmentAwaitsClock => {
+                self.ledger.note(self.now, subject, Cause::CoordinatorClockBehind);
+            }
             GroupEvent::Unclaimed { partition } => {
                 self.ledger.begin(self.now, Subject::Assignment(partition.plain(), Name::of(group)), Cause::NotLetGo);
             }
@@ -51,7 +57,7 @@ impl ClusterState {
     pub(super) fn coordinator_moved(&mut self, at: usize, broker: BrokerId) {
         let id = self.partitions[at].id;
         if self.settings.topic(id).is_none()
-            && let Some(corruption) = self.corruption(id, broker)
+            && let Some(corruption) = self.corruption(id, broker, &[FileKind::Log], ALL_OFFSETS)
         {
             self.ledger.follow(self.now, Subject::Offsets(id), corruption);
         }
@@ -64,13 +70,27 @@ impl ClusterState {
         }
     }
 
+    /// A coordinator that hears late of the deletion of a topic also removes the commits for the next topic of that name
+    /// (`OffsetMetadataManager.onPartitionsDeleted`).
+    pub(super) fn offsets_deleted(&mut self, machine: Name, topic: Name) {
+        let broker = self.broker_id(machine);
+        let groups = self.settings.clients.values().filter_map(|client| client.group);
+        let coordinated: Vec<Name> = groups.filter(|group| self.coordinator_epoch(group, broker).is_some()).collect();
+        for partition in self.partitions_of(&topic).into_iter().filter(|partition| partition.nth > 1) {
+            for group in &coordinated {
+                self.ledger.note(self.now, Subject::Assignment(partition.plain(), *group), Cause::TopicRecreated);
+            }
+        }
+    }
+
     pub(super) fn client_started(&mut self, client: Name) {
-        if *self.groups.first_started.entry(client).or_insert(self.now.at) < self.now.at {
+        if *self.groups.first_started.entry(client).or_insert(self.now) != self.now {
             self.groups.last_joined.insert(client, None);
         }
     }
 
     pub(super) fn generation_joined(&mut self, client: Name, generation: i32) {
+        self.decisions.members.entry(client).and_modify(|member| member.has_joined = true);
         let Some(group) = self.settings.clients.get(&client).and_then(|client| client.group) else { return };
         if self.groups.downgrades.get(&group).is_some_and(|(_, downgraded)| generation > *downgraded) {
             self.groups.downgrades.remove(&group);
@@ -106,8 +126,10 @@ impl ClusterState {
         }
         let earlier =
             |subject, causes, offset| self.precedent(subject, causes).since(EventId::FIRST).covering(offset).find();
-        let expired =
-            earlier(Subject::Records(id), &[Cause::Expired], from).filter(|_| reason == ResetReason::OutOfRange);
+        // A consumer must return to the leader if only a follower has deleted its position (KIP-392).
+        let is_gone = self.known(id).is_some_and(|known| known.leader_starts.iter().any(|start| from < start.offset));
+        let expired = earlier(Subject::Records(id), &[Cause::Expired], from)
+            .filter(|_| is_gone && reason == ResetReason::OutOfRange);
         let justified = match expired {
             Some(expired) if to <= from => Some(expired.causing(Cause::BeginsEarlier)),
             Some(expired) if self.settings.is(client, |of| of.may_begin_at_end) => {
@@ -115,8 +137,13 @@ impl ClusterState {
             }
             _ => [from + -1, from].into_iter().find_map(|offset| earlier(Subject::Offsets(id), Cause::REUSE, offset)),
         };
+        // A loss that is a bug has its own report.
+        let is_loss = |found: &Violation| found.rule == Rule::LeaderCompleteness && found.subject == id.into();
         if let Some(justified) = justified {
             self.ledger.follow(self.now, position, justified).over(passed);
+        } else if expired.is_none() && !self.is_outside && !self.violations.iter().any(is_loss) {
+            let wrong = consumer_position::Wrong::MovedWithoutReason(from, to);
+            self.report(id, Some(Breach::ConsumerPosition { consumer: client, wrong }));
         }
     }
 

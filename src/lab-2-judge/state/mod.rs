@@ -7,12 +7,17 @@
 mod brokers;
 pub(crate) mod clocks;
 mod consumers;
+#[cfg(test)]
+mod decision_tests;
+pub(crate) mod decisions;
+mod disks;
 pub(crate) mod faults;
 pub mod groups;
 mod outside;
 pub(crate) mod partition;
 pub(crate) mod producers;
 pub(crate) mod quorum;
+pub(crate) mod raft;
 mod replication;
 pub(crate) mod settings;
 pub(crate) mod transactions;
@@ -22,6 +27,7 @@ use std::fmt;
 
 pub(crate) use brokers::Brokers;
 pub use consumers::Standstill;
+pub use disks::FileKind;
 use faultline_protocol::observe::Observation;
 use faultline_protocol::{BrokerId, Offset, TopicPartition, coordinators};
 use faultline_scenario::Variant;
@@ -48,9 +54,12 @@ pub struct ClusterState {
     pub(crate) deleted: BTreeMap<TopicPartition, Partition>,
     pub(crate) brokers: Brokers,
     pub quorum: quorum::Quorum,
+    raft: raft::Raft,
+    pub(crate) decisions: decisions::Decisions,
     pub groups: groups::Groups,
     pub(crate) transactions: transactions::Transactions,
     pub(crate) clocks: clocks::Clocks,
+    disks: disks::Disks,
     pub(crate) faults: faults::Faults,
     pub(crate) ledger: Ledger,
     pub violations: Vec<Violation>,
@@ -106,9 +115,9 @@ impl ClusterState {
             TraceKind::Started => self.started(machine),
             TraceKind::Stopped { power_lost } => self.stopped(machine, *power_lost),
             TraceKind::FaultStarted { index, targets } => self.fault_started(*index, targets),
-            TraceKind::FaultEnded { targets, .. } => self.fault_ended(targets),
+            TraceKind::FaultEnded { index, targets } => self.fault_ended(*index, targets),
             TraceKind::Phase(Phase::Workload) => self.workloads_began = Some(event.at),
-            TraceKind::Phase(Phase::Healed) => self.faults.healed(event.at),
+            TraceKind::Phase(Phase::Healed) => self.healed(),
             TraceKind::Phase(Phase::FinalRead) => self.final_read = Some(id),
             TraceKind::Phase(Phase::Done)
             | TraceKind::Acked { .. }
@@ -125,6 +134,7 @@ impl ClusterState {
     fn observe(&mut self, machine: Name, observation: &Observation) {
         match observation {
             Observation::Quorum(event) => return self.observe_quorum(machine, event),
+            Observation::Detail(detail) => return self.observe_detail(machine, detail),
             _ if self.is_outside => return self.observe_from_outside(observation),
             _ if self.brokers.is_check_due(self.now.at, self.settings.session_timeout) => self.check_controller(),
             _ => {}
@@ -141,14 +151,19 @@ impl ClusterState {
             Observation::Broker(event) => self.observe_broker(broker, event),
             Observation::Group(group, event) => self.observe_group(broker, group, event),
             Observation::Transaction(id, event) => self.observe_transaction(broker, id, event),
-            Observation::Quorum(_) => unreachable!("handled above"),
+            Observation::Quorum(_) | Observation::Detail(_) => unreachable!("handled above"),
         }
     }
 
     /// Records a breach that the runner has seen at the time `at`, and rules on it.
     pub fn violate(&mut self, at: Time, subject: impl Into<Subject>, breach: Breach) {
-        self.now.at = at;
-        self.report_since(self.now.event, subject.into(), breach);
+        // The runner looks after the last event, so a condition that this event has ended excuses nothing.
+        let (subject, last) = (subject.into(), self.now.event);
+        self.now = Moment { event: EventId(last.0 + 1), at };
+        let case = Case { state: self, subject, breach: &breach, since: self.now.event };
+        let ruling = Ruling::of(case.allowance(), || case.site());
+        self.now.event = last;
+        self.record(subject, breach, ruling);
     }
 
     /// Records the result of a check at the current event.
@@ -190,6 +205,12 @@ impl ClusterState {
     /// A partition of any topic that was heard of, deleted or not.
     pub(crate) fn known(&self, partition: TopicPartition) -> Option<&Partition> {
         self.partitions.get(&partition).or_else(|| self.deleted.get(&partition))
+    }
+
+    /// A deleted partition of the same name that had reached a higher leader epoch than this one has now.
+    pub(crate) fn namesake_with_higher_epoch(&self, partition: &Partition) -> Option<&Partition> {
+        let mut namesakes = self.deleted.values().filter(|known| known.id.plain() == partition.id.plain());
+        namesakes.find(|known| partition.leader_epoch < known.leader_epoch)
     }
 
     /// The partitions that the controller has made for a topic so far, in order.

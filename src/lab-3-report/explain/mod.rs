@@ -23,6 +23,7 @@ mod settings;
 mod transactions;
 mod trouble;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 pub use cases::{Unknown, Wanted, broken, explain, first_lost, noticed};
@@ -30,6 +31,7 @@ pub use clients::out_of_order;
 use faultline_judge::check::Anomalies;
 use faultline_judge::{Cause, Class, Judge, Ruling};
 use faultline_judge::{RunOutcome, Violation};
+use faultline_protocol::TopicPartition;
 use faultline_protocol::defect::Defect;
 use faultline_scenario::{Action, Variant, Workload};
 use faultline_trace::history::HistoryEvent;
@@ -188,6 +190,8 @@ impl Explanation {
 pub struct Facts<'a> {
     case: &'a Case<'a>,
     records: Records<'a>,
+    /// The records of a partition share its [`life::events_of`], because retention can delete thousands of them.
+    events_by_partition: RefCell<BTreeMap<TopicPartition, Vec<usize>>>,
     anomalies: &'a Anomalies,
     /// The judge indexes every record, and the explanation of a pause does not need that.
     judge: &'a dyn Fn() -> &'a Judge<'a>,
@@ -202,6 +206,7 @@ impl<'a> Facts<'a> {
         Facts {
             case,
             records: Records::of(case.trace, case.history),
+            events_by_partition: RefCell::default(),
             anomalies,
             judge,
             started_at: phase(Phase::Workload).unwrap_or(Time::ZERO),

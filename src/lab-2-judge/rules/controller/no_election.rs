@@ -13,7 +13,10 @@ pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
     let is_back = |candidate: &&BrokerId| {
         let broker = state.brokers.get(**candidate);
         // The replica may be in a directory that has failed (KIP-858).
-        broker.is_unfenced && Some(since) < broker.unfenced_at && !broker.has_failed_dir
+        broker.is_unfenced
+            && Some(since) < broker.unfenced_at
+            && !broker.has_failed_dir
+            && partition.replicas.contains(candidate)
     };
     let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));
     candidates.find(is_back).map(|broker| Breach::NoElection { broker: *broker })
@@ -27,6 +30,6 @@ fn allowance(case: &Case) -> Option<Allowance> {
         || case.state.precedent(Subject::Replica(partition.id, broker), &[Cause::InSyncReplicaLostPower]).find();
     let replaced = || partition.replica(broker).filter(|replica| replica.is_replaced).and_then(|_| power_loss());
     why_not_led(case, partition)
-        .or_else(|| case.state.untrusted_disk(partition.id, broker))
+        .or_else(|| case.state.corruption(partition.id, broker, &[FileKind::Other], ALL_OFFSETS))
         .or_else(|| Some(replaced()?.causing(Cause::DiskReplaced)))
 }

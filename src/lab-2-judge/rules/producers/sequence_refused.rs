@@ -27,6 +27,9 @@ pub fn why_new_epoch(state: &ClusterState, partition: &Partition, producer: Name
 /// has forgotten the producer, or has built its state again and recognises only the last batch.
 fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
     let (id, since) = (partition.id, settled(partition, producer));
+    let recreated = state.precedent(Subject::Offsets(id), &[Cause::TopicRecreated]).since(since).find();
+    // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have got.
+    let since = partition.producers.first_attempt(producer).map_or(since, |first| first.max(since));
     let search = |subject, causes| state.precedent(subject, causes).since(since).find();
     let of_leader = |leader| {
         let mut own = partition.producers.committed.iter().rev().filter(|batch| is_of(batch, producer));
@@ -35,8 +38,8 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name)
         });
         expired.or_else(|| search(Subject::Replica(id, leader), &[Cause::NewProducerEpoch]))
     };
-    let reason =
-        search(Subject::Offsets(id), Cause::REUSE).or_else(|| partition.leaders_since(since).find_map(of_leader))?;
+    let lost = recreated.or_else(|| search(Subject::Offsets(id), Cause::REUSE));
+    let reason = lost.or_else(|| partition.leaders_since(since).find_map(of_leader))?;
     Some(reason.causing(Cause::NewProducerEpoch))
 }
 

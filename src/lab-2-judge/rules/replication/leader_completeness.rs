@@ -5,6 +5,7 @@
 //! own machine lost. A crash of a process, an orderly stop or a network fault never excuses a loss.
 
 use crate::rules::prelude::*;
+use crate::state::partition::Compacted;
 use faultline_trace::{Gone, range};
 
 pub const RULE: Definition = Definition::new(
@@ -37,9 +38,12 @@ pub fn loss(
         // A leader from outside the ISR has confirmed nothing.
         return Some((unclean, lacks.unwrap_or(end)..UNBOUNDED));
     }
+    if let Some(removed) = state.precedent(Subject::Replica(id, broker), &[Cause::EligibleButMoved]).find() {
+        return Some((removed, lacks.unwrap_or(end)..UNBOUNDED));
+    }
     let from = lacks.unwrap_or(leader.log.log_end());
-    let (gone, gone_to) = leader.log.gone_to(from);
-    let offsets = from..gone_to.max(end);
+    let (gone, lost) = leader.log.removal(from);
+    let offsets = from..lost.end.max(end);
     // It may be fenced again before it hears of its election, which empties the ISR.
     let is_last = partition.isr.iter().all(|member| *member == broker);
     // Nothing is read after an orderly stop, and never below the recovery point. So a hole does not keep it out of the ISR.
@@ -51,7 +55,9 @@ pub fn loss(
         lost => (is_last || is_unread).then_some(lost),
     };
     let missed = state.precedent(Subject::Partition(id), &[Cause::MissedDeposition]).covering(from).find();
-    let hidden = || hidden_by_compaction(state, partition, leader, lacks?);
+    // A hidden epoch does not shorten a log.
+    let is_long_enough = || leader.log.log_end() >= end || lost_copy(state, partition, broker, end + -1).is_some();
+    let hidden = || hidden_by_compaction(state, partition, leader, lacks?).filter(|_| is_long_enough());
     if let Some(allowance) = missed.or_else(by_its_disk).or_else(hidden) {
         return Some((allowance, offsets));
     }
@@ -65,10 +71,12 @@ pub fn loss(
 pub fn lost_copy(state: &ClusterState, partition: &Partition, broker: BrokerId, offset: Offset) -> Option<Allowance> {
     let (id, replica) = (partition.id, partition.replica(broker)?);
     let power_loss = state.precedent(Subject::Replica(id, broker), &[Cause::InSyncReplicaLostPower]).find();
-    match replica.log.gone(offset) {
-        Gone::PowerLoss => power_loss.or_else(|| state.corruption(id, broker)),
+    let (gone, lost) = replica.log.removal(offset);
+    let corruption = || state.corruption(id, broker, &[FileKind::Log], lost.clone());
+    match gone {
+        Gone::PowerLoss => power_loss.or_else(corruption),
         Gone::FlushedAndLost if replica.is_replaced => Some(power_loss?.causing(Cause::DiskReplaced)),
-        Gone::FlushedAndLost | Gone::Restart => state.corruption(id, broker),
+        Gone::FlushedAndLost | Gone::Restart => corruption(),
         Gone::NeverHad | Gone::Truncated(_) | Gone::Expired | Gone::TopicDeleted => None,
     }
 }
@@ -102,7 +110,7 @@ pub fn hidden_by_compaction(
     replica: &Replica,
     offset: Offset,
 ) -> Option<Allowance> {
-    let is_compacted = |batch: &BatchInfo| partition.compacted.contains_key(&batch.base_offset);
+    let is_compacted = |batch: &BatchInfo| partition.compacted.get(&batch.base_offset) == Some(&Compacted::Removed);
     let mut strays = replica.range(Offset::ZERO, offset + 1).iter().filter(|batch| !partition.is_committed(batch));
     let stray = strays
         .find(|stray| range(&partition.committed, stray.base_offset, stray.last_offset + 1).iter().any(is_compacted))?;
