@@ -8,7 +8,7 @@ use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_judge::check::{self, Evidence, LostLatest, LostWrite, Unseen};
+use faultline_judge::check::{self, Anomaly, Evidence, LostLatest, LostWrite, Unseen};
 use faultline_judge::{Judge, Ruling, RunOutcome};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, ReplicaEvent};
@@ -308,7 +308,7 @@ fn damage(scenario: &Scenario) -> Vec<Damage> {
         let partition = case.key().and_then(TopicPartition::parse);
         let (facts, at) = identify(&outcome, partition.and_then(|id| leaders.get(&id)).unwrap_or(&nobody), case);
         // Later reads decide which of these two names a lost record gets.
-        let rule = if name == "unseen" { "lost-write" } else { name };
+        let rule = if name == Anomaly::Unseen { Anomaly::LostWrite } else { name }.name();
         Damage { rule, partition, facts, date: date(at), ruling: judge.anomaly(name, case) }
     });
     violations.chain(anomalies).collect()
