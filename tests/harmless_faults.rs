@@ -8,7 +8,7 @@ use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use faultline_judge::check::{self, Evidence, LostLatest, LostWrite, Unseen};
+use faultline_judge::check::{self, Anomaly, Evidence, LostLatest, LostWrite, Unseen};
 use faultline_judge::{Judge, Ruling, RunOutcome};
 use faultline_protocol::defect::{Defect, Defects};
 use faultline_protocol::observe::{BatchInfo, LogEvent, Observation, ReplicaEvent};
@@ -303,13 +303,13 @@ fn damage(scenario: &Scenario) -> Vec<Damage> {
     });
     let (anomalies, judge) = (check::analyze(&outcome.history), Judge::of(&outcome));
     let (leaders, nobody) = (Leaders::of(&outcome.trace), Leaders::default());
-    let cases = anomalies.iter().flat_map(|(name, cases)| cases.iter().map(move |case| (name, case)));
-    let anomalies = cases.map(|(name, case)| {
+    let cases = anomalies.iter().flat_map(|(anomaly, cases)| cases.iter().map(move |case| (anomaly, case)));
+    let anomalies = cases.map(|(anomaly, case)| {
         let partition = case.key().and_then(TopicPartition::parse);
         let (facts, at) = identify(&outcome, partition.and_then(|id| leaders.get(&id)).unwrap_or(&nobody), case);
         // Later reads decide which of these two names a lost record gets.
-        let rule = if name == "unseen" { "lost-write" } else { name };
-        Damage { rule, partition, facts, date: date(at), ruling: judge.anomaly(name, case) }
+        let rule = if anomaly == Anomaly::Unseen { Anomaly::LostWrite } else { anomaly }.name();
+        Damage { rule, partition, facts, date: date(at), ruling: judge.anomaly(anomaly, case) }
     });
     violations.chain(anomalies).collect()
 }

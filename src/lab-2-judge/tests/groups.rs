@@ -95,15 +95,17 @@ stories! {
         c1 begins 2 offset=0 ! offset-rewind{=UntrustedDisk||}";
 
     a_member_may_go_back_if_the_next_leaders_log_begins_earlier: "
-        healthy; c1 subscribes; c1 commits 5; b1 deletes {7|7|5|7} by-size; c1 resets 5 {2|2|2|7} by-leader
+        healthy; c1 subscribes; c1 commits 5; b1 deletes {7|7|5|7} by-size
+        c1 resets 5 {2|2|2|7} by-leader {||! consumer-position|}
         c1 begins 2 offset={2|1|2|2} ! offset-rewind{=BeginsEarlier|||}";
 
     a_consumer_may_poll_again_only_from_where_its_reset_took_it: "
-        healthy; c3 polls a@0 b@1; b1 deletes {3|3|2} by-size; c3 resets 2 1 by-leader; c3 polls {b@1|a@0|b@1}
-        finds nonmonotonic-poll ! nonmonotonic-poll{=BeginsEarlier||}";
+        healthy; c3 polls a@0 b@1; b1 deletes {3|3|2} by-size; c3 resets 2 1 by-leader {||! consumer-position}
+        c3 polls {b@1|a@0|b@1}; finds nonmonotonic-poll ! nonmonotonic-poll{=BeginsEarlier||}";
 
     only_the_member_that_got_a_late_response_from_a_follower_may_rewind: "
-        healthy; c1 subscribes; c1 commits 5; c1 resets 5 {0 by-follower|0 by-leader|9 by-follower|0 by-follower}
+        healthy; c1 subscribes; c1 commits 5
+        c1 resets 5 {0 by-follower|0 by-leader ! consumer-position|9 by-follower|0 by-follower}
         {c1|c1|c1|c2} begins 2 offset=0 ! offset-rewind{=LateResponse|||}";
 
     a_member_may_skip_only_what_a_late_response_made_it_pass: "

@@ -143,7 +143,7 @@ stories! {
 
     a_deletion_by_a_follower_takes_nothing_from_consumers: "
         healthy; p1 sends c; b123 appends c@2; b1 hw 3; c3 polls a@0; {b1|b2} deletes 2 by-size
-        c3 resets 1 0 by-leader; c3 polls a@0; c3 polls c@2
+        c3 resets 1 0 by-leader {|! consumer-position}; c3 polls a@0; c3 polls c@2
         finds nonmonotonic-poll ! nonmonotonic-poll{=BeginsEarlier|}; finds poll-skip ! poll-skip{=Expired|}";
 
     an_unreadable_partition_hides_no_earlier_loss: "

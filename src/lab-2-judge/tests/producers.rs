@@ -29,11 +29,14 @@ stories! {
         b1 appends c@2e1 sequence=2; b1 hw 3 {! producer-sequence=UntrustedDisk|! producer-sequence}";
 
     a_leader_knows_its_last_five_batches: "
-        healthy; {||b1 appends c@2 d@3 e@4 f@5|b1 appends c@2 d@3 e@4 f@5}
-        b1 rejects {a ! producer-sequence|x|a|b ! producer-sequence}";
+        elect 1/0 1; b1 appends a@0 sequence=0; b1 appends b@1 sequence=1; b1 appends c@2 sequence=2
+        b1 appends d@3 sequence=3; b1 appends e@4 sequence=4; b1 appends f@5 sequence=5 producer={7|7|7|8}
+        b1 rejects {b ! producer-sequence|x|a|a ! producer-sequence}";
 
     a_restarted_leader_knows_its_last_batch_and_later_ones: "
-        healthy; b1 reloads; {||b1 appends c@2 d@3 e@4}; b1 rejects {a|b ! producer-sequence|d ! producer-sequence}";
+        elect 1/0 1; b1 appends a@0 sequence=0; b1 appends b@1 sequence=1; b1 reloads; elect 1/1 1
+        {||b1 appends c@2e1 sequence=2; b1 appends d@3e1 sequence=3}
+        b1 rejects {a|b ! producer-sequence|c ! producer-sequence}";
 
     a_producer_does_not_repeat_a_rejected_batch_forever: "
         healthy; repeat 19 b1 rejects x; b1 rejects {x ! sequence-stuck|y}";

@@ -22,7 +22,8 @@ stories! {
         healthy; fault clock broker-1; {|b1 compacts 2 a@0 b@1}; b1 compacts 2 a@0 tombstone=1 {! tombstone-too-early|}";
 
     only_an_orderly_stop_spares_a_log_its_recovery: "
-        healthy; {|b3 shuts-down|fault lie broker-3|fault lie broker-2}
+        healthy; b3 shuts-down; {||begin lie broker-3|begin lie broker-2}; b3 reloads clean; b3 registered 1
+        b3 {loses-power|shuts-down|loses-power|loses-power}
         b3 reloads clean {! false-clean-start||! false-clean-start=UntrustedDisk|! false-clean-start}";
 
     an_orderly_stop_keeps_the_log_start: "

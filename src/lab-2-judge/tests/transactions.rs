@@ -9,11 +9,11 @@ stories! {
         {job marked|job marked ! marker-not-awaited|}; job completed {||! marker-not-awaited}";
 
     a_coordinator_that_lost_records_excuses_only_its_own_transactions: "
-        elect 1/0 1 in=transactions-0; elect 1/0 1 in=transactions-1; elect 1/0 1
+        elect 1/0 1 in=transactions-0; elect 1/0 1 in=transactions-1; elect 1/0 1; job initialized; job begins
         b1 appends t@0 in=transactions-{1|0}; b1 hw 1 in=transactions-{1|0}
         b1 loses-power; b1 loads in=transactions-{1|0}
         elect 1/1 1 in=transactions-{1|0} ! leader-completeness=LastReplicaLostPower; elect 1/1 1 in=transactions-{0|1}
-        job initialized; job begins; job aborts; job completed ! marker-not-awaited{=LastReplicaLostPower|}";
+        job aborts; job completed ! marker-not-awaited{=LastReplicaLostPower|}";
 
     a_decided_transaction_gets_its_markers_soon_unless_a_fault_is_in_force: "
         healthy; job begins; job commits; {|||begin crash broker-4}; wait {29|31|31|100}

@@ -141,9 +141,9 @@ fn story_of(cause: Cause) -> Option<&'static str> {
              finds poll-skip ! poll-skip"
         }
         Cause::TopicRecreated => {
-            "healthy; {*delete|}; elect 1/0 1 in=orders#2-0; p1 sends x in=orders#2-0; b1 appends x@0 in=orders#2-0
-             b1 hw 1 in=orders#2-0; p1 acked x@0 in=orders#2-0; c1 polls committed=1 in=orders#2-0
-             finds committed-too-far ! committed-too-far"
+            "healthy; c1 polls a@0; {*delete|}; elect 1/0 1 in=orders#2-0; p1 sends x in=orders#2-0
+             b1 appends x@0 in=orders#2-0; b1 hw 1 in=orders#2-0; p1 acked x@0 in=orders#2-0
+             c1 polls committed=1 in=orders#2-0; finds committed-too-far ! committed-too-far"
         }
         Cause::LockedOut => "healthy; isr 1/0 13; fence 2; {*fence 2 epoch=8|}; check whole ! liveness",
         Cause::MissedDeposition => {
