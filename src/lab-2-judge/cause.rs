@@ -91,7 +91,7 @@ causes! {
     Rebalanced: Settings("a rebalance"), "the partition moved between members of the group";
     Sought: Settings("a seek of the application"), "the application moved its position";
     BeganAtEnd: Settings("auto.offset.reset=latest"),
-        "a consumer without a committed offset began at the end of the log";
+        "a consumer without a valid position began at the end of the log";
     NotIsolated: Settings("several producers"),
         "Kafka does not isolate writes, so sends of several producers interleave";
     OffsetsExpired: Settings("offsets.retention.minutes"),

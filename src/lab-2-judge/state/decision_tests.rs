@@ -39,7 +39,7 @@ impl Run {
     }
 
     #[track_caller]
-    fn is_correct(self) -> Run {
+    fn breaks_nothing(self) -> Run {
         assert_eq!(self.sentences(), Vec::<String>::new());
         self
     }
@@ -130,12 +130,12 @@ mod quorum {
     /// Node 1 leads epoch 1 with five records. Node 2 has three of them.
     fn led() -> Run {
         let run = voted().stands(1, Leader, 1, Some(1), None).stores(1, 1, 5);
-        run.stands(2, Follower, 1, Some(1), Some(1)).stores(2, 1, 3).is_correct()
+        run.stands(2, Follower, 1, Some(1), Some(1)).stores(2, 1, 3).breaks_nothing()
     }
 
     #[test]
     fn a_controller_votes_once_in_an_epoch_and_remembers_that() {
-        voted().grants(2, 1, 1, (0, 0), false).opens(2).stands(2, Unattached, 1, None, Some(1)).is_correct();
+        voted().grants(2, 1, 1, (0, 0), false).opens(2).stands(2, Unattached, 1, None, Some(1)).breaks_nothing();
         voted().grants(2, 3, 1, (0, 0), false).breaks("has stored another vote");
         voted().opens(2).stands(2, Unattached, 1, None, None).breaks("forgot its vote");
         voted().opens(2).stands(2, Unattached, 0, None, None).breaks("went back from epoch 1");
@@ -143,9 +143,9 @@ mod quorum {
 
     #[test]
     fn a_controller_supports_only_an_up_to_date_log_and_only_without_a_leader() {
-        led().grants(2, 3, 1, (1, 3), true).is_correct();
+        led().grants(2, 3, 1, (1, 3), true).breaks_nothing();
         led().grants(2, 3, 1, (1, 2), true).breaks("whose log is behind");
-        led().step(2, RaftStep::Fetched).waits(2).grants(2, 3, 1, (1, 3), true).is_correct();
+        led().step(2, RaftStep::Fetched).waits(2).grants(2, 3, 1, (1, 3), true).breaks_nothing();
         led().step(2, RaftStep::Fetched).grants(2, 3, 1, (1, 3), true).breaks("its own leader is alive");
     }
 
@@ -162,17 +162,17 @@ mod quorum {
     fn nobody_leaves_a_working_epoch() {
         let leaves = |run: Run| run.stands(2, Prospective, 1, Some(1), Some(1));
         let resigns = |run: Run| run.stands(1, Resigned, 1, Some(1), None);
-        leaves(led().waits(2)).is_correct();
-        leaves(resigns(led())).is_correct();
+        leaves(led().waits(2)).breaks_nothing();
+        leaves(resigns(led())).breaks_nothing();
         leaves(led().waits(1)).breaks("before the fetch timeout");
         let fetched = || led().step(1, RaftStep::FetchedBy(key(2)));
-        resigns(fetched().waits(3)).is_correct();
+        resigns(fetched().waits(3)).breaks_nothing();
         resigns(fetched().waits(2)).breaks("a majority had fetched in time");
     }
 
     #[test]
     fn a_high_watermark_covers_only_what_a_majority_has_in_the_leaders_epoch() {
-        led().commits(1, 1, 1, 3).commits(2, 1, 1, 3).is_correct();
+        led().commits(1, 1, 1, 3).commits(2, 1, 1, 3).breaks_nothing();
         led().stores(4, 1, 5).commits(1, 1, 1, 4).breaks("no majority");
         led().commits(1, 1, 1, 3).commits(1, 1, 1, 2).breaks("lowered its high watermark");
         led().commits(1, 1, 1, 2).commits(2, 1, 1, 3).breaks("only its records below 2");
@@ -183,7 +183,7 @@ mod quorum {
 
     #[test]
     fn a_controller_keeps_what_it_shares_with_its_leader() {
-        led().opens(2).stores(2, 1, 3).is_correct();
+        led().opens(2).stores(2, 1, 3).breaks_nothing();
         led().opens(2).stores(2, 1, 2).breaks("restarted with log end 2");
         led().stores(2, 1, 2).breaks("truncated its log to 2");
     }
@@ -191,7 +191,7 @@ mod quorum {
     #[test]
     fn voters_change_one_at_a_time() {
         let committed = || led().commits(1, 1, 1, 3);
-        committed().stores(4, 1, 5).appends_voters(5, &[1, 2, 3, 4]).is_correct();
+        committed().stores(4, 1, 5).appends_voters(5, &[1, 2, 3, 4]).breaks_nothing();
         committed().appends_voters(5, &[1, 2, 3, 4]).breaks("has not caught up");
         committed().appends_voters(5, &[1]).breaks("several voters");
         led().appends_voters(5, &[1, 2]).breaks("before its epoch and the last change");
@@ -273,10 +273,10 @@ mod controller {
     fn a_session_protects_a_broker() {
         let heard = || active().waits(5).decides(decision(heartbeat(false, 0), broker(1), broker(1)));
         let expires = || decision(Trigger::SessionCheck, broker(1), fenced(1));
-        heard().waits(9).decides(expires()).is_correct();
+        heard().waits(9).decides(expires()).breaks_nothing();
         heard().waits(8).decides(expires()).breaks("fenced during its session");
         let registers = |after| decision(Trigger::Registration { clean_epoch: BrokerEpoch::NONE }, broker(1), after);
-        heard().waits(9).decides(registers(restarted(1))).is_correct();
+        heard().waits(9).decides(registers(restarted(1))).breaks_nothing();
         heard().decides(registers(restarted(1))).breaks("still had a session");
         heard().waits(9).decides(registers(Registration { is_fenced: false, ..restarted(1) })).breaks("as a fenced");
     }
@@ -287,7 +287,7 @@ mod controller {
         let registered = || active().decides(decision(registration, fenced(1), restarted(1)));
         let after = Registration { is_fenced: false, ..restarted(1) };
         let unfences = |applied| decision(heartbeat(false, applied), restarted(1), after);
-        registered().decides(unfences(10)).is_correct();
+        registered().decides(unfences(10)).breaks_nothing();
         registered().decides(unfences(9)).breaks("was unfenced");
         registered()
             .decides(Decision { broker_epoch: Some(BrokerEpoch(1)), ..unfences(10) })
@@ -306,7 +306,7 @@ mod controller {
             })
         };
         let ends = || decision(heartbeat(true, 0), leaving, Registration { is_fenced: true, ..leaving });
-        applied(10).decides(ends()).is_correct();
+        applied(10).decides(ends()).breaks_nothing();
         applied(9).decides(ends()).breaks("broker 2 has not applied");
         let partitions = vec![transition(None, state(1, &[1, 2, 3], &[]), state(2, &[2, 3], &[]))];
         applied(10).decides(Decision { partitions, ..ends() }).breaks("still leads");
@@ -315,12 +315,12 @@ mod controller {
     #[test]
     fn the_first_complete_replica_leads_in_a_new_epoch() {
         let all = || state(1, &[1, 2, 3], &[]);
-        fences(all(), state(2, &[2, 3], &[])).is_correct();
+        fences(all(), state(2, &[2, 3], &[])).breaks_nothing();
         fences(all(), state(3, &[2, 3], &[])).breaks("[3] as the leader");
         fences(all(), all()).breaks("[1] as the leader");
         fences(all(), Assignment { leader_epoch: LeaderEpoch(1), ..state(2, &[2, 3], &[]) })
             .breaks("without a new leader");
-        fences(state(1, &[1], &[3]), state(3, &[3], &[1])).is_correct();
+        fences(state(1, &[1], &[3]), state(3, &[3], &[1])).breaks_nothing();
         fences(state(1, &[1], &[]), state(2, &[2], &[])).breaks("[2] as the leader");
         let leaderless = Assignment { leader_epoch: LeaderEpoch(2), ..state(0, &[], &[1]) };
         fences(state(1, &[1], &[]), leaderless).breaks("as the last known leader");
@@ -328,7 +328,7 @@ mod controller {
 
     #[test]
     fn the_elr_has_the_replicas_that_left_a_small_isr_and_lost_nothing() {
-        fences(state(2, &[1, 2], &[]), state(2, &[2], &[1])).is_correct();
+        fences(state(2, &[1, 2], &[]), state(2, &[2], &[1])).breaks_nothing();
         fences(state(2, &[1, 2], &[]), state(2, &[2], &[])).breaks("[] as the ELR");
         fences(state(2, &[1, 2, 3], &[]), state(2, &[2, 3], &[1])).breaks("[1] as the ELR");
         let returns = |run: Run, clean_epoch, min_isr| {
@@ -337,7 +337,7 @@ mod controller {
             run.decides(Decision { partitions: vec![kept], ..decision(trigger, fenced(1), restarted(1)) })
         };
         let eligible = || fences(state(2, &[1, 2], &[]), state(2, &[2], &[1]));
-        returns(eligible(), 1, Some(2)).is_correct();
+        returns(eligible(), 1, Some(2)).breaks_nothing();
         returns(eligible(), -1, Some(2)).breaks("[1] as the ELR");
         returns(eligible(), 1, Some(3)).breaks("survived a change");
     }
@@ -350,7 +350,7 @@ mod controller {
             let request = PartitionRequest::Isr { leader_epoch, partition_epoch, members };
             grants(request, state(1, &[1], &[2]), state(1, isr, &[]))
         };
-        proposes(0, 1, &[1, 2]).is_correct();
+        proposes(0, 1, &[1, 2]).breaks_nothing();
         proposes(0, 1, &[1, 2, 3]).breaks("[1, 2, 3] as the ISR");
         proposes(-1, 1, &[1, 2]).breaks("had not proposed");
         proposes(0, 0, &[1, 2]).breaks("accepted broker 2");
@@ -360,11 +360,11 @@ mod controller {
     fn a_reassignment_ends_only_with_replicas_in_sync() {
         let shrunk = |isr| Assignment { replicas: ids(&[1, 2]), leader_epoch: LeaderEpoch(2), ..state(1, isr, &[]) };
         let shrinks = || PartitionRequest::Reassign(ids(&[1, 2]));
-        grants(shrinks(), state(1, &[1, 2, 3], &[]), shrunk(&[1, 2])).is_correct();
+        grants(shrinks(), state(1, &[1, 2, 3], &[]), shrunk(&[1, 2])).breaks_nothing();
         grants(shrinks(), state(1, &[1, 3], &[]), shrunk(&[1])).breaks("[1, 2] as the replicas");
         let moving = |isr| Assignment { adding: ids(&[3]), ..state(3, isr, &[]) };
         let reverted = |isr| Assignment { leader_epoch: LeaderEpoch(4), ..shrunk(isr) };
-        grants(PartitionRequest::Cancel, moving(&[1, 2, 3]), reverted(&[1, 2])).is_correct();
+        grants(PartitionRequest::Cancel, moving(&[1, 2, 3]), reverted(&[1, 2])).breaks_nothing();
         grants(PartitionRequest::Cancel, moving(&[3]), reverted(&[1])).breaks("cancelled a reassignment");
     }
 
@@ -377,7 +377,7 @@ mod controller {
             let run = Run::new().event("controller", TraceKind::Observed(committed));
             run.event("broker-1", TraceKind::Observed(Observation::Replica(orders(), led)))
         };
-        leads(1).is_correct();
+        leads(1).breaks_nothing();
         leads(2).breaks("has not committed");
     }
 }
@@ -402,9 +402,9 @@ mod clients {
     #[test]
     fn a_consumer_validates_with_each_leader_and_moves_back() {
         let fetches = PositionStep::Fetches { leader_epoch: LeaderEpoch(2) };
-        consumes(&[validated(1, 12, 10), fetches]).is_correct();
-        consumes(&[validated(1, 7, 7), fetches]).is_correct();
-        consumes(&[PositionStep::Placed { epoch: LeaderEpoch::NONE }, fetches]).is_correct();
+        consumes(&[validated(1, 12, 10), fetches]).breaks_nothing();
+        consumes(&[validated(1, 7, 7), fetches]).breaks_nothing();
+        consumes(&[PositionStep::Placed { epoch: LeaderEpoch::NONE }, fetches]).breaks_nothing();
         consumes(&[fetches]).breaks("without validating");
         consumes(&[validated(1, 7, 10)]).breaks("did not continue at the lower one");
         consumes(&[validated(0, 12, 10)]).breaks("validated epoch 0");
@@ -413,7 +413,7 @@ mod clients {
     #[test]
     fn a_consumer_gives_its_position_up_only_for_a_reason() {
         let out_of_range = |is_kept| PositionStep::OutOfRange { is_from_preferred_replica: true, is_kept };
-        consumes(&[out_of_range(true)]).is_correct();
+        consumes(&[out_of_range(true)]).breaks_nothing();
         consumes(&[out_of_range(false)]).breaks("only a follower");
         let reset =
             TraceKind::PositionReset { partition: orders().name, from: 10, to: 0, reason: ResetReason::OutOfRange };
@@ -428,7 +428,7 @@ mod clients {
                 Run::new().detail("broker-1", Detail::Fencing { transactional_id, producer_id: 7, producer_epoch });
             run.detail("producer-1", Detail::producer_failed(transactional_id, (7, 3), error))
         };
-        fails(3, ErrorCode::ProducerFenced).is_correct();
+        fails(3, ErrorCode::ProducerFenced).breaks_nothing();
         fails(2, ErrorCode::ProducerFenced).breaks("stopped with PRODUCER_FENCED");
         fails(2, ErrorCode::InvalidTxnState).breaks("stopped with INVALID_TXN_STATE");
         fails(3, ErrorCode::ConcurrentTransactions).breaks("stopped with CONCURRENT_TRANSACTIONS");
@@ -441,8 +441,8 @@ mod clients {
         let replaced = |run: Run| run.detail("broker-1", Detail::MemberReplaced { group, instance });
         let fails = |run: Run, error: ErrorCode| run.detail("consumer-1", Detail::MemberFailed { error: error.code() });
         let lone = || starts(Run::new(), "consumer-1");
-        fails(starts(lone(), "consumer-2"), ErrorCode::FencedInstanceId).is_correct();
-        fails(replaced(lone()), ErrorCode::FencedInstanceId).is_correct();
+        fails(starts(lone(), "consumer-2"), ErrorCode::FencedInstanceId).breaks_nothing();
+        fails(replaced(lone()), ErrorCode::FencedInstanceId).breaks_nothing();
         fails(replaced(starts(lone(), "consumer-1")), ErrorCode::FencedInstanceId).breaks("FENCED_INSTANCE_ID");
         fails(lone(), ErrorCode::UnreleasedInstanceId).breaks("UNRELEASED_INSTANCE_ID");
         fails(lone(), ErrorCode::GroupIdNotFound).breaks("GROUP_ID_NOT_FOUND");

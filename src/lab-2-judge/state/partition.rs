@@ -88,6 +88,8 @@ pub(crate) struct Takeover {
     pub uncommitted: Vec<BatchInfo>,
     /// The batches that it took out of the committed log.
     pub dropped: Vec<BatchInfo>,
+    /// The leader lacked committed records, and nothing allowed that.
+    pub is_bug: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -348,7 +350,7 @@ impl Partition {
         leader: BrokerId,
         epoch: LeaderEpoch,
         lacks: Option<Offset>,
-    ) {
+    ) -> &mut Takeover {
         let replica = self.logs.iter().find(|replica| replica.broker == leader).expect("a leader has a replica");
         let (start, end) = (self.led_from, lacks.unwrap_or(self.high_watermark));
         let mut dropped = Vec::new();
@@ -369,7 +371,16 @@ impl Partition {
             (self.high_watermark, self.expired_to) = (end, self.expired_to.min(end));
             self.logs.iter_mut().for_each(|replica| replica.compared = replica.compared.min(end));
         }
-        self.takeovers.push(Takeover { event, at, epoch, leader, high_watermark: end, uncommitted, dropped });
+        self.takeovers.push_mut(Takeover {
+            event,
+            at,
+            epoch,
+            leader,
+            high_watermark: end,
+            uncommitted,
+            dropped,
+            is_bug: false,
+        })
     }
 
     pub(crate) fn is_committed(&self, batch: &BatchInfo) -> bool {

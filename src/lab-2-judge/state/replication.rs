@@ -274,7 +274,9 @@ impl ClusterState {
         }
         let lacks = partition.first_lacking(leader, Offset::ZERO);
         let breach = leader_completeness::check(partition, broker, epoch, lacks);
-        if let Some((loss, offsets)) = leader_completeness::loss(self, partition, leader, lacks) {
+        let loss = leader_completeness::loss(self, partition, leader, lacks);
+        let is_bug = breach.is_some() && loss.is_none();
+        if let Some((loss, offsets)) = loss {
             let reused = lacks.unwrap_or(end)..end.min(offsets.end);
             self.ledger.follow(self.now, Subject::Offsets(id), loss).over(reused);
             self.ledger.follow(self.now, Subject::Records(id), loss).over(offsets);
@@ -285,7 +287,7 @@ impl ClusterState {
         if lacks.is_some() {
             self.ledger.end(self.now, Subject::Partition(id), Cause::MissedDeposition);
         }
-        self.partitions[at].take_over(self.now, broker, epoch, lacks);
+        self.partitions[at].take_over(self.now, broker, epoch, lacks).is_bug = is_bug;
         self.report(id, breach);
     }
 

@@ -8,6 +8,7 @@ use crate::check::Duplicate;
 use crate::records::{Append, Log};
 use crate::rules::prelude::*;
 use crate::rules::producers::producer_sequence::forgetting;
+use crate::rules::producers::sequence_refused::restated;
 
 /// Each pair of copies needs an allowance of its own.
 pub fn allowance(judge: &Judge, Duplicate { key, value, offsets, .. }: &Duplicate) -> Option<Allowance> {
@@ -34,6 +35,9 @@ pub fn allowance(judge: &Judge, Duplicate { key, value, offsets, .. }: &Duplicat
 fn repeated(judge: &Judge, log: &Log, value: u64, first: &Append, second: &Append) -> Option<Allowance> {
     let (state, record, date) = (judge.state, Subject::Record(log.id, value), first.event.max(second.event));
     let forgotten = || {
+        // A leader recognises only the retry of a batch, and never a value that the application has sent again.
+        let is_sent_once = log.records.get(&value)?.sends.len() == 1;
+        (is_sent_once || first.batch.crc == second.batch.crc).then_some(())?;
         let producer = Subject::ProducerState(log.id, second.broker, first.producer_id?);
         forgetting(state, producer, first.batch.base_offset, first.event..date)
     };
@@ -41,7 +45,7 @@ fn repeated(judge: &Judge, log: &Log, value: u64, first: &Append, second: &Appen
         .ledger
         .search(date, record, &[Cause::RetryAppendedTwice])
         .find()
-        .or_else(|| state.ledger.search(date, record, &[Cause::NewProducerEpoch]).find())
+        .or_else(|| restated(state, record, date))
         .or_else(forgotten)
         .or_else(|| written_again(judge, log, value, first, second))
 }

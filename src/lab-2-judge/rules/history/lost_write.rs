@@ -95,7 +95,9 @@ pub fn in_different_logs(judge: &Judge, log: &Log, one: (u64, Offset), other: (u
             if partition.was_ever_committed(&copy.batch) { other.batch.leader_epoch } else { partition.leader_epoch };
         let takeover = partition.left_behind(&copy.batch, |takeover| takeover.epoch <= epoch)?;
         let until = takeover.event.max(copy.event);
-        loss(judge, log, value, offset, copy, takeover).or_else(|| expiry(judge, log, value, offset, copy, until))
+        loss(judge, log, value, offset, copy, takeover)
+            .or_else(|| expiry(judge, log, value, offset, copy, until))
+            .or_else(|| compaction(judge, log, value, offset, copy, until))
     };
     let mut pairs = ones.iter().flat_map(|first| others.iter().map(move |second| (*first, *second)));
     let deletion = || {

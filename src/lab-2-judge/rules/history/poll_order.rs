@@ -134,6 +134,7 @@ pub fn committed_too_far(judge: &Judge, case: &CommittedTooFar) -> Option<Allowa
         date: judge.date_of(*operation),
     };
     let may_begin_at_end = settings.members(group).any(|(_, member)| member.may_begin_at_end);
-    skip.of_all(judge, Offset(handed.map_or(0, |handed| handed + 1)), Offset(*committed))
-        .or(may_begin_at_end.then(|| Setting::BeganAtEnd.into()))
+    let at_end = may_begin_at_end.then(|| Setting::BeganAtEnd.into());
+    let of_records = || skip.of_all(judge, Offset(handed.map_or(0, |handed| handed + 1)), Offset(*committed));
+    at_end.filter(|_| handed.is_none()).or_else(of_records).or(at_end)
 }

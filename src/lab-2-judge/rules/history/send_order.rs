@@ -7,6 +7,7 @@ use super::lost_write::{in_different_logs, never_appended};
 use crate::check::Jump;
 use crate::rules::prelude::*;
 use crate::rules::producers::producer_sequence::forgetting;
+use crate::rules::producers::sequence_refused::restated;
 
 pub fn allowance(judge: &Judge, Jump { key, values, offsets, .. }: &Jump) -> Option<Allowance> {
     let (state, log) = (judge.state, judge.log(key)?);
@@ -31,18 +32,18 @@ pub fn allowance(judge: &Judge, Jump { key, values, offsets, .. }: &Jump) -> Opt
             forgetting(state, known, ahead.batch.base_offset, ahead.event..date)
         };
         // Within one epoch the sequences keep the order, also for batches that were renumbered.
-        let restated = || {
+        let renumbered = || {
             let mut records = records
                 .iter()
                 .filter(|_| behind.producer_epoch != ahead.producer_epoch || behind.producer_id != ahead.producer_id);
-            records.find_map(|record| state.ledger.search(date, *record, &[Cause::NewProducerEpoch]).find())
+            records.find_map(|record| restated(state, *record, date))
         };
         retried
             .filter(|_| producer.has_several_in_flight)
             .map(|retry| retry.causing(Cause::RetryOvertaken))
             // A request that its producer has stopped waiting for may still arrive.
             .or_else(|| judge.ledger.search(date, records[0], &[Cause::RetryOvertaken]).find())
-            .or_else(restated)
+            .or_else(renumbered)
             .or_else(forgotten)
     };
     overtaken()

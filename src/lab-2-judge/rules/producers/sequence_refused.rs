@@ -1,6 +1,7 @@
 //! An idempotent producer must not fail records because of their sequences. The runner sees such a failure.
 
 use super::producer_sequence::KNOWN_BATCHES;
+use crate::Class;
 use crate::rules::prelude::*;
 use crate::state::producers::Committed;
 
@@ -23,10 +24,21 @@ pub fn why_new_epoch(state: &ClusterState, partition: &Partition, producer: Name
     gave_up.or_else(|| missed_sequences(state, partition, producer))
 }
 
+/// The reason for which a record was sent again under a new epoch by `date`. A known defect keeps its name.
+pub fn restated(state: &ClusterState, record: Subject, date: EventId) -> Option<Allowance> {
+    [&[Cause::NewProducerEpoch], Cause::REUSE]
+        .iter()
+        .find_map(|causes| state.ledger.search(date, record, causes).find())
+}
+
 /// Why a leader may expect other sequences than the producer's unfinished batches have. It has lost earlier batches,
 /// has forgotten the producer, or has built its state again and recognises only the last batch.
 fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name) -> Option<Allowance> {
     let (id, since) = (partition.id, settled(partition, producer));
+    // The sequences that went with a bug are part of that bug.
+    if partition.takeovers.iter().any(|takeover| takeover.is_bug && since <= takeover.event) {
+        return None;
+    }
     let recreated = state.precedent(Subject::Offsets(id), &[Cause::TopicRecreated]).since(since).find();
     // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have got.
     let since = partition.producers.first_attempt(producer).map_or(since, |first| first.max(since));
@@ -40,7 +52,7 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name)
     };
     let lost = recreated.or_else(|| search(Subject::Offsets(id), Cause::REUSE));
     let reason = lost.or_else(|| partition.leaders_since(since).find_map(of_leader))?;
-    Some(reason.causing(Cause::NewProducerEpoch))
+    Some(if reason.cause().class() == Class::KnownDefect { reason } else { reason.causing(Cause::NewProducerEpoch) })
 }
 
 /// The send of the producer's last committed batch that cannot be in flight any more. Nothing before it matters.

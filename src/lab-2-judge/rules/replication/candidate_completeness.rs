@@ -1,7 +1,7 @@
 //! Every member of the ISR can be elected, so each must hold all committed records. This is checked when records become
 //! committed, and when a replica joins. A member that holds other records instead breaks `strong-isr`.
 
-use faultline_trace::covering;
+use faultline_trace::{covering, range};
 
 use super::leader_completeness::{hole_in_committed_log, lost_copy, unheard_loss};
 use crate::breach::Weakness;
@@ -56,7 +56,12 @@ pub fn allowance(case: &Case) -> Option<Allowance> {
         _ => return None,
     };
     match member {
-        Weakness::Short { broker, .. } => why_lacking(state, partition, leader, broker, end + -1),
+        Weakness::Short { broker, log_end } => {
+            // A follower is caught up if its leader has no record beyond the follower's log end (`LocalLog.read`).
+            let lacks_no_record = range(&partition.committed, log_end, end).is_empty();
+            let hole = || hole_in_committed_log(state, partition, log_end..end).filter(|_| lacks_no_record);
+            why_lacking(state, partition, leader, broker, end + -1).or_else(hole)
+        }
         Weakness::Diverged { broker, offset } => {
             // The first records of a lost batch may have expired before.
             let last = covering(&partition.committed, offset).map_or(offset, |batch| batch.last_offset);
