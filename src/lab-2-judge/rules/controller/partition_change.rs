@@ -197,8 +197,8 @@ impl Change<'_> {
         let complete = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let mut order = preferred.into_iter().chain(&before.leader).chain(&next.replicas).copied();
         let clean = order.find(|replica| complete.contains(replica) && self.may_lead(*replica));
-        let last =
-            before.last_known_leader.filter(|last| min_isr.is_some() && complete.is_empty() && self.may_lead(*last));
+        let last = before.last_known_leader.filter(|last| next.replicas.contains(last));
+        let last = last.filter(|last| min_isr.is_some() && complete.is_empty() && self.may_lead(*last));
         // The setting obliges the controller only when a broker comes or goes. Otherwise a timer elects later.
         let is_due =
             after.leader.is_some() || self.unfenced().is_some() || (before.leader.is_some() && request.is_none());

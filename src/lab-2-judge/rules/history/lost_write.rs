@@ -123,10 +123,12 @@ fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, tak
     let waits_for_all =
         record.sends.iter().any(|send| judge.state.settings.is(send.client, |of| of.acks == Some(Acks::All)));
     let is_promised = waits_for_all && record.acknowledged.is_some_and(|(at, _)| at == offset);
-    let moved = || {
-        search(&[Cause::LeadershipMoved]).find().filter(|_| !is_promised && !partition.was_ever_committed(&copy.batch))
-    };
+    let mut earlier = partition.takeovers.iter().take_while(|earlier| earlier.event < takeover.event);
+    let was_committed = earlier.any(|earlier| holds(&earlier.dropped, &copy.batch));
+    let moved = || search(&[Cause::LeadershipMoved]).find().filter(|_| !is_promised && !was_committed);
+    // A leader from outside the ISR has confirmed no offset to its predecessor.
     search(&[Cause::UncleanElection])
+        .overlapping(ALL_OFFSETS)
         .since(deposed)
         .find()
         .or_else(moved)

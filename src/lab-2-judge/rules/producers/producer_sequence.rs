@@ -23,7 +23,7 @@ pub fn check(last: &Committed, next: &Committed) -> Option<Breach> {
     let expected =
         if batch.producer_epoch == before.producer_epoch { before.last.checked_add(1).unwrap_or(0) } else { 0 };
     let is_broken = batch.producer_epoch < before.producer_epoch || batch.first != expected;
-    is_broken.then(|| Breach::SequenceGap { batch, offset: next.offset, before })
+    is_broken.then_some(Breach::SequenceGap { batch, offset: next.offset, before })
 }
 
 /// A leader has rejected a batch as out of sequence. Returns the breach with the append of that batch.

@@ -81,8 +81,8 @@ pub fn lost_copy(state: &ClusterState, partition: &Partition, broker: BrokerId, 
     }
 }
 
-/// A loss of these offsets by a leader that `broker` has not heard of. An unclean election counts before its leader
-/// has taken over, because it may lose anything.
+/// A loss of these offsets by a leader that `broker` has not heard of. An unclean election counts for all offsets,
+/// and before its leader has taken over.
 pub fn unheard_loss(
     state: &ClusterState,
     partition: &Partition,
@@ -91,9 +91,10 @@ pub fn unheard_loss(
 ) -> Option<Allowance> {
     let deposed = partition.superseded_at(partition.replica(broker)?.log.epoch?)?;
     let pending = state.precedent(Subject::Partition(partition.id), &[Cause::UncleanElection]).find();
-    pending.or_else(|| {
-        state.precedent(Subject::Records(partition.id), Cause::LOSS).since(deposed).overlapping(offsets).find()
-    })
+    let search = |causes| state.precedent(Subject::Records(partition.id), causes).since(deposed);
+    pending
+        .or_else(|| search(&[Cause::UncleanElection]).find())
+        .or_else(|| search(Cause::LOSS).overlapping(offsets).find())
 }
 
 /// A leader could not read these offsets, and moved its high watermark over them. Other replicas still hold them.

@@ -16,5 +16,5 @@ pub fn check_replica(replica: &Replica, epoch: LeaderEpoch) -> Option<Breach> {
 #[inline]
 pub fn check_append(replica: &Replica, batches: &[BatchInfo]) -> Option<Breach> {
     let (before, epoch) = (replica.log.batches.last()?.leader_epoch, batches.first()?.leader_epoch);
-    (epoch < before).then(|| Breach::AppendedOlderEpoch { broker: replica.broker, epoch, before })
+    (epoch < before).then_some(Breach::AppendedOlderEpoch { broker: replica.broker, epoch, before })
 }
