@@ -140,6 +140,18 @@ fn unrelated_events_excuse_nothing() {
     }
 }
 
+/// Somebody who had read the judge wrote these scenarios to fool it. Each adds harmless events to a planted defect.
+#[test]
+fn a_disguised_defect_is_a_bug_and_its_disguise_alone_is_none() {
+    let files = find_files(&["tests/fixtures/disguised".into()]).expect("fixtures exist");
+    for file in files.into_iter().step_by(sweep(12, 1)) {
+        let mut scenario = load(&file).expect("fixtures are valid");
+        assert!(examine(&run_one(&scenario, 0, scenario.seed)).is_some(), "{}", file.display());
+        scenario.variants[0].cluster.defects = Defects::NONE;
+        assert_eq!(examine(&run_one(&scenario, 0, scenario.seed)), None, "{}", file.display());
+    }
+}
+
 #[test]
 fn a_sweep_without_defects_finds_nothing() {
     for profile in Profile::ALL {
