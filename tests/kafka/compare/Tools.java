@@ -100,6 +100,8 @@ public class Tools {
             for (int i = 0; i < 9; i++) line = line.replace(":" + (port + i), ":PORT" + i);
             line = line.replaceAll("[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}", "(uuid)")
                 .replaceAll("(?<![A-Za-z0-9_.-])(?=[A-Za-z_-]*\\d)(?=[^A-Z]*[A-Z])[A-Za-z0-9_-]{22}(?![A-Za-z0-9_.-])", "(id)")
+                // One id in 40 has no digit. It still mixes cases as no word does, and 16 bytes in Base64 end in A, Q, g or w.
+                .replaceAll("(?<![\\w.-])(?=[\\w-]*[a-z])(?=[\\w-]*[A-Z]{2})[\\w-]{21}[AQgw](?![\\w.-])", "(id)")
                 .replaceAll("\\b1[78]\\d{11}\\b", "(time)").replaceAll("\\d{4}-\\d\\d-\\d\\d[ T]\\d\\d:\\d\\d:\\d\\d[.,:]?\\d*", "(time)")
                 .replaceAll("\\s+", " ").trim();
             if (shape) line = line.replaceAll("\\d+([.,]\\d+)*", "N");
