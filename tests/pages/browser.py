@@ -95,10 +95,19 @@ class Browser:
 
     def wait(self, condition, seconds=10):
         end = time.monotonic() + seconds
-        while not self.run(f"Boolean({condition})"):
+        while not self.holds(condition):
             if time.monotonic() > end:
                 raise AssertionError(f"never true: {condition}")
             time.sleep(0.02)
+
+    def holds(self, condition):
+        """The browser rejects a script that meets a navigation. The condition is then not true yet."""
+        try:
+            return self.run(f"Boolean({condition})")
+        except RuntimeError as error:
+            if "Inspected target navigated" not in str(error):
+                raise
+            return False
 
     def run(self, script):
         """The value of an expression in the page."""
