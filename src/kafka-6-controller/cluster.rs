@@ -49,9 +49,10 @@ pub fn register_broker(
         None => (BrokerEpoch(next_offset.0), true, false),
     };
     let mut records = Vec::new();
-    if let Some(former) = existing.filter(|_| amended.is_none()) {
-        assert!(former.epoch < broker_epoch, "each incarnation of a broker has a higher epoch");
-        let was_orderly = former.epoch.0 == request.previous_broker_epoch;
+    // A broker that was unregistered may still be the last member of an ISR.
+    if amended.is_none() {
+        assert!(existing.is_none_or(|former| former.epoch < broker_epoch), "each incarnation has a higher epoch");
+        let was_orderly = existing.is_some_and(|former| former.epoch.0 == request.previous_broker_epoch);
         replication::handle_broker_shutdown(state, broker, was_orderly, &mut records);
     }
     let has_directories = state.image.metadata_version() >= MetadataVersion::DIRECTORIES;

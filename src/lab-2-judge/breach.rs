@@ -117,7 +117,7 @@ pub enum Breach {
     PartitionChange { wrong: partition_change::Wrong },
     #[error("{consumer} {wrong}")]
     ConsumerPosition { consumer: Name, wrong: consumer_position::Wrong },
-    #[error("{client} stopped with {}, and nothing had happened that justifies it", error_name(*.error))]
+    #[error("{client} stopped with the fatal error {}", error_name(*.error))]
     FatalError { client: Name, error: i16 },
 
     // Producers and transactions.

@@ -186,6 +186,15 @@ causes! {
     /// (`Partition.handleAlterPartitionError`). The first copy arrived later.
     GrantedLate: KnownDefect("unconfirmed"),
         "the controller accepted a late copy of an ISR change that the leader had given up";
+    /// A transaction coordinator checks a request against its memory before it writes (`TransactionCoordinator.endTransaction`).
+    StaleCoordinator: KnownDefect("unconfirmed"),
+        "a deposed transaction coordinator rejected the request, because it did not know the current transaction";
+    /// The previous epoch, by which a coordinator recognizes a retry (KIP-360), is not stored (`TransactionLogValue`).
+    EpochBumpForgotten: KnownDefect("unconfirmed"),
+        "the producer asked again for a new epoch, and the next coordinator took it for a rival";
+    /// A controller that is no voter in its own log never stands for election (`QuorumState.transitionToProspective`).
+    RemovedLeaderNeeded: KnownDefect("unconfirmed"),
+        "the active controller lost its role while it removed itself, and no other can be elected with a shorter log";
 }
 
 impl Cause {

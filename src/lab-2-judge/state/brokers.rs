@@ -44,6 +44,8 @@ pub(crate) struct Broker {
     pub has_shut_down: bool,
     /// Only a restart brings a failed log directory back.
     pub has_failed_dir: bool,
+    /// The registration in which a log directory failed. The controller avoids that directory until the next one.
+    pub failed_dir_in: Option<BrokerEpoch>,
 }
 
 impl Brokers {
@@ -112,6 +114,7 @@ impl ClusterState {
             self.drop_page_cache(broker);
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.replica(broker).is_some()) {
+            self.ledger.end(self.now, Subject::Replica(partition.id, broker), Cause::StaleCoordinator);
             let replica = partition.replica_mut(broker);
             (replica.leads, replica.is_loaded) = (None, false);
             replica.log.power_lost |= power_lost;
@@ -134,7 +137,7 @@ impl ClusterState {
                 known.has_shut_down = true;
                 self.replicas_of(broker).for_each(|replica| replica.is_closed = true);
             }
-            BrokerEvent::LogDirFailed { .. } => known.has_failed_dir = true,
+            BrokerEvent::LogDirFailed { .. } => (known.has_failed_dir, known.failed_dir_in) = (true, known.epoch),
         }
     }
 

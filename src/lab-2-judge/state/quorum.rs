@@ -12,6 +12,7 @@ use faultline_world::name::Name;
 
 use super::ClusterState;
 use crate::breach::Breach;
+use crate::{Allowance, Cause, Subject};
 
 /// The partition that the violations of the quorum are about.
 pub(super) fn metadata() -> TopicPartition {
@@ -57,6 +58,12 @@ impl Quorum {
 }
 
 impl ClusterState {
+    /// Why no controller can be elected: the last one has left its own removal uncommitted.
+    pub(crate) fn why_no_controller(&self) -> Option<Allowance> {
+        let removal = self.precedent(Subject::Partition(metadata()), &[Cause::RemovedLeaderNeeded]);
+        removal.find().filter(|_| self.quorum.leader.is_none())
+    }
+
     /// Every fault has ended, and some controller still lacks metadata.
     pub fn note_stuck_controllers(&mut self, at: Time) {
         let log_ends = self.quorum.logs.iter().map(|(machine, (_, end))| (*machine, *end)).collect();
@@ -113,7 +120,16 @@ impl ClusterState {
     }
 
     pub(super) fn observe_quorum(&mut self, machine: Name, event: &QuorumEvent) {
-        let quorum = &mut self.quorum;
+        let (quorum, subject) = (&mut self.quorum, Subject::Partition(metadata()));
+        match event {
+            QuorumEvent::Voters { machines } if !machines.iter().any(|voter| *voter == *machine) => {
+                self.ledger.begin(self.now, subject, Cause::RemovedLeaderNeeded);
+            }
+            QuorumEvent::Elected { .. } | QuorumEvent::Committed { as_leader: true, .. } => {
+                self.ledger.end(self.now, subject, Cause::RemovedLeaderNeeded);
+            }
+            _ => {}
+        }
         let wrong = match *event {
             QuorumEvent::Elected { leader_epoch, log_end, last_epoch } => {
                 // Late votes can elect a candidate whose epoch is over. It can commit nothing.

@@ -247,6 +247,7 @@ impl ClusterState {
             leadership.maximal_isr.clear();
         }
         let id = partition.id;
+        self.ledger.end(self.now, Subject::Replica(id, broker), Cause::StaleCoordinator);
         self.report(id, went_back);
     }
 
@@ -282,6 +283,7 @@ impl ClusterState {
             self.ledger.follow(self.now, Subject::Records(id), loss).over(offsets);
         }
         self.ledger.note(self.now, Subject::Records(id), Cause::LeadershipMoved);
+        self.transaction_coordinator_moved(at, broker);
         self.ledger.end(self.now, Subject::Partition(id), Cause::UncleanElection);
         self.ledger.end(self.now, Subject::Replica(id, broker), Cause::EligibleButMoved);
         if lacks.is_some() {

@@ -27,6 +27,8 @@ pub(crate) struct Transactions {
     pub ended: BTreeMap<(TopicPartition, i64), Time>,
     /// The events since which a loss can leave transactions of each id in doubt.
     pub exposures: BTreeMap<String, Exposure>,
+    /// The last call of each transactional client.
+    pub calls: BTreeMap<Name, (EventId, TransactionCall)>,
     legacy: Legacy,
 }
 
@@ -195,6 +197,7 @@ impl ClusterState {
     }
 
     pub(super) fn transaction_called(&mut self, client: Name, id: Name, call: TransactionCall) {
+        self.transactions.calls.insert(client, (self.now.event, call));
         if call == TransactionCall::Begin {
             self.decisions.members.entry(client).and_modify(|member| member.transaction_began = Some(self.now.at));
         }
@@ -216,6 +219,20 @@ impl ClusterState {
                     self.ledger.begin(self.now, Subject::Client(client), Cause::SequenceNotReset);
                 }
             }
+        }
+    }
+
+    /// A broker has begun to lead. Until its predecessors hear of that, the partition has several coordinators.
+    pub(super) fn transaction_coordinator_moved(&mut self, at: usize, broker: BrokerId) {
+        let (now, is_legacy, log) = (self.now, self.has_legacy_transactions(), &self.partitions[at]);
+        if *log.id.topic.0 != *TRANSACTION_TOPIC {
+            return;
+        }
+        for deposed in log.logs.iter().filter(|other| other.leads.is_some() && other.broker != broker) {
+            self.ledger.begin(now, Subject::Replica(log.id, deposed.broker), Cause::StaleCoordinator);
+        }
+        if is_legacy {
+            self.ledger.note(now, Subject::Partition(log.id), Cause::EpochBumpForgotten);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::*;
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, ResetReason};
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Rebalance, Value};
@@ -231,6 +232,7 @@ impl Story {
             }
             "stores" => QuorumEvent::Stored { log_end: Offset(step.at(3)), last_epoch: epoch },
             "commits" => QuorumEvent::Committed { offset: Offset(step.at(3)), leader_epoch: epoch, as_leader: true },
+            "keeps" => QuorumEvent::Voters { machines: vec![format!("controller-{epoch}")] },
             "resigns" => QuorumEvent::Deposed { leader_epoch: epoch },
             _ => panic!("no such step: {:?}", step.words),
         };
@@ -319,6 +321,17 @@ impl Story {
             "commits" => self.push(client, calls(TransactionCall::Commit)),
             "requests-commit" => self.push(client, calls(TransactionCall::CommitSent)),
             "aborts" => self.push(client, calls(TransactionCall::Abort)),
+            verb @ ("fenced" | "rejected") => {
+                let error =
+                    if verb == "fenced" { ErrorCode::ProducerFenced } else { ErrorCode::InvalidTxnState }.code();
+                let failed = Detail::ProducerFailed {
+                    transactional_id: Name::of("job"),
+                    producer_id: 7,
+                    producer_epoch: 0,
+                    error,
+                };
+                self.observe(client, Observation::Detail(failed));
+            }
             "succeeded" => self.record(operation(EventType::Ok, Function::Txn, records(step).map(send).collect())),
             "failed" => self.record(operation(EventType::Fail, Function::Txn, records(step).map(send).collect())),
             "unsure" => self.record(operation(EventType::Info, Function::Txn, records(step).map(send).collect())),

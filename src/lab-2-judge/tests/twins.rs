@@ -165,6 +165,17 @@ fn story_of(cause: Cause) -> Option<&'static str> {
             "healthy; c2 subscribes {cooperative|}; c2 joins 1; c2 owns 1; c1 joins 2; c2 ends; c2 subscribes
              c2 joins 2 as=new; *check owners ! stuck-group"
         }
+        Cause::StaleCoordinator => {
+            "elect 1/0 12 in=transactions-0; {|b1 follows 1 in=transactions-0}; *elect 2/1 2 in=transactions-0
+             p4 commits; p4 rejected ! fatal-error"
+        }
+        Cause::EpochBumpForgotten => {
+            "set cluster transaction.version 0; elect 1/0 12 in=transactions-0; b1 crashes; p4 aborts
+             {*elect 2/1 2 in=transactions-0|}; p4 fenced ! fatal-error"
+        }
+        Cause::RemovedLeaderNeeded => {
+            "healthy; isr 1/0 1; q1 elected 1 0; {*q1 keeps 2|q1 keeps 1}; q1 resigns 1; check whole ! liveness"
+        }
         Cause::NotLetGo => "healthy; c1 subscribes; c1 owns 1; {*group unclaimed|}; c2 owns 1 ! owned-twice",
         Cause::GrownByCleaning => {
             "healthy; {*b1 compacts 1|}; b2 stops-fetching beyond-segment; isr 1/0 13; check whole ! liveness"

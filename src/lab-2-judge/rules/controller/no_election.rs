@@ -16,6 +16,7 @@ pub fn check(state: &ClusterState, partition: &Partition) -> Option<Breach> {
         broker.is_unfenced
             && Some(since) < broker.unfenced_at
             && !broker.has_failed_dir
+            && broker.failed_dir_in != broker.epoch
             && partition.replicas.contains(candidate)
     };
     let mut candidates = isr.iter().chain(elr).chain(last_known_leader.iter().filter(|_| elr.is_empty()));

@@ -118,14 +118,21 @@ impl Change<'_> {
     }
 
     fn leaving(&self) -> Option<BrokerId> {
-        self.decision.broker.filter(|broker| !self.may_lead(*broker))
+        // A fenced broker that only reports where its replicas are leaves no ISR (`handleAssignReplicasToDirs`).
+        let is_report = self.decision.trigger == Trigger::Other;
+        let leaves =
+            |broker: &BrokerId| self.transition.offline.contains(broker) || !(is_report || self.is_active(*broker));
+        self.decision.broker.filter(leaves)
     }
 
     /// The broker that may have lost records, because it is gone or has not shut down cleanly.
     fn unclean(&self) -> Option<BrokerId> {
         let [before, after] = registrations(self.decision);
         let is_unclean = match self.decision.trigger {
-            Trigger::Registration { clean_epoch } => before?.epoch != after?.epoch && before?.epoch != clean_epoch,
+            Trigger::Registration { clean_epoch } => {
+                let epoch = after?.epoch;
+                before.is_none_or(|before| ![epoch, clean_epoch].contains(&before.epoch))
+            }
             Trigger::Unregistration => true,
             Trigger::Heartbeat { .. } | Trigger::SessionCheck | Trigger::Other => false,
         };

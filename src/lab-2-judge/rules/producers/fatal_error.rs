@@ -1,6 +1,7 @@
 //! A client stops with a fatal error only after an event that justifies it, such as a successor or a timeout.
 
 use faultline_protocol::ErrorCode;
+use faultline_trace::TransactionCall;
 
 use crate::rules::prelude::*;
 use crate::rules::transactions::stuck_transaction::lost_state;
@@ -74,7 +75,7 @@ fn joins_again(state: &ClusterState, client: Name, member: &Member) -> bool {
 
 /// A coordinator that has lost committed records knows an older epoch, or does not know the group.
 fn allowance(case: &Case) -> Option<Allowance> {
-    let Breach::FatalError { client, .. } = *case.breach else { return None };
+    let Breach::FatalError { client, error } = *case.breach else { return None };
     let Client { transactional_id, group, .. } = case.state.settings.clients.get(&client)?;
     let of_group = || {
         let log = case.state.coordinator_log(OFFSETS_TOPIC, group.as_ref()?)?;
@@ -83,5 +84,22 @@ fn allowance(case: &Case) -> Option<Allowance> {
             .find()
     };
     let of_producer = transactional_id.as_ref().and_then(|id| lost_state(case, id, None));
-    of_producer.or_else(of_group).or_else(|| case.misconfiguration(client))
+    let of_move = || coordinator_moved(case, client, transactional_id.as_ref()?, ErrorCode::try_from_code(error)?);
+    of_producer.or_else(of_group).or_else(of_move).or_else(|| case.misconfiguration(client))
+}
+
+/// During the client's last call, a deposed coordinator was still answering, or a new one took over during an abort.
+fn coordinator_moved(case: &Case, client: Name, id: &str, error: ErrorCode) -> Option<Allowance> {
+    let (log, (called, call)) =
+        (case.state.coordinator_log(TRANSACTION_TOPIC, id)?, *case.state.transactions.calls.get(&client)?);
+    let search = |subject, cause| case.precedent(subject, cause).since(called).find();
+    let stale =
+        || log.logs.iter().find_map(|of| search(Subject::Replica(log.id, of.broker), &[Cause::StaleCoordinator]));
+    match error {
+        ErrorCode::ProducerFenced if call == TransactionCall::Abort => {
+            stale().or_else(|| search(Subject::Partition(log.id), &[Cause::EpochBumpForgotten]))
+        }
+        ErrorCode::ProducerFenced | ErrorCode::InvalidTxnState => stale(),
+        _ => None,
+    }
 }

@@ -13,7 +13,7 @@ pub const RULE: Definition =
         .seen_by_clients();
 
 fn allowance(case: &Case) -> Option<Allowance> {
-    why_not_in_sync(case, case.partition()?)
+    case.state.why_no_controller().or_else(|| why_not_in_sync(case, case.partition()?))
 }
 
 /// Why replicas may stay out of the ISR. Either the leader cannot serve them, or each of them has a reason.
@@ -41,6 +41,9 @@ pub fn why_follower_stops(state: &ClusterState, partition: TopicPartition, event
 
 /// Why a partition may have no leader that serves. Kafka has no reason to replace a leader whose files are corrupt.
 pub fn why_not_led(case: &Case, partition: &Partition) -> Option<Allowance> {
+    if let Some(reason) = case.state.why_no_controller() {
+        return Some(reason);
+    }
     if partition.leader != BrokerId::NONE {
         return why_absent(case, partition, partition.leader);
     }
