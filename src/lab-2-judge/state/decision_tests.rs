@@ -429,9 +429,9 @@ mod clients {
             run.detail("producer-1", Detail::producer_failed(transactional_id, (7, 3), error))
         };
         fails(3, ErrorCode::ProducerFenced).breaks_nothing();
-        fails(2, ErrorCode::ProducerFenced).breaks("stopped with PRODUCER_FENCED");
-        fails(2, ErrorCode::InvalidTxnState).breaks("stopped with INVALID_TXN_STATE");
-        fails(3, ErrorCode::ConcurrentTransactions).breaks("stopped with CONCURRENT_TRANSACTIONS");
+        fails(2, ErrorCode::ProducerFenced).breaks("stopped with the fatal error PRODUCER_FENCED");
+        fails(2, ErrorCode::InvalidTxnState).breaks("stopped with the fatal error INVALID_TXN_STATE");
+        fails(3, ErrorCode::ConcurrentTransactions).breaks("stopped with the fatal error CONCURRENT_TRANSACTIONS");
     }
 
     #[test]
