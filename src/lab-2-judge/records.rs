@@ -134,6 +134,12 @@ impl<'a> Judge<'a> {
         self.logs.get(partition)
     }
 
+    /// When a record was made. It keeps its timestamp if it moves on from a deleted topic of the same name.
+    pub(crate) fn first_send(&self, log: &Log, value: u64) -> Option<&Send> {
+        let namesakes = self.logs.values().filter(|other| other.id.plain() == log.id.plain());
+        namesakes.filter_map(|of| of.records.get(&value)?.sends.first()).min_by_key(|send| (send.event, send.at))
+    }
+
     /// The last event before an operation of the history completed.
     pub(crate) fn date_of(&self, operation: u64) -> EventId {
         self.history.get(operation as usize).map_or(EventId::FIRST, |operation| EventId(operation.after_event))
@@ -327,7 +333,8 @@ impl<'a> Log<'a> {
             sent <= append.event && (record.attempts.iter().any(is_it) || (is_changed && record.attempts.is_empty()))
         });
         // The client cannot have heard of a later append, and so it means an earlier one if there is any.
-        copies.sort_by_key(|append| append.event > acknowledged);
+        // A deposed leader may append its copy after its successor did.
+        copies.sort_by_key(|append| (append.event > acknowledged, std::cmp::Reverse(append.batch.leader_epoch)));
         copies
     }
 

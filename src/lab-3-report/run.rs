@@ -126,6 +126,12 @@ impl RunReport {
         Fates { counts, lost, loss }: Fates,
     ) -> RunReport {
         let topics = variant.topics.iter().map(|topic| topic.name.as_str()).collect();
+        // A record that compaction has removed is not lost, so it counts neither here nor in `counts.lost`.
+        let compacted = |name| {
+            let of_name = findings.iter().filter(|finding| finding.rule == Damage::Anomaly(name));
+            let is_loss = matches!(name, Anomaly::LostWrite | Anomaly::Unseen);
+            of_name.filter(|of| is_loss && of.ruling.cause() == Some(Cause::Compacted)).map(|of| of.count).sum::<u64>()
+        };
         let mut report = RunReport {
             scenario: scenario.name.clone(),
             file: scenario.file.clone(),
@@ -139,7 +145,10 @@ impl RunReport {
             counts,
             lost,
             loss,
-            anomalies: anomalies.iter().map(|(name, evidence)| (name, evidence.len() as u64)).collect(),
+            anomalies: anomalies
+                .iter()
+                .map(|(name, evidence)| (name, evidence.len() as u64 - compacted(name)))
+                .collect(),
             evidence: first_evidence(anomalies),
             violations: group_violations(&outcome.violations, outcome.started_at),
             findings,

@@ -137,7 +137,7 @@ fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, tak
 
 /// The deletion of a record that was old enough, or that somebody asked for.
 fn expiry(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, until: EventId) -> Option<Allowance> {
-    let (state, expiries, send) = (judge.state, &log.partition?.expiries, log.records.get(&value)?.sends.first()?);
+    let (state, expiries, send) = (judge.state, &log.partition?.expiries, judge.first_send(log, value)?);
     // The timestamp comes from the producer's clock, or with LogAppendTime from the leader's.
     let of_producer = state.clocks.behind(&send.client, send.at) + state.settings.clients.get(&send.client)?.backdated;
     let is_stamped = state.settings.topic(log.id)?.has_log_append_time;
