@@ -46,7 +46,7 @@ fn assert_counts_agree(report: &RunReport, place: &str) {
         unseen().filter(has_cause).map(|finding| finding.count).sum()
     };
     let (compacted, deleted) = (ruled(&[Cause::Compacted]), ruled(&[Cause::Expired, Cause::TopicDeleted]));
-    let destroyed = report.metric("unseen") - compacted - deleted;
+    let destroyed = report.metric("unseen") - deleted;
     let place = format!("{place}: {:?} beside {:?}", report.counts, unseen().collect::<Vec<_>>());
     // The counts may be higher, because they include records that a consumer read before they were gone.
     assert!(compacted <= report.counts.compacted && deleted <= report.counts.deleted, "{place}");

@@ -474,6 +474,8 @@ impl Supervisor {
             let mut state = self.recorder.state();
             let log = TopicPartition::new(faultline_protocol::coordinators::TRANSACTION_TOPIC, 0);
             for producer in state.busy.clone() {
+                // A missing marker comes first, because it says why the producer waits.
+                state.cluster.check_markers(self.testbed.now());
                 state.cluster.violate(self.testbed.now(), log, Breach::ProducerBlocked { producer });
             }
         } else {

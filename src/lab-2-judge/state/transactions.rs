@@ -175,13 +175,15 @@ impl ClusterState {
         }
     }
 
-    /// Reports the markers that are still missing at the end of a run.
+    /// Reports the markers that are still missing, each of them once.
     pub fn check_markers(&mut self, at: Time) {
         self.now.at = at;
-        let waiting =
-            self.transactions.all.iter().flat_map(|(id, of)| stuck_transaction::check(self, id, &of.unmarked));
-        for (since, partition, breach) in waiting.collect::<Vec<_>>() {
-            self.report_since(since, partition.into(), breach);
+        for id in self.transactions.all.keys().cloned().collect::<Vec<_>>() {
+            for (since, partition, breach) in stuck_transaction::check(self, &id, &self.transactions.all[&id].unmarked)
+            {
+                self.report_since(since, partition.into(), breach);
+                self.transactions.all.entry(id.clone()).or_default().decided = None;
+            }
         }
     }
 
