@@ -198,8 +198,16 @@ impl Life {
         let (before, after) = events.split_at(events.partition_point(|at| *at <= appended_at));
         let batch = record.batch;
         let mut replay = Replay::new(trace, partition);
-        let mut deposed = None;
+        let (mut deposed, mut turns) = (None, Vec::new());
         for &at in before {
+            // A leader appends until it hears that the controller has deleted its topic.
+            if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted {
+                partition: of, ..
+            })) = &trace[at].what
+                && of == partition
+            {
+                turns.push((at, Turn::TopicDeleted { now: snapshot(&replay, &record, at) }));
+            }
             replay.step(at);
             if deposed.is_none() && replay.leader_epoch > batch.leader_epoch && replay.leader != BrokerId::NONE {
                 let now = snapshot(&replay, &record, at);
@@ -216,7 +224,7 @@ impl Life {
             once: vec![leader],
             follows: BTreeMap::new(),
             replay,
-            turns: Vec::new(),
+            turns,
             power_lost: Vec::new(),
             committed: false,
             served: false,
@@ -499,8 +507,9 @@ impl Follower<'_> {
             Turn::TopicDeleted { now } => Some(now),
             _ => None,
         });
+        let otherwise = || deletion.map_or(Fate::Kept, |now| Fate::TopicDeleted { now: now.clone() });
         if self.replay.has(last_leader, &self.record) {
-            return deletion.map_or(Fate::Kept, |now| Fate::TopicDeleted { now: now.clone() });
+            return otherwise();
         }
         // From here on no leader held it.
         let run = elections.iter().rposition(|election| election.holds).map_or(0, |held| held + 1);
@@ -520,7 +529,7 @@ impl Follower<'_> {
                     None => Fate::Election((*election).clone()),
                 }
             }
-            None => of_the_leader().map_or(Fate::Kept, Fate::CopyLost),
+            None => of_the_leader().map_or_else(otherwise, Fate::CopyLost),
         }
     }
 

@@ -79,7 +79,13 @@ pub fn invisible(judge: &Judge, log: &Log, value: u64, offset: Offset, date: Eve
     let removed = expiry(judge, log, value, offset, copy, until)
         .filter(|_| is_gone)
         .or_else(|| compaction(judge, log, value, offset, copy, until));
+    let was_deleted = || {
+        let search = judge.state.ledger.search(until, Subject::Records(log.id), &[Cause::Expired]);
+        search.since(copy.event).covering(offset).find().is_some()
+    };
     match takeover {
+        // A loss cannot excuse a deletion that an earlier leader had already made a fact.
+        Some(takeover) if until < takeover.event && was_deleted() => removed,
         Some(takeover) => removed.or_else(|| loss(judge, log, value, offset, copy, takeover)),
         None => aborted(judge, log, value, copy, date).or(removed).or_else(|| deletion(until)),
     }
