@@ -263,7 +263,7 @@ impl ProgramRecorder {
             self.process,
             GroupPoll { records: &[], rebalanced: Vec::new(), committed: offsets },
         );
-        state.history.last_mut().expect("the poll just recorded").group.clone_from(&self.group);
+        state.history.last_mut().expect("the poll just recorded").group = self.group.as_deref().map(Name::of);
     }
 }
 

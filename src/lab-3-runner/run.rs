@@ -1,7 +1,7 @@
 //! Takes one run through its phases: boot, topic creation, workloads under faults, healing and the final read.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::{Future as _, poll_fn};
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
@@ -48,7 +48,7 @@ const WORKLOAD_MAX: Duration = Duration::from_secs(3600);
 
 /// Without the feature `programs`, no program can replace a workload.
 #[cfg(not(feature = "programs"))]
-pub type Programs = BTreeMap<String, std::convert::Infallible>;
+pub type Programs = std::collections::BTreeMap<String, std::convert::Infallible>;
 
 /// Runs variant number `variant` of a scenario with `seed`, on its own thread. It never panics, because a panic inside
 /// the run becomes the run's outcome.
