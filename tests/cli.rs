@@ -377,8 +377,7 @@ fn a_saved_run_is_exported_for_other_programs() {
     let dir = dir.path();
     write(dir, "a.toml", &scenario(r#"lost-write = "> 0""#));
     assert_eq!(code(&faultline(&["run", "a.toml"], dir)), 0);
-    let formats =
-        [("csv", "partition,record,"), ("markdown", "### a\n"), ("perfetto", "{\"displayTimeUnit\""), ("svg", "<svg ")];
+    let formats = [("csv", "partition,record,"), ("markdown", "### a\n"), ("svg", "<svg ")];
     for (format, begins) in formats {
         let output = faultline(&["export", "reports/a", "--format", format], dir);
         assert_eq!(code(&output), 0, "{format}: {}", text(&output.stderr));
@@ -400,34 +399,6 @@ fn a_lesson_is_a_page_and_a_scenario_to_change() {
     let page = fs::read_to_string(dir.join("mine.html")).expect("the page was written");
     assert!(page.contains("<title>What is an acknowledgement worth? · Faultline</title>"));
     assert_eq!(code(&faultline(&["learn", "99"], dir)), 2);
-}
-
-#[test]
-fn a_scenario_differs_from_itself_by_nothing_and_from_another_by_what_it_loses() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let dir = dir.path();
-    write(dir, "a.toml", &scenario("lost-write = 0"));
-    write(dir, "b.toml", &scenario("lost-write = 0").replace("power-loss", "crash"));
-    let same = faultline(&["compare", "a.toml", "a.toml", "--seeds", "2"], dir);
-    assert_eq!(code(&same), 0, "{}", text(&same.stderr));
-    assert!(text(&same.stdout).contains("No difference in 2 runs."), "{}", text(&same.stdout));
-    let other = faultline(&["compare", "a.toml", "b.toml", "--seeds", "2"], dir);
-    assert_eq!(code(&other), 1, "{}", text(&other.stderr));
-    let line = |name: &str| text(&other.stdout).lines().find(|line| line.starts_with(name)).map(str::to_owned);
-    let lost = line("gone").expect("the crash keeps the page cache");
-    assert_eq!(lost.split_whitespace().skip(1).take(2).collect::<Vec<_>>(), ["2", "0"], "in how many runs: {lost}");
-    let other = faultline(
-        &["compare", "a.toml", "b.toml", "--seed", "7", "--seeds", "1", "--format", "json", "--out", "out"],
-        dir,
-    );
-    assert_eq!((code(&other), &fs::read(dir.join("out/report.json")).expect("it was written")), (1, &other.stdout));
-    let json: Value = serde_json::from_slice(&other.stdout).expect("JSON and nothing else");
-    let differences = json["variants"][0]["differences"].as_array().expect("a list");
-    let lost = differences.iter().find(|of| of["figure"] == "lost").expect("only the power loss loses records");
-    assert_eq!((&lost["figure"], &lost["runs_with_any"]), (&"lost".into(), &serde_json::json!([1, 0])), "{json}");
-    let run = faultline(&["run", "a.toml", "--seed", "7", "--format", "json"], dir);
-    let run: Value = serde_json::from_slice(&run.stdout).expect("JSON and nothing else");
-    assert_eq!(lost["medians"][0]["value"], run["runs"][0]["counts"]["lost"]);
 }
 
 #[test]
@@ -458,7 +429,10 @@ fn former_flags_still_work_and_removed_commands_name_their_replacement() {
         ("site public", "cargo xtask site"),
         ("bench", "cargo xtask bench"),
         ("fuzz --defects-table=defects.md", "cargo xtask defects"),
-        ("export reports/a --as shiviz", "--format perfetto"),
+        ("export reports/a --as shiviz", "--keep trace"),
+        ("export reports/a --format perfetto", "--keep trace"),
+        ("calibrate --acks-1 a.txt", "`latency`"),
+        ("compare a.toml b.toml", "[matrix]"),
     ];
     for (index, (line, said)) in cases.into_iter().enumerate() {
         let (output, is_removed) = (run(line), index >= 3);

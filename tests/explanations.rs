@@ -194,7 +194,7 @@ const SHOWN_BY: &[(&str, &str)] = &[
     (r"had stopped reading", "cannot read on"),
     (r"the high watermark had not passed", "acknowledged| sent "),
     // These say what is not known, or hold for the whole story. So any of its events will do.
-    (r"not known|he trace (does not )?shows?|^No metric|^Metrics before|^Afterwards", ""),
+    (r"not known|he trace (does not )?shows?", ""),
     // The judge's own tests check the event that allows some damage.
     (r"^(Expected with|Caused by the operator|A known defect of Kafka|Rule broken)", ""),
 ];

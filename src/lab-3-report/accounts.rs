@@ -84,7 +84,7 @@ impl RunReport {
         if let Some(at) = self.refuted_by().and_then(|harm| all.iter().position(|it| Harm::of(it.kind) == Some(harm))) {
             all[..=at].rotate_right(1);
         }
-        self.accounts = all.into_iter().map(|story| Account::of(facts.with_alerts(story))).collect();
+        self.accounts = all.into_iter().map(Account::of).collect();
     }
 }
 

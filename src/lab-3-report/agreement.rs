@@ -213,7 +213,7 @@ pub fn latency_warning(simulated: &[Seen], real: &[Seen]) -> Option<String> {
     (fastest > slowest * LATENCY_FACTOR).then(|| {
         format!(
             "The median latency was {fastest:.0} ms, and {slowest:.1} ms in the simulation. Races depend on it: \
-             `faultline calibrate` fits a scenario to a machine."
+             set `latency` in the scenario's [cluster] to match this machine."
         )
     })
 }

@@ -5,8 +5,8 @@ use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_runner::run::run_one;
 use faultline_trace::{Phase, TraceKind};
 
+use crate::RunReport;
 use crate::explain::Kind;
-use crate::{RunReport, alerts};
 
 const ORDERS: &str = r#"{ name = "orders", replication-factor = 3 }"#;
 const EARLIEST: &str = r#"config = { "auto.offset.reset" = "earliest" }"#;
@@ -202,59 +202,5 @@ fn the_account_of_a_late_record_names_what_it_waited_for() {
     tells(closed, Kind::Late, &["no member of the group was running", "2 rebalances", "consumer-1 left"]);
     let crash = r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "30s" }]"#;
     let outage = run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], crash);
-    tells(outage, Kind::Late, &["not yet acknowledged", "had no leader", "OfflinePartitionsCount=1"]);
-}
-
-/// The metrics that moved around the second `at` of a run, each with its value and its second.
-fn moved(topic: &str, members: &[&str], rest: &str, at: u64) -> Vec<String> {
-    let (report, outcome) = run(topic, members, rest);
-    let began = outcome.trace.iter().position(|event| event.what == TraceKind::Phase(Phase::Workload)).unwrap();
-    let second = |at: usize| outcome.trace[at].at.since(outcome.started_at).as_secs();
-    let until = (began..outcome.trace.len()).find(|event| second(*event) >= at).unwrap();
-    let alerts = alerts::moved(&outcome, &report.settings, "orders-0", until, |_| true);
-    alerts.iter().map(|alert| format!("{}={} at {}", alert.name, alert.value, second(alert.event))).collect()
-}
-
-#[test]
-fn a_healthy_cluster_moves_no_metric() {
-    assert_eq!(moved(ORDERS, &[r#"start = "0s""#], "", 10), [""; 0]);
-}
-
-#[test]
-fn a_dead_leader_reports_nothing_and_is_offline_once_it_is_fenced() {
-    let crash = r#"fault = [{ at = "5s", do = "crash", target = "leader(orders-0)", for = "20s" }]"#;
-    let alone = r#"{ name = "orders", replication-factor = 1 }"#;
-    // After its crash the only replica is not eligible. It is elected as the last known leader.
-    assert_eq!(moved(alone, &[], crash, 5), ["OfflinePartitionsCount=1 at 13", "UncleanLeaderElectionsPerSec=1 at 25"]);
-    assert_eq!(moved(ORDERS, &[], crash, 5), ["UnderReplicatedPartitions=1 at 13"]);
-}
-
-#[test]
-fn only_a_shrink_that_the_leader_proposed_counts_as_a_shrink() {
-    let topic = r#"{ name = "orders", replication-factor = 2, config = { "min.insync.replicas" = 2 } }"#;
-    let names = |fault: &str| {
-        let all = moved(topic, &[], &format!(r#"fault = [{{ at = "5s", for = "60s", {fault} }}]"#), 50);
-        Vec::from_iter(all.iter().map(|alert| alert[..alert.find('=').unwrap()].to_owned()))
-    };
-    let gauges = ["UnderReplicatedPartitions", "UnderMinIsrPartitionCount"];
-    assert_eq!(names(r#"do = "crash", target = "follower(orders-0)""#), gauges);
-    let cut = r#"do = "partition", groups = [["leader(orders-0)"], ["follower(orders-0)"]]"#;
-    assert_eq!(names(cut), ["IsrShrinksPerSec", gauges[0], gauges[1]]);
-}
-
-#[test]
-fn an_incident_that_ended_long_ago_is_left_out() {
-    let crash = r#"duration = "120s"
-        fault = [{ at = "5s", do = "crash", target = "controller", for = "2s" }, { at = "100s", do = "pause", target = "broker(1)", for = "1ms" }]"#;
-    assert_eq!(moved(ORDERS, &[], crash, 10), ["ActiveControllerCount=0 at 5"]);
-    assert_eq!(moved(ORDERS, &[], crash, 100), [""; 0]);
-}
-
-#[test]
-fn a_consumer_reports_lag_only_if_a_poll_leaves_records_behind() {
-    let member = |most: u32| {
-        format!(r#"start = "30s", config = {{ "auto.offset.reset" = "earliest", "max.poll.records" = {most} }}"#)
-    };
-    assert_eq!(moved(ORDERS, &[&member(5)], "", 30), ["records-lag-max=35 at 33"]);
-    assert_eq!(moved(ORDERS, &[&member(500)], "", 30), [""; 0]);
+    tells(outage, Kind::Late, &["not yet acknowledged", "had no leader"]);
 }

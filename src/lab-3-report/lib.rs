@@ -5,7 +5,6 @@
 
 mod accounts;
 pub mod agreement;
-pub mod alerts;
 mod applications;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;

@@ -1,13 +1,12 @@
 //! Applications on top of runs and reports: [`assess`] rates the settings of a cluster, [`durability`] compares the values
 //! of acks, [`lesson`] teaches with runs, and [`playground`] lets people break a cluster with the mouse.
-//! [`calibrate`] fits simulated machines to measured latencies, and [`experiment`] finds causes and remedies.
+//! [`experiment`] finds causes and remedies.
 //! [`clients`] compares the defaults of client libraries.
 //! None of them reads command-line arguments.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod assess;
 #[cfg(not(target_family = "wasm"))]
-pub mod calibrate;
 #[cfg(not(target_family = "wasm"))]
 pub mod clients;
 #[cfg(not(target_family = "wasm"))]

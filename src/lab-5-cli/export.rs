@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::{Args, ValueEnum};
 use faultline_protocol::TopicPartition;
 use faultline_report::chart::Course;
-use faultline_report::export::{perfetto, records};
+use faultline_report::export::records;
 use faultline_report::{RunReport, markdown, tab};
 use faultline_scenario::Shipped;
 
@@ -23,7 +23,6 @@ use super::{Exit, print};
 Examples:
   faultline export reports/a --format markdown                         for a pull request
   faultline export reports/a --variant acks=1 --format svg > lost.svg  the run over time
-  faultline export reports/a --format perfetto > run.json              open it at ui.perfetto.dev
   faultline export reports/a --format csv > records.csv                a row for each record")]
 pub struct ExportArgs {
     /// A report.json that `faultline run` wrote, or its directory.
@@ -42,8 +41,6 @@ pub struct ExportArgs {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Format {
-    /// Events and spans, as JSON for Perfetto or Chrome.
-    Perfetto,
     /// A row for each record.
     Csv,
     /// A chart of one partition over time: log ends, high watermark, ISR and faults.
@@ -64,11 +61,8 @@ pub fn export(args: &ExportArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         let (scenarios, tasks) = saved::prepare([run], shipped)?;
         let outcome = run_again(run, &scenarios[0], tasks[0].variant)?;
         let report = RunReport::of(&scenarios[0], tasks[0].variant, &outcome);
-        let faults =
-            report.faults.iter().map(|fault| format!("{} {}", fault.action, fault.target).trim_end().to_owned());
         match args.format {
             Format::Markdown => {}
-            Format::Perfetto => print(&perfetto(&outcome, &faults.collect::<Vec<_>>()))?,
             Format::Csv => print(&records(&outcome))?,
             Format::Svg => {
                 let partition =

@@ -22,7 +22,7 @@ const SECTIONS: [(&str, &[&str]); 5] = [
     ("Test real clients against a running server", &["serve", "node", "topics", "check"]),
     ("Search for bugs", &["fuzz", "shrink", "merge", "defects"]),
     ("Work with saved runs", &["replay", "export"]),
-    ("Other", &["compare", "calibrate", "simulate", "schema", "completions", "man"]),
+    ("Other", &["simulate", "schema", "completions", "man"]),
 ];
 
 /// The path below `docs/` and the text of each document. An installed program has no repository to point at.
@@ -94,7 +94,9 @@ pub fn cli() -> clap::Command {
 /// Says what to use now, if the arguments ask for something that was removed. The first argument is the program.
 pub fn replacement(mut arguments: impl Iterator<Item = OsString>) -> Option<&'static str> {
     let command = arguments.nth(1)?;
-    let mut has = |word: &str| arguments.any(|argument| argument.to_string_lossy().split('=').any(|part| part == word));
+    let arguments: Vec<OsString> = arguments.collect();
+    let has =
+        |word: &str| arguments.iter().any(|argument| argument.to_string_lossy().split('=').any(|part| part == word));
     Some(match command.to_str()? {
         "cluster" => {
             "`faultline cluster` was removed: use Kafka's own tools, which `faultline help administration.md` lists"
@@ -105,7 +107,11 @@ pub fn replacement(mut arguments: impl Iterator<Item = OsString>) -> Option<&'st
         "site" => "`faultline site` is now `cargo xtask site`, in Faultline's repository",
         "bench" => "`faultline bench` is now `cargo xtask bench`, in Faultline's repository",
         "fuzz" if has("--defects-table") => "--defects-table is now `cargo xtask defects`, in Faultline's repository",
-        "export" if has("shiviz") => "the export for ShiViz was removed: use --format perfetto, or the report's page",
+        "calibrate" => "`faultline calibrate` was removed: set `latency` and `disk`, see `faultline help machines.md`",
+        "compare" => "`faultline compare` was removed: put what differs in a `[matrix]`, and use `faultline run`",
+        "export" if has("shiviz") || has("perfetto") => {
+            "this export was removed: open the report's page, or save the events with `faultline run --keep trace`"
+        }
         _ => return None,
     })
 }

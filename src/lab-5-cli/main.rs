@@ -3,11 +3,9 @@
 //! Reports go to stdout, progress and logs to stderr. The exit code is the verdict.
 
 mod assess;
-mod calibrate;
 mod check;
 mod clients;
 mod cluster;
-mod compare;
 mod defects;
 mod durability;
 mod explain;
@@ -79,8 +77,6 @@ enum Command {
     Assess(assess::AssessArgs),
     Durability(durability::DurabilityArgs),
     Clients(clients::ClientsArgs),
-    Calibrate(calibrate::CalibrateArgs),
-    Compare(compare::CompareArgs),
     Scenarios(scenarios::ScenariosArgs),
     Learn(learn::LearnArgs),
     Play(play::PlayArgs),
@@ -394,10 +390,8 @@ fn main() -> ExitCode {
         Command::Test(args) => test::test(&args),
         Command::Simulate(args) => simulate::simulate(&args),
         Command::Assess(args) => assess::assess(&args),
-        Command::Calibrate(args) => calibrate::calibrate(&args),
         Command::Clients(args) => clients::clients(&args),
         Command::Durability(args) => durability::durability(&args),
-        Command::Compare(args) => compare::compare(&args, shipped),
         Command::Scenarios(args) => scenarios::scenarios(&args, shipped),
         Command::Learn(args) => learn::learn(&args, shipped),
         Command::Play(args) => play::play(&args, shipped),

@@ -110,8 +110,7 @@ impl Facts<'_> {
         all.extend(self.errors().chain(self.groups()).chain(self.consumer_waits()).chain(self.pauses()));
         all.extend(self.tell_order(false));
         all.sort_by_key(|one| rank(one.ruling.as_ref()));
-        let mut known = BTreeSet::new();
-        all.into_iter().map(|one| if known.insert(one.kind) { self.with_alerts(one) } else { one }).collect()
+        all
     }
 
     /// Tells the worst lost record that was acknowledged first. It counts all records of its partition with a like

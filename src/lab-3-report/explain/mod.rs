@@ -14,7 +14,6 @@ mod groups;
 mod kind;
 mod lag;
 mod loss;
-mod metrics;
 mod prose;
 mod settings;
 mod story;

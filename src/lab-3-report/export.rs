@@ -66,3 +66,28 @@ fn quoted(text: &str) -> String {
         false => text.to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use faultline_runner::run::run_one;
+
+    use super::*;
+
+    fn outcome() -> RunOutcome {
+        let text = "# A claim.\n[[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
+                [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 5\nrate = 10\nacks = \"all\"\n\n\
+                [[fault]]\nat = \"200ms\"\ndo = \"crash\"\ntarget = \"broker(1)\"\nfor = \"1s\"\n";
+        let scenario =
+            faultline_scenario::parse("a", "a", text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)));
+        run_one(&scenario, 0, 1)
+    }
+
+    #[test]
+    fn every_record_has_a_row() {
+        let table = records(&outcome());
+        let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split(',').collect()).collect();
+        assert_eq!(rows.len(), 6);
+        assert!(rows.iter().all(|row| row.len() == rows[0].len()), "{table}");
+        assert!(rows[1..].iter().all(|row| (row[4], row[7]) == ("acknowledged", "true")), "{table}");
+    }
+}
