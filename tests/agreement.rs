@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use faultline_fuzz::real::Bench;
+use faultline_real::comparison::Bench;
+use faultline_real::processes::{Software, imitate};
 use faultline_report::RunReport;
-use faultline_runner::real::{Software, imitate};
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
 use faultline_trace::{TraceKind, TransactionCall};

@@ -4,7 +4,6 @@
 //! Plain data in, text out. Only [`files`] and [`chart::Picture::save`] write anything.
 
 mod accounts;
-pub mod agreement;
 mod applications;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;

@@ -1,7 +1,5 @@
-//! The Kafka clients that a workload drives: ours, or Kafka's own in a JVM (`java`). The application around a client is
-//! the same code in both cases, so both write the same history.
-
-pub mod java;
+//! The Kafka clients that a workload drives: ours, or external ones that a testbed provides, such as Kafka's own in a
+//! JVM. The application around a client is the same code in both cases, so both write the same history.
 
 use std::rc::Rc;
 use std::vec::Drain;
@@ -14,43 +12,69 @@ use faultline_config::{ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_world::name::Name;
-use faultline_world::{Endpoint, Event, HostPort, Time, World};
+use faultline_world::sim::ProcessFuture;
+use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 use kafka_protocol::messages::TopicName;
+
+use crate::testbed::Testbed;
+
+/// A client library that runs outside this process.
+pub trait ExternalClients {
+    fn producer(self: Rc<Self>, machine: Name, config: &ProducerConfig) -> Box<dyn ExternalProducer>;
+    fn consumer(self: Rc<Self>, machine: Name, config: &ConsumerConfig) -> Box<dyn ExternalConsumer>;
+    /// Runs a process whose clients are all external. The process takes a step for each of their replies.
+    fn drive(
+        self: Rc<Self>,
+        machine: Name,
+        process: Box<dyn Process>,
+        net: Endpoint,
+        testbed: Rc<dyn Testbed>,
+    ) -> ProcessFuture;
+}
 
 /// Creates the clients of one machine.
 #[derive(Clone)]
 pub enum Clients {
     /// Ours, with their `bootstrap.servers`.
     Own(Vec<HostPort>),
-    Java(Rc<java::Bridge>, Name),
+    External(Rc<dyn ExternalClients>, Name),
 }
 
 impl Clients {
     pub fn producer(&self, world: &World, config: ProducerConfig) -> Producer {
         match self {
             Clients::Own(bootstrap) => Producer::Own(faultline_client::Producer::new(world, config, bootstrap.clone())),
-            Clients::Java(bridge, machine) => Producer::Java(java::Producer::new(bridge, *machine, &config)),
+            Clients::External(library, machine) => Producer::External(library.clone().producer(*machine, &config)),
         }
     }
 
     pub fn consumer(&self, world: &World, config: ConsumerConfig) -> Consumer {
         match self {
             Clients::Own(bootstrap) => Consumer::Own(faultline_client::Consumer::new(world, config, bootstrap.clone())),
-            Clients::Java(bridge, machine) => Consumer::Java(java::Consumer::new(bridge, *machine, &config)),
+            Clients::External(library, machine) => Consumer::External(library.clone().consumer(*machine, &config)),
         }
     }
 }
 
-/// Declares a client that passes each method on to ours or to Java's. After `else` comes the result for Java's client,
-/// if it has no such method.
+/// Declares a client that passes each method on to ours or to an external one, and the trait of the external one. After
+/// `else` comes the result for an external client, which then needs no such method.
 macro_rules! either {
-    ($type:ident {$(
-        fn $name:ident(self: $this:ty $(, $argument:ident: $kind:ty)*) $(-> $result:ty)? $({ else $java:expr })?;
+    ($type:ident, $external:ident {$(
+        fn $name:ident(self: $this:ty $(, $argument:ident: $kind:ty)*) $(-> $result:ty)? $({ else $fallback:expr })?;
     )*}) => {
         #[allow(clippy::large_enum_variant, reason = "a run has few clients")]
         pub enum $type {
             Own(faultline_client::$type),
-            Java(java::$type),
+            External(Box<dyn $external>),
+        }
+
+        /// Each method does what the method with the same name does in `faultline_client`.
+        #[allow(unused_variables, reason = "a fallback ignores its arguments")]
+        pub trait $external {
+            $(either!(@method [fn $name(self: $this $(, $argument: $kind)*) $(-> $result)?] $($fallback)?);)*
+
+            /// Stops the client as a crash does.
+            fn kill(&mut self);
         }
 
         impl $type {
@@ -59,26 +83,27 @@ macro_rules! either {
                 pub fn $name(self: $this $(, $argument: $kind)*) $(-> $result)? {
                     match self {
                         $type::Own(own) => own.$name($($argument),*),
-                        $type::Java(_java) => either!(@first $($java,)? _java.$name($($argument),*)),
+                        $type::External(external) => external.$name($($argument),*),
                     }
                 }
             )*
 
             /// Stops the client as a crash does. Ours stops by itself when nobody drives it.
             pub fn kill(&mut self) {
-                if let $type::Java(java) = self {
-                    java.kill();
+                if let $type::External(external) = self {
+                    external.kill();
                 }
             }
         }
     };
-    (@first $first:expr $(, $second:expr)?) => { $first };
+    (@method [$($signature:tt)*]) => { $($signature)*; };
+    (@method [$($signature:tt)*] $fallback:expr) => { $($signature)* { $fallback } };
 }
 
 /// The next offset to read of some partitions, each with the leader epoch of the record before it.
-type Offsets = Vec<(TopicPartition, Offset, LeaderEpoch)>;
+pub type Offsets = Vec<(TopicPartition, Offset, LeaderEpoch)>;
 
-either!(Producer {
+either!(Producer, ExternalProducer {
     fn send(self: &mut Self, now: Time, record: ProducerRecord, net: &mut Endpoint) -> RecordId;
     fn take_assigned(self: &mut Self) -> Drain<'_, (RecordId, TopicPartition)>;
     fn take_reports(self: &mut Self) -> Drain<'_, DeliveryReport>;
@@ -99,7 +124,7 @@ either!(Producer {
     fn deadline(self: &Self) -> Option<Time> { else None };
 });
 
-either!(Consumer {
+either!(Consumer, ExternalConsumer {
     fn assign(self: &mut Self, partitions: Vec<TopicPartition>, net: &mut Endpoint);
     fn subscribe(self: &mut Self, topics: Vec<TopicName>);
     fn assignment(self: &Self) -> Vec<TopicPartition>;
@@ -111,7 +136,9 @@ either!(Consumer {
     fn seek_to_end(self: &mut Self, partitions: &[TopicPartition]);
     fn pause(self: &mut Self, partitions: &[TopicPartition]);
     fn resume(self: &mut Self, partitions: &[TopicPartition]);
-    fn commit(self: &mut Self, now: Time, offsets: Option<Offsets>, is_sync: bool, net: &mut Endpoint) -> Option<CommitId>;
+    fn commit(
+        self: &mut Self, now: Time, offsets: Option<Offsets>, is_sync: bool, net: &mut Endpoint
+    ) -> Option<CommitId>;
     fn is_committing(self: &Self, id: CommitId) -> bool;
     fn store(self: &mut Self, partition: &TopicPartition, next: Offset, epoch: LeaderEpoch) { else () };
     fn rejoin_in_background(self: &mut Self, now: Time, net: &mut Endpoint) { else () };
@@ -137,11 +164,11 @@ either!(Consumer {
 });
 
 impl Consumer {
-    /// Our consumer, for what the bridge to Java's does not offer.
+    /// Our consumer, for what an external one does not offer.
     pub fn own(&mut self) -> Option<&mut faultline_client::Consumer> {
         match self {
             Consumer::Own(own) => Some(own),
-            Consumer::Java(_) => None,
+            Consumer::External(_) => None,
         }
     }
 }

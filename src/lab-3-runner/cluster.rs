@@ -45,18 +45,18 @@ pub struct Cluster {
 
 /// The configuration with which each server machine starts next, by its name.
 #[derive(Clone)]
-pub(super) struct Configs {
+pub struct Configs {
     shared: BrokerConfig,
     own: Arc<Mutex<BTreeMap<String, BrokerConfig>>>,
 }
 
 impl Configs {
-    pub(super) fn new(variant: &Variant) -> Configs {
+    pub fn new(variant: &Variant) -> Configs {
         let shared = variant.cluster.config.clone().with_defects(variant.cluster.defects);
         Configs { shared, own: Arc::default() }
     }
 
-    pub(super) fn of(&self, machine: &str) -> BrokerConfig {
+    pub fn of(&self, machine: &str) -> BrokerConfig {
         lock(&self.own).get(machine).unwrap_or(&self.shared).clone()
     }
 
@@ -71,7 +71,7 @@ impl Configs {
 
 impl Cluster {
     /// Describes the cluster of a variant. The caller starts its servers with `configs`.
-    pub(super) fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
+    pub fn new(testbed: Rc<dyn Testbed>, recorder: Recorder, variant: &Variant, configs: Configs) -> Cluster {
         let (brokers, controllers) = (variant.cluster.brokers, controllers(variant.cluster.controllers));
         Cluster { testbed, recorder, combined: combined(variant), brokers, controllers, configs, admins: Rc::default() }
     }
@@ -129,7 +129,7 @@ impl Cluster {
 
     /// Returns the simulation, for faults that real processes cannot have.
     pub fn simulation(&self) -> &Simulation {
-        self.testbed.simulation().expect("`real::missing` refuses scenarios that need one")
+        self.testbed.simulation().expect("`faultline-real` refuses scenarios that need one")
     }
 
     /// Changes the configuration with which a server machine starts from now on.
@@ -214,17 +214,18 @@ impl Cluster {
         delay: Duration,
         open: impl FnOnce(World, Clients, Recorder) -> P + Clone + 'static,
     ) {
-        let Some(java) = self.testbed.java() else {
+        let Some(library) = self.testbed.external_clients() else {
             let open = move |world, bootstrap, recorder| open(world, Clients::Own(bootstrap), recorder);
             return self.add_client(&name, delay, open);
         };
-        let captured = (self.testbed.clone(), self.recorder.clone(), java, open);
+        let captured = (self.testbed.clone(), self.recorder.clone(), library, open);
         let start = self.testbed.now() + delay;
         let boot = move |world, net| -> ProcessFuture {
-            let (testbed, recorder, java, open) = captured.clone();
+            let (testbed, recorder, library, open) = captured.clone();
             Box::pin(async move {
                 testbed.sleep_until(start).await;
-                java.drive(name, open(world, Clients::Java(java.clone(), name), recorder), net, &*testbed).await;
+                let process = open(world, Clients::External(library.clone(), name), recorder);
+                library.drive(name, Box::new(process), net, testbed).await;
             })
         };
         self.testbed.add_machine(&name, false, Box::new(boot));
@@ -232,7 +233,7 @@ impl Cluster {
 }
 
 /// Node ids and addresses of all controllers.
-pub(super) fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> {
+pub fn voters(variant: &Variant, port: u16) -> Vec<(BrokerId, HostPort)> {
     let nodes = faultline_protocol::controller_nodes(variant.cluster.controllers).into_iter();
     nodes.map(|(id, machine)| (id, HostPort::new(machine, port))).collect()
 }

@@ -608,7 +608,7 @@ impl MemberProcess {
                         SeekTo::End => self.consumer.seek_to_end(&assigned),
                         SeekTo::Time(time) => {
                             let ago_ms = now.as_millis() as i64 - (self.spec.started_at + time).as_millis() as i64;
-                            let own = self.consumer.own().expect("`real::missing` refuses this with the Java client");
+                            let own = self.consumer.own().expect("`faultline-real` refuses this with the Java client");
                             own.look_up(now, &assigned, self.world.wall_clock_ms() - ago_ms, net);
                             continue;
                         }

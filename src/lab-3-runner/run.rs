@@ -35,7 +35,7 @@ use super::environment::sim_config;
 use super::member::{MemberProcess, MemberSpec};
 use super::nemesis::{Injector as _, Nemesis};
 #[cfg(feature = "programs")]
-pub(super) use super::programs::Programs;
+use super::programs::Programs;
 #[cfg(feature = "programs")]
 use super::programs::{Program, ProgramRecorder};
 use super::recorder::{Recorder, RunState};
@@ -121,7 +121,7 @@ pub fn run_on_madsim(scenario: &Scenario, variant: usize, seed: u64) -> RunOutco
 }
 
 /// Runs a variant on its own thread, and collects its outcome.
-pub(super) fn run_in_thread(
+pub fn run_in_thread(
     state: RunState,
     scenario: &Scenario,
     variant: usize,
@@ -184,7 +184,7 @@ fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
 }
 
 /// The state of a run before it begins.
-pub(super) fn blank_state(variant: &Variant) -> RunState {
+pub fn blank_state(variant: &Variant) -> RunState {
     let mut state = RunState::new(ClusterState::new(variant), records_of(variant));
     let waits = |workload: &Workload| Some((Name::of(workload.name()), own_waits(variant, workload)?));
     state.own_waits = variant.workloads.iter().filter_map(waits).collect();
@@ -234,14 +234,14 @@ fn records_of(variant: &Variant) -> usize {
 
 /// The figures of a run that only the supervisor knows.
 #[derive(Default)]
-pub(super) struct RunFigures {
+pub struct RunFigures {
     pub digest: u64,
     started_at: Time,
     ended_at: Time,
     messages: u64,
 }
 
-pub(super) fn simulate(
+pub fn simulate(
     variant: &Variant,
     duration: Option<Duration>,
     programs: Programs,
@@ -269,7 +269,7 @@ struct Supervisor {
 }
 
 /// Supervises a run on a cluster whose servers have been started.
-pub(super) async fn supervise(
+pub async fn supervise(
     cluster: Cluster,
     mut variant: Variant,
     duration: Option<Duration>,

@@ -1,4 +1,4 @@
-//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`real`). The supervisor,
+//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`faultline-real`). The supervisor,
 //! the nemesis and the clients are the same on both.
 
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use faultline_world::sim::{
 };
 use faultline_world::{Endpoint, Rng, Time, World};
 
-use super::clients::java::Bridge;
+use super::clients::ExternalClients;
 
 /// Creates the process of a machine at each start.
 pub type Boot = Box<dyn Fn(World, Endpoint) -> ProcessFuture>;
@@ -66,8 +66,8 @@ pub trait Testbed {
         None
     }
 
-    /// The way to Kafka's own clients, if the workloads use them.
-    fn java(&self) -> Option<Rc<Bridge>> {
+    /// The client library that the workloads use in place of ours.
+    fn external_clients(&self) -> Option<Rc<dyn ExternalClients>> {
         None
     }
 

@@ -4,7 +4,7 @@
 //! [`generate`] draws a scenario from a seed, and [`faultline_judge`] decides whether its run shows a bug. [`campaign`]
 //! repeats that over many seeds, which [`shard`] splits between machines, and [`hunt`] searches for known defects.
 //! [`shrink`] reduces a failing scenario, [`found`] writes it as a scenario file, and [`report`] lists all failures.
-//! [`coverage`] steers the next campaign. `real` compares scenarios with their runs on real processes.
+//! [`coverage`] steers the next campaign.
 //!
 //! A generated scenario is rendered and parsed again before it runs. So it is always a valid file, and that file and
 //! its seed determine the run.
@@ -14,8 +14,6 @@ pub mod coverage;
 pub mod found;
 pub mod generate;
 pub mod hunt;
-#[cfg(not(target_family = "wasm"))]
-pub mod real;
 pub mod report;
 pub mod shard;
 pub mod shrink;

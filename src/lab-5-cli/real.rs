@@ -8,13 +8,13 @@ use std::sync::atomic::Ordering;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
-use faultline_fuzz::real::campaign::{Played, RealCampaign, RealReport, Summary};
-use faultline_fuzz::real::{Bench, Comparison};
 use faultline_fuzz::shard::{Block, Shard};
-use faultline_report::agreement::Agreement;
+use faultline_real::agreement::Agreement;
+use faultline_real::campaign::{Played, RealCampaign, RealReport, Summary};
+use faultline_real::comparison::{Bench, Comparison};
+use faultline_real::processes::{Software, is_repeatable, missing};
 use faultline_report::{Detail, Report, RunReport, human};
 use faultline_runner::pool::{for_each, lock};
-use faultline_runner::real::{Software, is_repeatable, missing};
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;
 use faultline_trace::seconds;

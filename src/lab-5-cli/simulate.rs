@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::Args;
 use faultline_lockstep::{Input, Launch, Machine, Output, Turn, scratch};
-use faultline_runner::real::ON_SIMULATED_TIME;
+use faultline_real::processes::ON_SIMULATED_TIME;
 use faultline_trace::seconds;
 
 use super::{Exit, complain, inform, print};

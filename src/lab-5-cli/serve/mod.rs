@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use anyhow::Context as _;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use faultline_runner::real::NODE_STARTED;
+use faultline_real::processes::NODE_STARTED;
 use faultline_serve::control::{self, NodeName};
 pub(super) use faultline_serve::host_port;
 use faultline_serve::{Ending, Options, Settings};

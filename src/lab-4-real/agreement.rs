@@ -10,12 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use faultline_judge::RunOutcome;
+use faultline_report::RunReport;
 use faultline_scenario::{Scenario, Workload};
 use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, End, IGNORED};
 use faultline_trace::{MemberEvent, TraceKind, seconds};
 use serde::{Deserialize, Serialize};
-
-use crate::RunReport;
 
 /// The number of real runs in which a figure from a race must be far from the simulated range.
 pub const REAL_RUNS: usize = 3;

@@ -5,19 +5,19 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use faultline_fuzz::shard::Plan;
+use faultline_fuzz::shrink::{Budget, shrink, without};
+use faultline_fuzz::{Profile, generate, reparsed};
 use faultline_judge::{Failure, RunOutcome, Signature};
 use faultline_protocol::defect::Defects;
 use faultline_report::SCHEMA;
-use faultline_report::agreement::{Agreement, Figure};
-use faultline_runner::real::{Software, missing};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Variant, render};
 use serde::{Deserialize, Serialize};
 
-use super::{Bench, Comparison, seen};
-use crate::shard::Plan;
-use crate::shrink::{Budget, shrink, without};
-use crate::{Profile, generate, reparsed};
+use crate::agreement::{Agreement, Figure};
+use crate::comparison::{Bench, Comparison, seen};
+use crate::processes::{Software, missing};
 
 /// The real runs after which shrinking starts no further comparison. They take about five minutes.
 const REAL_RUNS_MAX: usize = 9;
@@ -212,9 +212,8 @@ impl<'a> RealReport<'a> {
 
 #[cfg(test)]
 mod tests {
-    use faultline_report::agreement::Kind;
-
     use super::*;
+    use crate::agreement::Kind;
 
     /// With one broker, `__consumer_offsets` cannot be created, and the run waits minutes for the group.
     #[test]

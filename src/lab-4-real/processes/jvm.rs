@@ -14,7 +14,7 @@ use tokio::net::unix::OwnedReadHalf;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
-use super::super::clients::java::Bridge;
+use super::java::Bridge;
 use super::kafka::Kafka;
 use super::network::Network;
 use super::servers::{failure_line, spawn, write_hosts};

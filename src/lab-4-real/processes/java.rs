@@ -1,4 +1,4 @@
-//! Stands in for a producer or a consumer of Apache Kafka that runs in a JVM (`real/Clients.java`). A call becomes a line
+//! Stands in for a producer or a consumer of Apache Kafka that runs in a JVM (`Clients.java`). A call becomes a line
 //! of JSON, and its result arrives later as a [`Reply`]. Java's clients only log their retries and their resets of a
 //! position, so those are read from their log.
 
@@ -21,15 +21,15 @@ use faultline_client::{
 use faultline_config::{Acks, ConsumerConfig, ProducerConfig};
 use faultline_protocol::detail::PositionStep;
 use faultline_protocol::{ErrorCode, ErrorName, LeaderEpoch, Offset, ResetReason, TopicPartition};
+use faultline_runner::clients::{ExternalClients, ExternalConsumer, ExternalProducer, Offsets};
+use faultline_runner::testbed::Testbed;
 use faultline_world::name::Name;
+use faultline_world::sim::ProcessFuture;
 use faultline_world::{Endpoint, Process, Time};
 use kafka_protocol::messages::{ApiKey, TopicName};
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-
-use super::super::testbed::Testbed;
-use super::Offsets;
 
 /// Carries calls to the JVM and replies back. A client is known by its `client.id`, such as `producer-1.7`.
 pub struct Bridge {
@@ -175,27 +175,44 @@ impl Bridge {
             }
         }
     }
+}
 
-    /// Runs a process whose clients are all Java's. It takes a step for each of their replies.
-    pub async fn drive(&self, machine: Name, mut process: impl Process, mut net: Endpoint, testbed: &dyn Testbed) {
-        // Nothing tells an idle process that the workloads must stop.
-        const IDLE_MAX: Duration = Duration::from_secs(1);
-        process.start(&mut net);
-        while !process.is_finished() {
-            let latest = testbed.now() + IDLE_MAX;
-            let mut timer = testbed.sleep_until(process.deadline().map_or(latest, |at| at.min(latest)));
-            let mut has_waited = false;
-            poll_fn(|context| {
-                if std::mem::replace(&mut has_waited, true) {
-                    return Poll::Ready(());
-                }
-                self.wakers.borrow_mut().insert(machine, context.waker().clone());
-                self.wake_next();
-                timer.as_mut().poll(context)
-            })
-            .await;
-            process.on_timer(&mut net);
-        }
+impl ExternalClients for Bridge {
+    fn producer(self: Rc<Self>, machine: Name, config: &ProducerConfig) -> Box<dyn ExternalProducer> {
+        Box::new(Producer::new(&self, machine, config))
+    }
+
+    fn consumer(self: Rc<Self>, machine: Name, config: &ConsumerConfig) -> Box<dyn ExternalConsumer> {
+        Box::new(Consumer::new(&self, machine, config))
+    }
+
+    fn drive(
+        self: Rc<Self>,
+        machine: Name,
+        mut process: Box<dyn Process>,
+        mut net: Endpoint,
+        testbed: Rc<dyn Testbed>,
+    ) -> ProcessFuture {
+        Box::pin(async move {
+            // Nothing tells an idle process that the workloads must stop.
+            const IDLE_MAX: Duration = Duration::from_secs(1);
+            process.start(&mut net);
+            while !process.is_finished() {
+                let latest = testbed.now() + IDLE_MAX;
+                let mut timer = testbed.sleep_until(process.deadline().map_or(latest, |at| at.min(latest)));
+                let mut has_waited = false;
+                poll_fn(|context| {
+                    if std::mem::replace(&mut has_waited, true) {
+                        return Poll::Ready(());
+                    }
+                    self.wakers.borrow_mut().insert(machine, context.waker().clone());
+                    self.wake_next();
+                    timer.as_mut().poll(context)
+                })
+                .await;
+                process.on_timer(&mut net);
+            }
+        })
     }
 }
 
@@ -288,7 +305,7 @@ fn offsets_json(offsets: &Offsets) -> Json {
     offsets.iter().map(|(partition, offset, epoch)| json!([partition.plain().to_string(), offset.0, epoch.0])).collect()
 }
 
-pub struct Producer {
+struct Producer {
     remote: Remote,
     acks: Acks,
     next_id: u64,
@@ -304,7 +321,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    pub fn new(bridge: &Rc<Bridge>, machine: Name, config: &ProducerConfig) -> Producer {
+    fn new(bridge: &Rc<Bridge>, machine: Name, config: &ProducerConfig) -> Producer {
         Producer {
             remote: Remote::open(bridge, machine, "producer", [config.entries(), ProducerConfig::default().entries()]),
             acks: config.acks,
@@ -320,7 +337,26 @@ impl Producer {
         }
     }
 
-    pub fn on_timer(&mut self, _: &mut Endpoint) {
+    /// Java's producer does not say whether an expired batch was ever sent, so the outcome of that is unknown.
+    fn end(&mut self, id: u64, partition: Option<TopicPartition>, offset: i64, error: Option<ClientError>) {
+        let is_rejected = |error, partition| {
+            matches!(error, ClientError::Broker(code) if !may_have_appended(code, self.acks))
+                && self.in_doubt.get(&partition).is_none_or(|next| id >= *next)
+        };
+        let outcome = match error {
+            None => Outcome::Ok { offset: (offset >= 0).then_some(Offset(offset)) },
+            Some(error) if partition.is_none_or(|of| is_rejected(error, of)) => Outcome::Failed { error },
+            Some(error) => Outcome::Unknown { error },
+        };
+        if let (Some(error), Some(state @ TransactionState::Open)) = (error, &mut self.transaction) {
+            *state = TransactionState::AbortableError(error);
+        }
+        self.reports.push(DeliveryReport { id: RecordId(id), partition, outcome });
+    }
+}
+
+impl ExternalProducer for Producer {
+    fn on_timer(&mut self, _: &mut Endpoint) {
         match self.remote.next() {
             Some(Reply::Placed(id, Partition(partition))) => self.assigned.push((RecordId(id), partition)),
             Some(Reply::Ended(records)) => {
@@ -351,24 +387,7 @@ impl Producer {
         }
     }
 
-    /// Java's producer does not say whether an expired batch was ever sent, so the outcome of that is unknown.
-    fn end(&mut self, id: u64, partition: Option<TopicPartition>, offset: i64, error: Option<ClientError>) {
-        let is_rejected = |error, partition| {
-            matches!(error, ClientError::Broker(code) if !may_have_appended(code, self.acks))
-                && self.in_doubt.get(&partition).is_none_or(|next| id >= *next)
-        };
-        let outcome = match error {
-            None => Outcome::Ok { offset: (offset >= 0).then_some(Offset(offset)) },
-            Some(error) if partition.is_none_or(|of| is_rejected(error, of)) => Outcome::Failed { error },
-            Some(error) => Outcome::Unknown { error },
-        };
-        if let (Some(error), Some(state @ TransactionState::Open)) = (error, &mut self.transaction) {
-            *state = TransactionState::AbortableError(error);
-        }
-        self.reports.push(DeliveryReport { id: RecordId(id), partition, outcome });
-    }
-
-    pub fn send(&mut self, _: Time, record: ProducerRecord, _: &mut Endpoint) -> RecordId {
+    fn send(&mut self, _: Time, record: ProducerRecord, _: &mut Endpoint) -> RecordId {
         let ProducerRecord { topic, partition, key, value, headers, timestamp_ms } = record;
         let text = |bytes: &Option<Bytes>| bytes.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let headers = Json::from_iter(headers.iter().map(|header| json!([header.key.as_str(), text(&header.value)])));
@@ -379,60 +398,60 @@ impl Producer {
         RecordId(id)
     }
 
-    pub fn init_transactions(&mut self, _: Time, _: &mut Endpoint) {
+    fn init_transactions(&mut self, _: Time, _: &mut Endpoint) {
         self.remote.call("init", Json::Null);
     }
 
-    pub fn begin_transaction(&mut self) {
+    fn begin_transaction(&mut self) {
         (self.transaction, self.may_have_committed) = (Some(TransactionState::Open), false);
         self.remote.call("begin", Json::Null);
     }
 
-    pub fn send_offsets_to_transaction(&mut self, _: Time, of: ConsumerGroupMetadata, next: Offsets, _: &mut Endpoint) {
+    fn send_offsets_to_transaction(&mut self, _: Time, of: ConsumerGroupMetadata, next: Offsets, _: &mut Endpoint) {
         self.transaction = Some(TransactionState::SendingOffsets);
         let arguments = json!([offsets_json(&next), of.group_id, of.generation_id, of.member_id, of.group_instance_id]);
         self.remote.call("offsets", arguments);
     }
 
-    pub fn end_transaction(&mut self, _: Time, is_commit: bool, _: &mut Endpoint) {
+    fn end_transaction(&mut self, _: Time, is_commit: bool, _: &mut Endpoint) {
         (self.transaction, self.is_aborting) = (Some(TransactionState::Ending), !is_commit);
         self.remote.call(if is_commit { "commit" } else { "abort" }, Json::Null);
     }
 
-    pub fn transaction(&self) -> Option<TransactionState> {
+    fn transaction(&self) -> Option<TransactionState> {
         self.transaction.map(|state| self.fatal_error().map_or(state, TransactionState::FatalError))
     }
 
-    pub fn may_have_committed(&self) -> bool {
+    fn may_have_committed(&self) -> bool {
         self.may_have_committed
     }
 
-    pub fn fatal_error(&self) -> Option<ClientError> {
+    fn fatal_error(&self) -> Option<ClientError> {
         self.fatal.map(|(error, _)| error)
     }
 
     /// The JVM reports them only with a fatal error.
-    pub fn id_and_epoch(&self) -> (i64, i16) {
+    fn id_and_epoch(&self) -> (i64, i16) {
         self.fatal.map_or((-1, -1), |(_, id_and_epoch)| id_and_epoch)
     }
 
-    pub fn take_assigned(&mut self) -> Drain<'_, (RecordId, TopicPartition)> {
+    fn take_assigned(&mut self) -> Drain<'_, (RecordId, TopicPartition)> {
         self.assigned.drain(..)
     }
 
-    pub fn take_reports(&mut self) -> Drain<'_, DeliveryReport> {
+    fn take_reports(&mut self) -> Drain<'_, DeliveryReport> {
         self.reports.drain(..)
     }
 
-    pub fn take_attempts(&mut self) -> Drain<'_, Attempt> {
+    fn take_attempts(&mut self) -> Drain<'_, Attempt> {
         self.attempts.drain(..)
     }
 
-    pub fn take_attempts_before_new_epoch(&mut self) -> Drain<'_, Attempt> {
+    fn take_attempts_before_new_epoch(&mut self) -> Drain<'_, Attempt> {
         self.take_attempts()
     }
 
-    pub fn kill(&mut self) {
+    fn kill(&mut self) {
         let Remote { bridge, id } = &self.remote;
         bridge.silenced.borrow_mut().extend(self.transaction.map(|_| id.clone()));
         let has_sent_end = bridge.replies.borrow().contains(&(id.clone(), Reply::SentEndTxn));
@@ -452,7 +471,7 @@ enum Polling {
     Returned(Vec<Record>, Positions),
 }
 
-pub struct Consumer {
+struct Consumer {
     remote: Remote,
     group: Option<ConsumerGroupMetadata>,
     assignment: BTreeSet<TopicPartition>,
@@ -485,7 +504,7 @@ fn offsets_of(positions: Positions) -> impl Iterator<Item = (TopicPartition, Off
 }
 
 impl Consumer {
-    pub fn new(bridge: &Rc<Bridge>, machine: Name, config: &ConsumerConfig) -> Consumer {
+    fn new(bridge: &Rc<Bridge>, machine: Name, config: &ConsumerConfig) -> Consumer {
         let mut entries = config.entries();
         entries.extend(config.group_id.clone().map(|id| ("group.id", id)));
         entries.extend(config.group_instance_id.clone().map(|id| ("group.instance.id", id)));
@@ -513,7 +532,47 @@ impl Consumer {
         }
     }
 
-    pub fn on_timer(&mut self, _: &mut Endpoint) {
+    /// Forgets all about partitions whose owner changes, and returns them.
+    fn forget(&mut self, partitions: Vec<Partition>) -> Vec<TopicPartition> {
+        let partitions = Vec::from_iter(partitions.into_iter().map(|of| of.0));
+        for partition in &partitions {
+            self.assignment.remove(partition);
+            self.paused.remove(partition);
+            self.positions.remove(partition);
+            self.invalid.remove(partition);
+        }
+        partitions
+    }
+
+    fn note_commit(&mut self, offsets: Positions, result: Result<(), CommitError>) {
+        let (id, offsets) = (CommitId(self.last_commit), offsets_of(offsets).collect());
+        self.news.commits.push(CommitResult { id, offsets, is_automatic: false, is_retried: false, result });
+    }
+
+    fn note_thrown(&mut self, thrown: &Thrown, positions: Positions) {
+        if positions.is_empty() {
+            return self.news.group_errors.push(GroupError(thrown.code()));
+        }
+        self.news.errors.extend(offsets_of(positions).map(|(partition, position)| match thrown.0.as_str() {
+            "OffsetOutOfRangeException" => ConsumerError::OffsetOutOfRange { partition, position },
+            "LogTruncationException" => ConsumerError::LogTruncation { partition, position, divergent: None },
+            "NoOffsetForPartitionException" => ConsumerError::NoOffsetForPartition { partition },
+            _ => ConsumerError::Broker { partition, error: thrown.code() },
+        }));
+    }
+
+    /// Makes a call that uses or changes the positions. They must not be past records that the application has not seen.
+    fn call_between_polls(&mut self, name: &str, arguments: Json) {
+        if matches!(self.polling, Polling::Waiting | Polling::Returned(..)) {
+            self.remote.call("take-back", Json::Null);
+            self.polling = if self.has_fetched() { Polling::No } else { Polling::Abandoned };
+        }
+        self.remote.call(name, arguments);
+    }
+}
+
+impl ExternalConsumer for Consumer {
+    fn on_timer(&mut self, _: &mut Endpoint) {
         let Some(reply) = self.remote.next() else { return };
         match reply {
             Reply::Polled(records, positions) => {
@@ -563,36 +622,7 @@ impl Consumer {
         }
     }
 
-    /// Forgets all about partitions whose owner changes, and returns them.
-    fn forget(&mut self, partitions: Vec<Partition>) -> Vec<TopicPartition> {
-        let partitions = Vec::from_iter(partitions.into_iter().map(|of| of.0));
-        for partition in &partitions {
-            self.assignment.remove(partition);
-            self.paused.remove(partition);
-            self.positions.remove(partition);
-            self.invalid.remove(partition);
-        }
-        partitions
-    }
-
-    fn note_commit(&mut self, offsets: Positions, result: Result<(), CommitError>) {
-        let (id, offsets) = (CommitId(self.last_commit), offsets_of(offsets).collect());
-        self.news.commits.push(CommitResult { id, offsets, is_automatic: false, is_retried: false, result });
-    }
-
-    fn note_thrown(&mut self, thrown: &Thrown, positions: Positions) {
-        if positions.is_empty() {
-            return self.news.group_errors.push(GroupError(thrown.code()));
-        }
-        self.news.errors.extend(offsets_of(positions).map(|(partition, position)| match thrown.0.as_str() {
-            "OffsetOutOfRangeException" => ConsumerError::OffsetOutOfRange { partition, position },
-            "LogTruncationException" => ConsumerError::LogTruncation { partition, position, divergent: None },
-            "NoOffsetForPartitionException" => ConsumerError::NoOffsetForPartition { partition },
-            _ => ConsumerError::Broker { partition, error: thrown.code() },
-        }));
-    }
-
-    pub fn poll(&mut self, _: Time, _: &mut Endpoint) -> Vec<ConsumerRecord> {
+    fn poll(&mut self, _: Time, _: &mut Endpoint) -> Vec<ConsumerRecord> {
         let record = |(Partition(partition), offset, epoch, text): Record| ConsumerRecord {
             partition,
             topic_id: uuid::Uuid::nil(),
@@ -618,56 +648,47 @@ impl Consumer {
     }
 
     /// Whether the next poll has something to do.
-    pub fn has_fetched(&self) -> bool {
+    fn has_fetched(&self) -> bool {
         matches!(self.polling, Polling::No | Polling::Returned(..))
     }
 
-    /// Makes a call that uses or changes the positions. They must not be past records that the application has not seen.
-    fn call_between_polls(&mut self, name: &str, arguments: Json) {
-        if matches!(self.polling, Polling::Waiting | Polling::Returned(..)) {
-            self.remote.call("take-back", Json::Null);
-            self.polling = if self.has_fetched() { Polling::No } else { Polling::Abandoned };
-        }
-        self.remote.call(name, arguments);
-    }
-
-    pub fn assign(&mut self, partitions: Vec<TopicPartition>, _: &mut Endpoint) {
+    fn assign(&mut self, partitions: Vec<TopicPartition>, _: &mut Endpoint) {
         self.assignment = partitions.into_iter().map(TopicPartition::plain).collect();
         self.remote.call("assign", names(&self.assignment));
     }
 
-    pub fn subscribe(&mut self, topics: Vec<TopicName>) {
+    fn subscribe(&mut self, topics: Vec<TopicName>) {
         self.remote.call("subscribe", topics.iter().map(|topic| topic.as_str()).collect());
     }
 
-    pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
+    fn seek(&mut self, partition: &TopicPartition, offset: Offset) -> bool {
         self.call_between_polls("seek", offsets_json(&vec![(*partition, offset, LeaderEpoch::NONE)]));
         self.positions.get_mut(partition).map(|position| *position = offset).is_some()
     }
 
-    pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
+    fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
         self.positions.retain(|partition, _| !partitions.contains(partition));
         self.call_between_polls("seek-to-beginning", names(partitions));
     }
 
-    pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
+    fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
         self.positions.retain(|partition, _| !partitions.contains(partition));
         self.call_between_polls("seek-to-end", names(partitions));
     }
 
-    pub fn pause(&mut self, partitions: &[TopicPartition]) {
+    fn pause(&mut self, partitions: &[TopicPartition]) {
         if partitions.iter().filter(|partition| self.paused.insert(**partition)).count() > 0 {
             self.remote.call("pause", names(partitions));
         }
     }
 
-    pub fn resume(&mut self, partitions: &[TopicPartition]) {
+    fn resume(&mut self, partitions: &[TopicPartition]) {
         if partitions.iter().filter(|partition| self.paused.remove(partition)).count() > 0 {
             self.remote.call("resume", names(partitions));
         }
     }
 
-    pub fn commit(&mut self, _: Time, offsets: Option<Offsets>, is_sync: bool, _: &mut Endpoint) -> Option<CommitId> {
+    fn commit(&mut self, _: Time, offsets: Option<Offsets>, is_sync: bool, _: &mut Endpoint) -> Option<CommitId> {
         self.last_commit += 1;
         self.committing.insert(self.last_commit);
         let arguments = json!([self.last_commit, is_sync, offsets.as_ref().map(offsets_json)]);
@@ -678,73 +699,73 @@ impl Consumer {
         Some(CommitId(self.last_commit))
     }
 
-    pub fn close(&mut self, _: Time, _: &mut Endpoint) {
+    fn close(&mut self, _: Time, _: &mut Endpoint) {
         self.call_between_polls("close", Json::Null);
     }
 
-    pub fn kill(&mut self) {
+    fn kill(&mut self) {
         self.remote.bridge.silenced.borrow_mut().extend((!self.is_closed).then(|| self.remote.id.clone()));
         self.remote.kill();
     }
 
-    pub fn is_committing(&self, id: CommitId) -> bool {
+    fn is_committing(&self, id: CommitId) -> bool {
         self.committing.contains(&id.0)
     }
 
-    pub fn is_closed(&self) -> bool {
+    fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    pub fn assignment(&self) -> Vec<TopicPartition> {
+    fn assignment(&self) -> Vec<TopicPartition> {
         self.assignment.iter().copied().collect()
     }
 
-    pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
+    fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.positions.get(&partition.plain()).copied()
     }
 
-    pub fn group_metadata(&self) -> Option<&ConsumerGroupMetadata> {
+    fn group_metadata(&self) -> Option<&ConsumerGroupMetadata> {
         self.group.as_ref()
     }
 
-    pub fn member_id(&self) -> &str {
+    fn member_id(&self) -> &str {
         self.group.as_ref().map_or("", |group| &group.member_id)
     }
 
-    pub fn generation(&self) -> i32 {
+    fn generation(&self) -> i32 {
         self.group.as_ref().map_or(-1, |group| group.generation_id)
     }
 
     /// Java's consumer shows a generation only when it has its assignment.
-    pub fn joined_generation(&self) -> i32 {
+    fn joined_generation(&self) -> i32 {
         self.generation()
     }
 
-    pub fn take_rebalances(&mut self) -> Vec<RebalanceEvent> {
+    fn take_rebalances(&mut self) -> Vec<RebalanceEvent> {
         take(&mut self.news.rebalances)
     }
 
-    pub fn take_commits(&mut self) -> Vec<CommitResult> {
+    fn take_commits(&mut self) -> Vec<CommitResult> {
         take(&mut self.news.commits)
     }
 
-    pub fn take_notices(&mut self) -> Vec<GroupNotice> {
+    fn take_notices(&mut self) -> Vec<GroupNotice> {
         take(&mut self.news.notices)
     }
 
-    pub fn take_group_errors(&mut self) -> Vec<GroupError> {
+    fn take_group_errors(&mut self) -> Vec<GroupError> {
         take(&mut self.news.group_errors)
     }
 
-    pub fn take_errors(&mut self) -> Drain<'_, ConsumerError> {
+    fn take_errors(&mut self) -> Drain<'_, ConsumerError> {
         self.news.errors.drain(..)
     }
 
-    pub fn take_resets(&mut self) -> Drain<'_, PositionReset> {
+    fn take_resets(&mut self) -> Drain<'_, PositionReset> {
         self.news.resets.drain(..)
     }
 
-    pub fn take_steps(&mut self) -> Drain<'_, (TopicPartition, PositionStep)> {
+    fn take_steps(&mut self) -> Drain<'_, (TopicPartition, PositionStep)> {
         self.news.steps.drain(..)
     }
 }

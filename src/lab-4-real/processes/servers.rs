@@ -11,6 +11,7 @@ use faultline_config::BrokerConfig;
 use faultline_config::reference::SEGMENT_BYTES_MIN;
 use faultline_protocol::BrokerId;
 use faultline_protocol::defect::Release;
+use faultline_runner::cluster::{Configs, voters};
 use faultline_scenario::{Action, ProcessAction, Variant};
 use faultline_server::metadata::CLUSTER_ID;
 use faultline_trace::machine_of;
@@ -20,7 +21,6 @@ use faultline_world::writeback::Flusher;
 use faultline_world::{Rng, Time, World};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::super::cluster::{Configs, voters};
 use super::durable::{self, PageCache};
 use super::jvm;
 use super::kafka::{Kafka, require};

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `kafka` | finds or installs Apache Kafka |
 //! | `jvm` | runs Kafka's own clients for the workloads, on request |
+//! | `java` | translates between those clients and the workloads |
 //! | `servers` | starts and ends the processes |
 //! | `network` | carries every connection, and breaks links |
 //! | `durable` | takes away what was not synced when the power is lost |
@@ -16,6 +17,7 @@
 
 mod conditions;
 mod durable;
+mod java;
 mod jvm;
 mod kafka;
 mod missing;
@@ -39,6 +41,13 @@ use faultline_client::NewTopic;
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{ControllerEvent, Observation};
 use faultline_protocol::{BrokerId, TopicPartition, coordinators};
+use faultline_runner::clients::ExternalClients;
+use faultline_runner::cluster::{Cluster, Configs};
+use faultline_runner::environment::sim_config;
+use faultline_runner::programs::Programs;
+use faultline_runner::recorder::{Prelude, Recorder};
+use faultline_runner::run::{RunFigures, blank_state, run_in_thread, simulate, supervise};
+use faultline_runner::testbed::{Boot, Testbed};
 use faultline_scenario::{Scenario, Topic, Variant};
 use faultline_trace::outcome::End;
 use faultline_trace::{Phase, TraceKind};
@@ -56,12 +65,6 @@ pub use self::conditions::Conditions;
 pub use self::kafka::Kafka;
 pub use self::missing::{missing, missing_in_java_client};
 pub use self::servers::Software;
-use super::clients::java::Bridge;
-use super::cluster::{Cluster, Configs};
-use super::environment::sim_config;
-use super::recorder::{Prelude, Recorder};
-use super::run::{Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
-use super::testbed::{Boot, Testbed};
 
 /// The line that `faultline serve-node` prints when it has started.
 pub const NODE_STARTED: &str = "the node has started";
@@ -474,8 +477,8 @@ impl Testbed for Processes {
         self.network.tap(|tap| tap.on_hit(notify));
     }
 
-    fn java(&self) -> Option<Rc<Bridge>> {
-        self.jvm.as_ref().map(|jvm| jvm.borrow().bridge.clone())
+    fn external_clients(&self) -> Option<Rc<dyn ExternalClients>> {
+        self.jvm.as_ref().map(|jvm| jvm.borrow().bridge.clone() as Rc<dyn ExternalClients>)
     }
 
     fn assignments(&self, topic: &Topic) -> Vec<Vec<BrokerId>> {

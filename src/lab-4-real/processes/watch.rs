@@ -8,13 +8,12 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use faultline_controller::Before;
+use faultline_judge::ClusterState;
 use faultline_log::batch::{HEADER_BYTES, Header};
 use faultline_protocol::observe::ControllerEvent;
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_server::metadata::{ForeignRecord, ImageChanges, MetadataImage, MetadataRecord, decode_foreign_records};
 use serde::Deserialize;
-
-use faultline_judge::ClusterState;
 
 /// Reads the metadata log of every controller.
 pub struct Watch {

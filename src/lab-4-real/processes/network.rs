@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use faultline_runner::nemesis::FRAME_READER;
 use faultline_world::real::{Dial, RealWorld, read_frame};
 use faultline_world::sim::{LinkConditions, LinkTiming, MessageTap, SimConfig};
 use faultline_world::{BytesList, ConnId, Time};
@@ -25,8 +26,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::spawn_local;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::super::clients::java::Bridge;
-use super::super::nemesis::FRAME_READER;
+use super::java::Bridge;
 
 /// The number of messages that may wait per connection and direction before the sender is blocked.
 const QUEUED_MAX: usize = 1_024;

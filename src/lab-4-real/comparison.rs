@@ -1,7 +1,4 @@
 //! Plays a scenario on real processes and under many simulated seeds, as often as [`agreement`] needs for a result.
-//! [`campaign`] does that with generated scenarios.
-
-pub mod campaign;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -9,13 +6,14 @@ use std::time::Duration;
 use std::{fs, io};
 
 use faultline_judge::{Ruling, RunOutcome};
-use faultline_report::agreement::{self, Agreement, Figure, REAL_RUNS, Seen};
 use faultline_report::{RunReport, Verdict, files};
-use faultline_runner::real::{Conditions, Software, imitate, is_repeatable, play};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Action, ProcessAction, Scenario, Target};
 use faultline_trace::{Phase, TraceKind};
 use serde::{Deserialize, Serialize};
+
+use crate::agreement::{self, Agreement, Figure, REAL_RUNS, Seen};
+use crate::processes::{Conditions, Software, imitate, is_repeatable, play};
 
 /// The number of simulated seeds whose range the real runs are compared with.
 pub const SEEDS: usize = 20;
@@ -215,7 +213,7 @@ impl Bench<'_> {
 }
 
 /// Measures a simulated run as a real one is measured.
-fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Seen {
+pub(crate) fn seen(scenario: &Scenario, variant: usize, outcome: &RunOutcome) -> Seen {
     Seen::of(&RunReport::on_real_processes(scenario, variant, outcome, String::new()), outcome)
 }
 
