@@ -1,5 +1,5 @@
-//! A property test: whatever breaks, no acknowledged order is lost. With acks=1 this is not true, and proptest shrinks the
-//! schedule that shows it to a single fault.
+//! A property test: whatever breaks, no acknowledged order is lost. With acks=1 this is not true, and proptest shrinks
+//! the schedule that shows it to a single fault.
 //!
 //! `cargo run --release --example schedules` prints that schedule as a scenario file.
 

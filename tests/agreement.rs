@@ -59,7 +59,8 @@ fn a_planted_defect_differs() {
             "# A claim.\n[cluster]\ndefects = [{defects}]\n[cluster.config]\n'min.insync.replicas' = 2\n\
              'broker.session.timeout.ms' = 2000\n'broker.heartbeat.interval.ms' = 400\n\
              {PRODUCER}records = 40\nrate = 20\nconfig = {{ 'request.timeout.ms' = 3000 }}\n\
-             [[fault]]\nat = '1s'\ndo = 'partition'\ngroups = [['broker(1)'], ['broker(2)', 'broker(3)', 'controller']]\n\
+             [[fault]]\nat = '1s'\ndo = 'partition'\ngroups = [['broker(1)'], ['broker(2)', 'broker(3)', \
+             'controller']]\n\
              for = '4s'\n"
         ))
     };
@@ -78,10 +79,12 @@ fn a_planted_defect_differs() {
 fn from_outside_compaction_explains_only_records_with_a_successor() {
     let scenario = |faults: &str| {
         parse(&format!(
-            "# A claim.\n[cluster]\nbrokers = 1\nwriteback = 'never'\n[cluster.config]\n'log.cleaner.backoff.ms' = 200\n\
+            "# A claim.\n[cluster]\nbrokers = 1\nwriteback = 'never'\n[cluster.config]\n\
+             'log.cleaner.backoff.ms' = 200\n\
              [[topic]]\nname = 'users'\nreplication-factor = 1\n\
              config = {{ 'cleanup.policy' = 'compact', 'segment.bytes' = 2000 }}\n\
-             [[workload]]\nkind = 'produce'\ntopic = 'users'\nrecords = 100\nrate = 50\nkeys = 5\nacks = 'all'\n{faults}"
+             [[workload]]\nkind = 'produce'\ntopic = 'users'\nrecords = 100\nrate = 50\nkeys = 5\nacks = 'all'\n\
+             {faults}"
         ))
     };
     let counts = |scenario: Scenario| {
@@ -113,7 +116,8 @@ fn from_outside_a_log_that_retention_has_emptied_has_lost_nothing() {
 fn a_member_whose_topic_is_refused_reports_one_error() {
     let scenario = parse(&format!(
         "# A claim.\n{PRODUCER}records = 30\nrate = 10\n\
-         [[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'billing'\nconfig = {{ 'metadata.max.age.ms' = 500 }}\n\
+         [[workload]]\nkind = 'consume'\ntopic = 'orders'\ngroup = 'billing'\n\
+         config = {{ 'metadata.max.age.ms' = 500 }}\n\
          [[fault]]\nat = '1s'\ndo = 'reject-client'\ntarget = 'client(consumer-1)'\nrequest = 'Metadata'\n\
          error = 'TOPIC_AUTHORIZATION_FAILED'\ncount = 1\nfor = '1s'\n"
     ));
@@ -122,15 +126,16 @@ fn a_member_whose_topic_is_refused_reports_one_error() {
     assert_eq!(errors, [TraceKind::ReadFailed { partition: None, error: "TOPIC_AUTHORIZATION_FAILED".to_owned() }]);
 }
 
-/// Both batches of the first transaction are rejected. `commitTransaction` throws only after the second rejection, which
-/// makes the abort bump the epoch. Java's producer did that in seed 1013, and ours had aborted too early.
+/// Both batches of the first transaction are rejected. `commitTransaction` throws only after the second rejection,
+/// which makes the abort bump the epoch. Java's producer did that in seed 1013, and ours had aborted too early.
 #[test]
 fn a_commit_fails_only_when_all_its_batches_have_ended() {
     let scenario = parse(
         "# A claim.\n[cluster.config]\n'transaction.version' = 0\n\
          [[topic]]\nname = 'orders'\npartitions = 2\nreplication-factor = 3\nconfig = { 'segment.bytes' = 400 }\n\
          [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 10\nconfig = { 'transactional.id' = 'job' }\n\
-         [[fault]]\nat = '0s'\ndo = 'delay-message'\nrequest = 'Produce'\ndirection = 'response'\ncount = 1\nby = '2s'\n",
+         [[fault]]\nat = '0s'\ndo = 'delay-message'\nrequest = 'Produce'\ndirection = 'response'\ncount = 1\n\
+         by = '2s'\n",
     );
     let trace = run_one(&scenario, 0, 1).trace;
     let time_of = |wanted| {

@@ -646,7 +646,8 @@ fn several_scenarios_end_with_a_tally_and_the_table_for_acks() {
 #[test]
 fn acks_0_does_not_count_as_gone_what_retention_deleted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let scenario = "# Retention deletes records.\n[cluster]\nbrokers = 1\nconfig = { 'log.retention.check.interval.ms' = 1000, 'log.initial.task.delay.ms' = 0 }\n\
+    let scenario = "# Retention deletes records.\n[cluster]\nbrokers = 1\n\
+        config = { 'log.retention.check.interval.ms' = 1000, 'log.initial.task.delay.ms' = 0 }\n\
         [[topic]]\nname = 'orders'\nreplication-factor = 1\nconfig = { 'retention.ms' = 1000, 'segment.ms' = 1000 }\n\
         [[workload]]\nkind = 'produce'\ntopic = 'orders'\nrecords = 100\nrate = 10\nacks = '0'\n\
         [expect]\n'*' = { sent-and-missing = '> 0', gone = 0 }\n";
@@ -668,7 +669,9 @@ fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
             .iter()
             .map(|run| [run["digest"].clone(), run["event_digests"].clone()]);
         let mut logs: Vec<String> = text(&output.stderr).split("==> ").skip(1).map(str::to_owned).collect();
-        logs.iter_mut().for_each(|log| log.truncate(log.find("report: ").unwrap_or(log.len())));
+        for log in logs.iter_mut() {
+            log.truncate(log.find("report: ").unwrap_or(log.len()));
+        }
         logs.sort();
         (digests.collect::<Vec<_>>(), logs)
     };

@@ -99,7 +99,9 @@ fn the_fuzzer_draws_every_library() {
         .map(|seed| faultline_fuzz::campaign::scenario(faultline_fuzz::Profile::All, Default::default(), seed));
     let names =
         Vec::from_iter(drawn.flat_map(|mut scenario| scenario.variants.remove(0).workloads).map(|of| of.client().name));
-    ClientProfile::all().iter().for_each(|client| assert!(names.contains(&client.name), "{}", client.name));
+    for client in ClientProfile::all().iter() {
+        assert!(names.contains(&client.name), "{}", client.name);
+    }
 }
 
 /// Runs the first variant of a scenario with one topic, `a`, and returns its report.

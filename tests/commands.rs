@@ -86,7 +86,9 @@ fn the_counters_of_the_host_are_hidden() {
 
 #[test]
 fn no_child_outlives_a_killed_faultline() {
-    ["-KILL", "-INT"].into_iter().for_each(no_child_outlives);
+    for signal in ["-KILL", "-INT"] {
+        no_child_outlives(signal);
+    }
 }
 
 fn no_child_outlives(signal: &str) {
@@ -117,7 +119,8 @@ fn a_command_reaches_the_brokers_and_its_files_last_for_one_run() {
     let Some(here) = place() else { return };
     let script = format!(
         "echo life >> lives; echo lives: $(wc -l < lives)\n\
-         for at in localhost:9092 $BOOTSTRAP_SERVERS; do echo sees $('{FAULTLINE}' topics list --bootstrap-server $at); done\n\
+         for at in localhost:9092 $BOOTSTRAP_SERVERS; do echo sees $('{FAULTLINE}' topics list --bootstrap-server \
+         $at); done\n\
          trap 'echo goodbye; exit' TERM; sleep 1000 & wait"
     );
     let fault = |at, action| format!("[[fault]]\nat = '{at}'\ndo = '{action}'\ntarget = 'client(job)'\nfor = '1s'\n");

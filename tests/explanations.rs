@@ -42,7 +42,8 @@ fn why(explanation: &Explanation) -> String {
     explanation.reasons.iter().map(|reason| reason.text.as_str()).collect::<Vec<_>>().join(" ")
 }
 
-/// Every record that a finding calls lost is in the count that its ruling demands, and no ruling is worse than the report's.
+/// Every record that a finding calls lost is in the count that its ruling demands, and no ruling is worse than the
+/// report's.
 fn assert_counts_agree(report: &RunReport, place: &str) {
     let unseen = || report.findings.iter().filter(|finding| finding.rule == Anomaly::Unseen.into());
     let ruled = |causes: &[Cause]| -> u64 {
@@ -224,7 +225,9 @@ fn assert_one_ruling(
     place: &str,
 ) {
     assert_counts_agree(report, place);
-    explanations.iter().for_each(|story| assert_sentences_have_events(&outcome.trace, story, place));
+    for story in explanations.iter() {
+        assert_sentences_have_events(&outcome.trace, story, place);
+    }
     let failure = examine(outcome);
     let alone = Scenario { variants: vec![scenario.variants[variant].clone()], ..scenario.clone() };
     assert_eq!(unexcused(&alone, outcome), failure, "{place}: fuzz and shrink");
@@ -286,7 +289,9 @@ fn all_commands_share_one_ruling_on_the_shipped_scenarios() {
 #[test]
 fn the_stories_of_applications_have_their_events() {
     let is_meant = |it: &&Scenario| it.file.contains("scenarios/applications/") || it.name.starts_with("poison-");
-    shipped().iter().filter(is_meant).for_each(|scenario| check(scenario, scenario.seed));
+    for scenario in shipped().iter().filter(is_meant) {
+        check(scenario, scenario.seed);
+    }
 }
 
 #[test]
@@ -345,8 +350,8 @@ fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
     if loss.kind.name() == "compacted" && loss.holders.is_none() {
         return;
     }
-    // In these, a record is in a log and is not read: it returns after its deletion, or the partition has two leaders. No
-    // story tells that yet, so it must say that it does not know.
+    // In these, a record is in a log and is not read: it returns after its deletion, or the partition has two leaders.
+    // No story tells that yet, so it must say that it does not know.
     if ["deleted-records-return,", "response-before-fsync,"].iter().any(|name| place.starts_with(name))
         && loss.decisive_event().is_none()
     {
@@ -357,7 +362,12 @@ fn check_decision(trace: &[TraceEvent], loss: &Explanation, place: &str) {
     let moment = loss.timeline.iter().find(|moment| moment.decisive).expect("just found");
     assert_eq!(*moment.machine, *event.machine, "{place}: the decisive event is in the trace");
     if let TraceKind::BatchSent { crc, .. } = &event.what {
-        let appends_it = |event: &TraceEvent| matches!(&event.what, TraceKind::Observed(Observation::Log(_, LogEvent::Appended { batches, .. })) if batches.iter().any(|batch| batch.crc == *crc));
+        let appends_it = |event: &TraceEvent| match &event.what {
+            TraceKind::Observed(Observation::Log(_, LogEvent::Appended { batches, .. })) => {
+                batches.iter().any(|batch| batch.crc == *crc)
+            }
+            _ => false,
+        };
         return assert!(!trace.iter().any(appends_it), "{place}: a send decides only if nobody appended it");
     }
     let blocks_readers = matches!(

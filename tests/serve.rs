@@ -426,7 +426,9 @@ fn a_combined_node_crashes_as_a_whole_and_a_move_waits_for_it() {
     let mut command = serve(dir.path(), 3);
     command.args(["--controllers", "3", "--combined"]);
     let server = Server::run(command, 3);
-    (0..3).for_each(|broker| drop(server.metadata(broker)));
+    for broker in 0..3 {
+        drop(server.metadata(broker));
+    }
     assert!([0, 36].contains(&server.create_topic("orders", 1)));
     let orders = [TopicPartition::new("orders", 0)];
     let move_to = |id| admin(&server, |admin, now, net| admin.reassign(now, &orders, Some(&[BrokerId(id)]), net));

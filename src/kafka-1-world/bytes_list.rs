@@ -102,7 +102,9 @@ impl BytesList {
     /// Copies the bytes. Use this to keep data for long, because the pieces may belong to a file.
     pub fn to_vec(&self) -> Vec<u8> {
         let mut gathered = Vec::with_capacity(self.len());
-        self.pieces().for_each(|piece| gathered.extend_from_slice(piece));
+        for piece in self.pieces() {
+            gathered.extend_from_slice(piece);
+        }
         gathered
     }
 
@@ -175,7 +177,9 @@ mod tests {
 
     fn list_of(pieces: &[&'static str]) -> BytesList {
         let mut list = BytesList::new();
-        pieces.iter().for_each(|piece| list.push(Bytes::from_static(piece.as_bytes())));
+        for piece in pieces {
+            list.push(Bytes::from_static(piece.as_bytes()));
+        }
         list
     }
 

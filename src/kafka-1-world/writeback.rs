@@ -2,8 +2,8 @@
 //!
 //! The flusher thread wakes at intervals, and writes back each file that has been dirty for long enough. The file's new
 //! length then waits for the next commit of the journal, as do creations, renames, removals and truncations. So a file
-//! that grows steadily lacks between 0 and 40 s of its data at any moment, in a sawtooth. Linux 6.1 was measured to lack
-//! 3.9 to 33.6 s on ext4, and 1.3 to 38.5 s on XFS (docs/machines.md).
+//! that grows steadily lacks between 0 and 40 s of its data at any moment, in a sawtooth. Linux 6.1 was measured to
+//! lack 3.9 to 33.6 s on ext4, and 1.3 to 38.5 s on XFS (docs/machines.md).
 //!
 //! This module only computes times. Simulated disks, `faultline serve` and runs on real Kafka all lose power by it.
 
@@ -27,7 +27,8 @@ pub struct Writeback {
 }
 
 impl Writeback {
-    /// The defaults of Linux and ext4. The amount is `vm.dirty_background_ratio`, a tenth, of 16 GB of available memory.
+    /// The defaults of Linux and ext4. The amount is `vm.dirty_background_ratio`, a tenth, of 16 GB of available
+    /// memory.
     pub const LINUX: Writeback = Writeback {
         expire: Duration::from_secs(30),
         interval: Duration::from_secs(5),

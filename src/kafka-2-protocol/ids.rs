@@ -71,8 +71,8 @@ impl BrokerId {
     pub const NONE: BrokerId = BrokerId(-1);
 }
 
-/// A topic's name and a partition's index, printed `orders-0`. Kept once and as long as the process, as a [`Name`] is: much
-/// is told of partitions, and there are few.
+/// A topic's name and a partition's index, printed `orders-0`. Kept once and as long as the process, as a [`Name`] is:
+/// much is told of partitions, and there are few.
 #[derive(Clone, Copy)]
 pub struct TopicPartition(&'static TopicAndIndex);
 
@@ -80,7 +80,8 @@ pub struct TopicPartition(&'static TopicAndIndex);
 pub struct TopicAndIndex {
     pub topic: TopicName,
     pub partition: i32,
-    /// Which topic of this name, from 1 on. Only the laboratory counts: a scenario may delete a topic and create it again.
+    /// Which topic of this name, from 1 on. Only the laboratory counts: a scenario may delete a topic and create it
+    /// again.
     pub nth: u32,
     /// `orders-0`, or `orders#2-0` for the second topic of this name. Kafka allows no `#` in names.
     pub name: Name,

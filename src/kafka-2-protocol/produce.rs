@@ -340,7 +340,7 @@ mod tests {
     proptest! {
         #[test]
         fn requests_are_those_of_the_library(mut request in request(), version in VERSIONS) {
-            request.topics.iter_mut().for_each(|of| named(version, &mut of.topic, &mut of.id));
+            for of in &mut request.topics { named(version, &mut of.topic, &mut of.id); }
             let expected = encoded(&request_in_library(&request), version);
             prop_assert_eq!(&written(&request, version), &expected);
             prop_assert_eq!(ProduceRequest::decode(&expected, 0, version).unwrap(), request);
@@ -348,9 +348,10 @@ mod tests {
 
         #[test]
         fn responses_are_those_of_the_library(mut response in response(), version in VERSIONS) {
-            response.topics.iter_mut().for_each(|of| named(version, &mut of.topic, &mut of.id));
+            for of in &mut response.topics { named(version, &mut of.topic, &mut of.id); }
             let mut in_library = response_in_library(&response, version);
-            let encoded = |response: &LibraryProduceResponse| wire::encode_response::<LibraryProduceRequest>(response, version, 7).unwrap();
+            let encoded = |response: &LibraryProduceResponse|
+                wire::encode_response::<LibraryProduceRequest>(response, version, 7).unwrap();
             let expected = encoded(&in_library);
             prop_assert_eq!(&response.encode(version, 7), &expected);
             // The decoder skips the fields that we do not use.

@@ -497,7 +497,9 @@ impl<T> RpcClient<T> {
             Link::Down if !peer.queued.is_empty() && peer.retry_at <= now => self.begin_connect(now, index, net),
             Link::Ready { conn } => {
                 if let Some(timeout) = peer.timeout_once_ready.take() {
-                    peer.queued.iter_mut().for_each(|pending| pending.deadline = now + timeout);
+                    for pending in &mut peer.queued {
+                        pending.deadline = now + timeout;
+                    }
                 }
                 while let Some(pending) = peer.queued.pop_front() {
                     peer.used_at = now;

@@ -173,8 +173,8 @@ pub fn error_message(mut text: String) -> StrBytes {
 pub fn message_of(error: ErrorCode) -> String {
     let message = match error {
         ErrorCode::InvalidRequest => {
-            "This most likely occurs because of a request being malformed by the client library or the message was sent \
-             to an incompatible broker. See the broker logs for more details."
+            "This most likely occurs because of a request being malformed by the client library or the message was \
+             sent to an incompatible broker. See the broker logs for more details."
         }
         ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
         ErrorCode::ElectionNotNeeded => "Leader election not needed for topic partition.",

@@ -211,7 +211,10 @@ mod tests {
 
         #[test]
         fn damage_ends_in_an_error_or_in_other_bytes_never_in_a_panic(
-            content in proptest::collection::vec(any::<u8>(), 0..300), code in 1..5usize, at in any::<usize>(), bit in 0..8u8,
+            content in proptest::collection::vec(any::<u8>(), 0..300),
+            code in 1..5usize,
+            at in any::<usize>(),
+            bit in 0..8u8,
         ) {
             let mut compressed = compress(ALL[code], &content).to_vec();
             let at = at % compressed.len();

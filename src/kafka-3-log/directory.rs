@@ -322,8 +322,8 @@ impl LogDirectory {
     }
 }
 
-/// Opens or creates the metadata log in `path`, and returns it with the directory's id. The checkpoints and the marker there
-/// are a broker's, so this log is always recovered (`KafkaRaftLog.createLog`).
+/// Opens or creates the metadata log in `path`, and returns it with the directory's id. The checkpoints and the marker
+/// there are a broker's, so this log is always recovered (`KafkaRaftLog.createLog`).
 pub fn open_metadata_log(
     disk: &Disk,
     path: &str,

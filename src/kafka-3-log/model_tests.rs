@@ -678,7 +678,8 @@ proptest! {
                 let mut at = loaded.log.log_start();
                 while let Ok(records) = loaded.log.read(at, loaded.log.log_end(), 1, true) {
                     let Ok(read) = super::batch::split(&records.into_bytes(), false) else { break };
-                    let Some(last) = read.last().map(|batch| batch.info().last_offset).filter(|last| *last >= at) else { break };
+                    let Some(last) = read.last().map(|batch| batch.info().last_offset).filter(|last| *last >= at)
+                    else { break };
                     at = last + 1;
                 }
             }

@@ -194,7 +194,8 @@ impl Log {
         }
     }
 
-    /// The aborted transactions with records in [`from`, `to`), which is not empty (`LocalLog.collectAbortedTransactions`).
+    /// The aborted transactions with records in [`from`, `to`), which is not empty
+    /// (`LocalLog.collectAbortedTransactions`).
     pub fn aborted_transactions(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
         let first = self.segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
         let mut found = Vec::new();
@@ -273,8 +274,8 @@ impl Log {
         self.append_from(records, epoch, wall_clock_ms, Appender::CONTROLLER)
     }
 
-    /// [`Log::append_from`] with the rules that Kafka has for producers only: base offset 0, no control batch, no producer id
-    /// without a sequence number.
+    /// [`Log::append_from`] with the rules that Kafka has for producers only: base offset 0, no control batch, no
+    /// producer id without a sequence number.
     pub fn append_from_client(
         &mut self,
         records: &Bytes,

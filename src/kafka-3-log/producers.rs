@@ -39,8 +39,8 @@ pub enum ProducerError {
     /// UNKNOWN_PRODUCER_ID: raised before Kafka 2.5 only ([`Defect::ProducerStateDropsWithRecords`]).
     #[error("nothing is known of producer {producer_id}, and sequence {got} is not its first")]
     UnknownProducerId { producer_id: i64, got: i32 },
-    /// INVALID_TXN_STATE: the coordinator has not confirmed that the partition belongs to the transaction (KIP-890), or a
-    /// transaction is open and the batch is not of it.
+    /// INVALID_TXN_STATE: the coordinator has not confirmed that the partition belongs to the transaction (KIP-890), or
+    /// a transaction is open and the batch is not of it.
     #[error("a batch of producer {producer_id} does not belong to an open transaction")]
     NotInTransaction { producer_id: i64 },
     /// TRANSACTION_COORDINATOR_FENCED: another coordinator has ended a transaction of this producer.
@@ -195,8 +195,8 @@ impl ProducerEntry {
         Ok(())
     }
 
-    /// `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`, for a marker. Under `transaction.version` 2 each
-    /// transaction has an epoch of its own, and its marker a greater one, unless it is repeated (KIP-1228).
+    /// `ProducerAppendInfo.checkProducerEpoch` and `checkCoordinatorEpoch`, for a marker. Under `transaction.version` 2
+    /// each transaction has an epoch of its own, and its marker a greater one, unless it is repeated (KIP-1228).
     fn check_marker(
         &self,
         header: &Header,
@@ -295,8 +295,8 @@ impl Producers {
         self.open.on_high_watermark(offset);
     }
 
-    /// Asks for a guard before the first batch of a transaction is appended (`maybeStartTransactionVerification`). `None`: the
-    /// transaction has written here already. `bumps_epoch`: the producer has `transaction.version` 2.
+    /// Asks for a guard before the first batch of a transaction is appended (`maybeStartTransactionVerification`).
+    /// `None`: the transaction has written here already. `bumps_epoch`: the producer has `transaction.version` 2.
     pub fn verify(
         &mut self,
         (producer_id, epoch): (i64, i16),

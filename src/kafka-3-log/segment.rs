@@ -411,14 +411,14 @@ impl Segment {
         self.indexes.are_sane(self.next_offset(), self.size_bytes, self.max_timestamp)
     }
 
-    /// Continues after the last index entries that are there. Returns whether the time index ends with the segment's largest
-    /// timestamp.
+    /// Continues after the last index entries that are there. Returns whether the time index ends with the segment's
+    /// largest timestamp.
     pub fn keep_indexes(&mut self) -> io::Result<bool> {
         Ok(self.indexes.keep()? == Some(self.max_timestamp))
     }
 
-    /// With [`Defect::TrustTimeindexTail`](faultline_protocol::defect::Defect::TrustTimeindexTail): takes the largest timestamp from the
-    /// last entry of the time index.
+    /// With [`Defect::TrustTimeindexTail`](faultline_protocol::defect::Defect::TrustTimeindexTail): takes the largest
+    /// timestamp from the last entry of the time index.
     pub fn trust_time_index(&mut self) -> io::Result<()> {
         self.max_timestamp = self.indexes.last_time()?.unwrap_or(TimestampOffset::none(self.base_offset));
         Ok(())

@@ -53,7 +53,8 @@ impl EndMarker {
         batch::encode(&header, &records)
     }
 
-    /// The marker in a control batch that carries a producer id. `None`: it is no such batch, or compaction has emptied it.
+    /// The marker in a control batch that carries a producer id. `None`: it is no such batch, or compaction has emptied
+    /// it.
     pub fn read(header: &Header, batch: &[u8]) -> Option<EndMarker> {
         if !header.is_control() || header.producer_id < 0 {
             return None;
@@ -118,8 +119,8 @@ impl OpenTransactions {
         self.ongoing.insert(first_offset, producer_id);
     }
 
-    /// Ends the transaction that began at `first_offset` with a marker at `last_offset`. Returns the last stable offset once
-    /// that is committed (`ProducerStateManager.lastStableOffset`).
+    /// Ends the transaction that began at `first_offset` with a marker at `last_offset`. Returns the last stable offset
+    /// once that is committed (`ProducerStateManager.lastStableOffset`).
     pub fn end(&mut self, first_offset: Offset, last_offset: Offset) -> Offset {
         self.ongoing.remove(&first_offset);
         self.unreplicated.insert(first_offset, last_offset);
@@ -143,8 +144,8 @@ impl OpenTransactions {
     }
 }
 
-/// The aborted transactions whose markers a segment holds (`TransactionIndex`): in memory, and in a file that exists once
-/// there is one.
+/// The aborted transactions whose markers a segment holds (`TransactionIndex`): in memory, and in a file that exists
+/// once there is one.
 #[derive(Default)]
 pub(super) struct TransactionIndex {
     file: Option<File>,

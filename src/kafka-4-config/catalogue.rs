@@ -779,7 +779,8 @@ fn entries<C>(keys: &[Key<C>], config: &C) -> BTreeMap<&'static str, String> {
 macro_rules! configurable {
     ($type:ty, $keys:ident, $scope:expr) => {
         impl $type {
-            /// Sets one key from its text, as in a properties file. A client also takes the spellings of other libraries.
+            /// Sets one key from its text, as in a properties file. A client also takes the spellings of other
+            /// libraries.
             pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
                 set($keys, $scope, self, key, value)
             }
@@ -916,7 +917,8 @@ mod tests {
         assert_eq!(
             error.help().as_deref(),
             Some(
-                "`linger.ms` is a producer configuration: set it in the `config` of a [[workload]] with kind = \"produce\""
+                "`linger.ms` is a producer configuration: set it in the `config` of a [[workload]] with kind = \
+                 \"produce\""
             )
         );
     }

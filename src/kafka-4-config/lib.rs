@@ -147,7 +147,8 @@ with_defaults! {
 }
 
 /// An assignor of the group coordinator (KIP-848).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
 pub enum ServerAssignor {
     Uniform,
     Range,
@@ -156,14 +157,11 @@ pub enum ServerAssignor {
 impl ServerAssignor {
     /// Returns the assignor's name in the protocol.
     pub fn name(self) -> &'static str {
-        match self {
-            ServerAssignor::Uniform => "uniform",
-            ServerAssignor::Range => "range",
-        }
+        self.into()
     }
 
     pub fn parse(name: &str) -> Option<ServerAssignor> {
-        [ServerAssignor::Uniform, ServerAssignor::Range].into_iter().find(|assignor| assignor.name() == name)
+        name.parse().ok()
     }
 }
 

@@ -196,14 +196,18 @@ impl ClientProfile {
     /// Returns the library's defaults for a producer.
     pub fn producer(&'static self) -> ProducerConfig {
         let mut config = ProducerConfig { client: self, ..ProducerConfig::default() };
-        self.defaults("producer").for_each(|(key, value)| config.set(key, value).expect("a valid default"));
+        for (key, value) in self.defaults("producer") {
+            config.set(key, value).expect("a valid default");
+        }
         config
     }
 
     /// Returns the library's defaults for a consumer.
     pub fn consumer(&'static self) -> ConsumerConfig {
         let mut config = ConsumerConfig { client: self, ..ConsumerConfig::default() };
-        self.defaults("consumer").for_each(|(key, value)| config.set(key, value).expect("a valid default"));
+        for (key, value) in self.defaults("consumer") {
+            config.set(key, value).expect("a valid default");
+        }
         config
     }
 

@@ -622,7 +622,9 @@ impl RecordAccumulator {
         let parts = batch.split(self.batch_size, name, queues.ratio);
         assert!(parts.iter().map(|part| part.ids.len()).sum::<usize>() == batch.ids.len());
         let sequences = parts.iter().map(|part| (part.producer, part.ids.len())).collect();
-        parts.into_iter().rev().for_each(|part| self.enqueue_again(part));
+        for part in parts.into_iter().rev() {
+            self.enqueue_again(part);
+        }
         sequences
     }
 

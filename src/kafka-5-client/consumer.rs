@@ -233,7 +233,9 @@ impl Consumer {
     ///
     /// Panics without `group.id`.
     pub fn subscribe(&mut self, topics: Vec<TopicName>) {
-        topics.iter().for_each(|topic| self.metadata.add_topic(topic));
+        for topic in &topics {
+            self.metadata.add_topic(topic);
+        }
         self.group.as_mut().expect("subscribing needs group.id").subscribe(topics);
     }
 
@@ -398,7 +400,9 @@ impl Consumer {
     /// Returns up to `max.poll.records` of the fetched records.
     pub fn poll(&mut self, now: Time, net: &mut Endpoint) -> Vec<ConsumerRecord> {
         if self.config.stores() == Stores::EarlierPolls {
-            self.partitions.iter_mut().for_each(AssignedPartition::store_read);
+            for partition in &mut self.partitions {
+                partition.store_read();
+            }
         }
         self.with_group(now, net, Group::poll);
         self.apply_group_actions(net);
@@ -567,7 +571,9 @@ impl Consumer {
         let id = LookupId(self.next_lookup);
         self.next_lookup += 1;
         let unknown = |p: &TopicPartition| LookupPartition { partition: *p, offset: None, retry_at: Time::ZERO };
-        partitions.iter().for_each(|p| self.metadata.add_topic(&p.topic));
+        for p in partitions {
+            self.metadata.add_topic(&p.topic);
+        }
         self.lookups.push(Lookup {
             id,
             timestamp,
@@ -897,13 +903,17 @@ impl Consumer {
     fn on_fetch(&mut self, now: Time, fetched: &[FetchedPartition], result: Result<Reply, RpcError>) {
         if result.is_err() {
             // `AbstractFetch.handleFetchFailure`
-            fetched.iter().for_each(|f| _ = self.partitions[f.index].return_to_leader());
+            for f in fetched {
+                _ = self.partitions[f.index].return_to_leader();
+            }
         }
         let response = result.ok().and_then(|reply| reply.decode::<FetchRequest>().ok());
         let Some(response) = response.filter(|r| r.error_code == 0) else {
             self.metadata.request_update();
             let at = now + self.config.retry_backoff;
-            fetched.iter().for_each(|f| self.partitions[f.index].retry_at = at);
+            for f in fetched {
+                self.partitions[f.index].retry_at = at;
+            }
             return;
         };
         for topic in &response.responses {

@@ -300,7 +300,9 @@ impl Metadata {
         completions: &mut Vec<Completion<T>>,
     ) {
         if self.rebootstrap_at().is_some_and(|at| at <= now) {
-            self.nodes().into_iter().for_each(|peer| rpc.disconnect(peer, net, completions));
+            for peer in self.nodes() {
+                rpc.disconnect(peer, net, completions);
+            }
             self.rebootstrap(now);
         }
     }

@@ -299,7 +299,8 @@ impl Producer {
         self.attempts.drain(..)
     }
 
-    /// The attempts that precede the first one in a new epoch. That one may follow from a failure which is not reported yet.
+    /// The attempts that precede the first one in a new epoch. That one may follow from a failure which is not reported
+    /// yet.
     pub fn take_attempts_before_new_epoch(&mut self) -> vec::Drain<'_, Attempt> {
         let restated = self.attempts.iter().position(|attempt| matches!(attempt, Attempt::Sent { restated: true, .. }));
         self.attempts.drain(..restated.unwrap_or(self.attempts.len()))
@@ -465,7 +466,8 @@ impl Producer {
         }
     }
 
-    /// Appends waiting records in order, as far as metadata and memory allow. Returns whether any was appended or failed.
+    /// Appends waiting records in order, as far as metadata and memory allow. Returns whether any was appended or
+    /// failed.
     fn admit_waiting(&mut self, now: Time) -> bool {
         self.waits_for_memory = false;
         let before = self.waiting.len();
@@ -585,7 +587,9 @@ impl Producer {
         let (failed, next) = self.accumulator.count_unreachable(now, self.config.retries, error);
         self.next_check_at = Time::earliest([self.next_check_at, next]);
         let has_failed = !failed.is_empty();
-        failed.into_iter().for_each(|(batch, code)| self.abandon(batch, ClientError::Broker(code)));
+        for (batch, code) in failed {
+            self.abandon(batch, ClientError::Broker(code));
+        }
         has_failed
     }
 
@@ -603,7 +607,9 @@ impl Producer {
             } else if written.is_some() {
                 // The client never reads from this connection. Its write succeeds, and only the next one fails.
                 let (_, batches) = self.drain(candidates);
-                batches.into_iter().for_each(|batch| self.complete_batch(batch, None));
+                for batch in batches {
+                    self.complete_batch(batch, None);
+                }
                 return true;
             }
         }
@@ -647,7 +653,9 @@ impl Producer {
                 // The defect reports success without a response, as acks=0 does.
                 if self.config.defects.has(Defect::AckBeforeAppend) {
                     let batches = self.take_in_flight(tag).unwrap_or_default();
-                    batches.into_iter().for_each(|batch| self.complete_batch(batch, None));
+                    for batch in batches {
+                        self.complete_batch(batch, None);
+                    }
                 }
             }
             Acks::Zero => {
@@ -774,7 +782,9 @@ impl Producer {
         let Some(batches) = self.take_in_flight(request) else { return };
         let reply = match result {
             Ok(_) if self.config.acks == Acks::Zero => {
-                batches.into_iter().for_each(|b| self.complete_batch(b, None));
+                for b in batches {
+                    self.complete_batch(b, None);
+                }
                 return;
             }
             Ok(reply) => reply.decode_produce().map_err(|_| RpcError::Disconnected { sent: true }),
@@ -789,7 +799,9 @@ impl Producer {
                     RpcError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
                 };
                 let rejection = Rejection { code, maybe_appended: error.maybe_processed(), log_start: -1 };
-                batches.into_iter().for_each(|batch| self.on_batch_error(now, batch, rejection));
+                for batch in batches {
+                    self.on_batch_error(now, batch, rejection);
+                }
             }
         }
     }
@@ -938,7 +950,9 @@ impl Producer {
         let queued = self.accumulator.expired(now, timeout, &mut expired);
         self.next_expiry_at = Time::earliest([next, queued]);
         assert!(self.next_expiry_at.is_none_or(|at| at > now), "what is due has expired");
-        expired.into_iter().for_each(|batch| self.abandon(batch, ClientError::Timeout));
+        for batch in expired {
+            self.abandon(batch, ClientError::Timeout);
+        }
     }
 
     /// Fails a batch for which no broker has given a final response.

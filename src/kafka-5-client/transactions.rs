@@ -501,7 +501,9 @@ impl Transactions {
     fn on_offsets_added(&mut self, reply: &Reply) -> Result<(), ErrorCode> {
         check(decode::<AddOffsetsToTxnRequest>(reply)?.error_code)?;
         self.is_started = true;
-        self.offsets.iter_mut().for_each(|offsets| offsets.is_added = true);
+        for offsets in &mut self.offsets {
+            offsets.is_added = true;
+        }
         Ok(())
     }
 
@@ -562,7 +564,8 @@ impl Transactions {
                 self.retry_at = now + self.retry_backoff;
             }
             ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced => return fatal(ErrorCode::ProducerFenced),
-            // The coordinator has forgotten the transactional id, or has given it another producer id (`EndTxnHandler`).
+            // The coordinator has forgotten the transactional id, or has given it another producer id
+            // (`EndTxnHandler`).
             ErrorCode::InvalidProducerIdMapping | ErrorCode::TransactionalIdAuthorizationFailed => return fatal(error),
             // `initTransactions` throws, and there is no transaction to abort.
             _ if self.state == TransactionPhase::Initializing => return fatal(error),

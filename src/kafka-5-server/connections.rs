@@ -140,7 +140,9 @@ impl Connections {
         let mut idle = Vec::from_iter(self.by_id.extract_if(|_, it| it.used_at + limit <= now).map(|(conn, _)| conn));
         // The order of a hash map must not reach the network.
         idle.sort_unstable();
-        idle.into_iter().for_each(|conn| net.close(conn));
+        for conn in idle {
+            net.close(conn);
+        }
         self.idle_check_at = self.by_id.values().map(|it| it.used_at + limit).min();
     }
 
@@ -151,7 +153,9 @@ impl Connections {
         }
         if !self.throttled.is_empty() {
             let due: Vec<_> = self.throttled.extract_if(.., |(until, _)| *until <= now).collect();
-            due.into_iter().for_each(|(_, conn)| self.complete(conn, None, net));
+            for (_, conn) in due {
+                self.complete(conn, None, net);
+            }
         }
         if self.held.is_empty() {
             return;

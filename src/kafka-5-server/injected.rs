@@ -31,7 +31,12 @@ pub fn stand_in(request: &Bytes) -> Option<Bytes> {
 
 /// Gives a response one topic for each topic of a request, and the same for their partitions.
 macro_rules! mirror {
-    ($from:expr => $to:expr, $name:ident => $to_name:ident, $partitions:ident => $to_partitions:ident, |$asked:ident, $failed:ident| $fill:expr) => {
+    (
+        $from:expr => $to:expr,
+        $name:ident => $to_name:ident,
+        $partitions:ident => $to_partitions:ident,
+        |$asked:ident, $failed:ident| $fill:expr
+    ) => {
         for topic in $from {
             let of_topic = $to.push_mut(Default::default());
             of_topic.$to_name = topic.$name;
@@ -197,10 +202,12 @@ fn offset_fetch(request: &RequestFrame, code: i16) -> Option<Bytes> {
             });
         }
         2..8 => response.error_code = code,
-        8.. => body.groups.into_iter().for_each(|group| {
-            let failed = response.groups.push_mut(Default::default());
-            (failed.group_id, failed.error_code) = (group.group_id, code);
-        }),
+        8.. => {
+            for group in body.groups {
+                let failed = response.groups.push_mut(Default::default());
+                (failed.group_id, failed.error_code) = (group.group_id, code);
+            }
+        }
     };
     if request.api_version < OFFSET_FETCH_HAS_IDS {
         return respond(request, fill);

@@ -520,13 +520,17 @@ fn below_min_insync_replicas_acks_all_is_refused_and_acks_1_stays_invisible() {
         let leader = client.create_topic(&[("min.insync.replicas", "2")]).await;
         client.produce_surely(-1, 0).await;
         let followers: Vec<i32> = (1..=BROKERS).filter(|id| *id != leader).collect();
-        followers.iter().for_each(|id| client.order(Order::Kill(*id)));
+        for id in &followers {
+            client.order(Order::Kill(*id));
+        }
         let (topic_id, _) = client.partition_when(|p| p.isr_nodes.len() == 1).await;
         let refused = Some((ErrorCode::NotEnoughReplicas.code(), -1));
         assert_eq!(client.produce(leader, -1, 1).await, refused);
         assert_eq!(client.produce(leader, 1, 2).await, Some((0, 1)));
         assert_eq!(client.read_all(leader, topic_id).await, [(0, 0)]);
-        followers.iter().for_each(|id| client.order(Order::Start(*id)));
+        for id in &followers {
+            client.order(Order::Start(*id));
+        }
         client.partition_when(|p| p.isr_nodes.len() == 3).await;
         assert_eq!(client.read_all(leader, topic_id).await, [(0, 0), (1, 2)]);
     });

@@ -394,7 +394,8 @@ impl Controller {
                 before.state_change(&self.state.image, &record, &changes, observe);
             }
         }
-        // Kafka takes snapshots only of committed records (`SnapshotGenerator`). One at offset 0 would replace the bootstrap file.
+        // Kafka takes snapshots only of committed records (`SnapshotGenerator`). One at offset 0 would replace the
+        // bootstrap file.
         let is_image_committed = high_watermark > Offset::ZERO && self.state.image.next_offset == high_watermark.0;
         if is_image_committed && self.log.is_snapshot_due(now) {
             self.write_snapshot(now)?;
@@ -552,7 +553,9 @@ impl Controller {
     }
 
     fn resume_waiting(&mut self) {
-        self.waiting.drain(..).for_each(|(conn, frame)| self.connections.put_back(conn, frame));
+        for (conn, frame) in self.waiting.drain(..) {
+            self.connections.put_back(conn, frame);
+        }
     }
 
     fn receive(&mut self, conn: ConnId, frame: Bytes, net: &mut Endpoint) {

@@ -177,7 +177,8 @@ fn cancel(
     if isr.is_empty() {
         if !may_be_unclean {
             let message = format!(
-                "Unable to revert partition assignment for {}:{index} because it would require an unclean leader election.",
+                "Unable to revert partition assignment for {}:{index} because it would require an unclean leader \
+                 election.",
                 topic.name
             );
             return error(ErrorCode::InvalidReplicaAssignment, message);

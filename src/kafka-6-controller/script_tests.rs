@@ -110,7 +110,9 @@ impl Bench {
             .with_upgrade_type(if verb == "upgrade" { 1 } else { 2 });
         let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]);
         let Decision { records, response } = features::update_features(&self.state, &request, 2);
-        response.error_message.into_iter().for_each(|message| self.say(message));
+        if let Some(message) = response.error_message {
+            self.say(message);
+        }
         self.apply(records);
     }
 
@@ -131,9 +133,9 @@ impl Bench {
     fn describe(&self, record: &MetadataRecord) -> String {
         match record {
             MetadataRecord::RegisterBroker {
-                registration: BrokerRegistration { id: broker, epoch: broker_epoch, fenced, in_controlled_shutdown, .. },
+                registration: BrokerRegistration { id: broker, epoch, fenced, in_controlled_shutdown, .. },
             } => format!(
-                "RegisterBroker {broker} epoch {broker_epoch}{}{}",
+                "RegisterBroker {broker} epoch {epoch}{}{}",
                 if *fenced { " fenced" } else { "" },
                 if *in_controlled_shutdown { " in controlled shutdown" } else { "" }
             ),
@@ -532,7 +534,9 @@ impl Bench {
                 if p.leader_recovering { " recovering" } else { "" }
             ));
         }
-        lines.into_iter().for_each(|line| self.say(line));
+        for line in lines {
+            self.say(line);
+        }
     }
 }
 

@@ -309,7 +309,9 @@ fn add_admin(sim: &Simulation, shared: &Shared, topics: u32) {
 async fn cluster(sim: &Simulation, config: BrokerConfig, topics: u32) -> Shared {
     let shared = Shared::default();
     add_controller(sim, &shared, config);
-    (1..=3).for_each(|id| add_broker(sim, &shared, id));
+    for id in 1..=3 {
+        add_broker(sim, &shared, id);
+    }
     pass(sim, 2_000 * MS).await;
     assert!((1..=3).all(|id| lock(&shared).images[&id].is_active(BrokerId(id))), "every broker is unfenced");
     add_admin(sim, &shared, topics);
@@ -476,7 +478,9 @@ fn what_is_committed_survives(die: fn(&Simulation)) {
         simulate(100 + round, move |sim| async move {
             let shared = Shared::default();
             add_controller(&sim, &shared, BrokerConfig::default());
-            (1..=3).for_each(|id| add_broker(&sim, &shared, id));
+            for id in 1..=3 {
+                add_broker(&sim, &shared, id);
+            }
             add_admin(&sim, &shared, 200);
             // Brokers beat every 250 ms; the odd steps hit other moments of that in each round.
             pass(&sim, Duration::from_micros(300 + 171_311 * round)).await;

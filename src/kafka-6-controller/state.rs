@@ -53,7 +53,9 @@ impl ControllerState {
         self.registration_offsets =
             image.brokers.keys().map(|broker| (*broker, Offset(image.next_offset - 1))).collect();
         self.heartbeats = BrokerHeartbeatManager::new(self.config.broker_session_timeout);
-        image.brokers.values().for_each(|broker| self.heartbeats.register(broker.id, broker.fenced));
+        for broker in image.brokers.values() {
+            self.heartbeats.register(broker.id, broker.fenced);
+        }
         self.image = image;
     }
 

@@ -291,8 +291,8 @@ pub(super) fn place_replicas(
     let total = placer.brokers;
     if replication_factor as usize > total {
         return unable(format!(
-            "The target replication factor of {replication_factor} cannot be reached because only {total} broker(s) are \
-             registered or some brokers have all their log directories cordoned."
+            "The target replication factor of {replication_factor} cannot be reached because only {total} broker(s) \
+             are registered or some brokers have all their log directories cordoned."
         ));
     }
     if num_partitions as usize > MAX_RECORDS_PER_USER_OP {

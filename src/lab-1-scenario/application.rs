@@ -73,7 +73,8 @@ pub(super) fn error_handling(section: &Section<'_>, diagnostics: &mut Diagnostic
 pub(super) fn poison(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<u64> {
     let record = section.integer("poison", 0..=i64::MAX, diagnostics)?.value as u64;
     diagnostics.notes.push(format!(
-        "`poison` is now a [[fault]] with do = \"processing-fails\" and record = {record}, and `on-poison` is `on-error`."
+        "`poison` is now a [[fault]] with do = \"processing-fails\" and record = {record}, and `on-poison` is \
+         `on-error`."
     ));
     Some(record)
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use faultline_config::{ClientProfile, Scope, to_java};
+use itertools::Itertools as _;
 
 use super::diagnostics::Diagnostics;
 use super::table::Text;
@@ -50,7 +51,7 @@ pub(super) fn takes(
         return false;
     }
     let owners = ClientProfile::all().iter().filter(|other| has_it(other) && !other.name.contains(' '));
-    let owners = Vec::from_iter(owners.map(|owner| owner.name)).join(", ");
+    let owners = owners.map(|owner| owner.name).join(", ");
     let help = match client.has(&java) && java != key {
         true => {
             format!("{} calls it `{}`. Or choose another `client`: {owners}", client.name, client.spell(&java, &plain))

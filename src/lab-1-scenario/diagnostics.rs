@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools as _;
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
 use serde::Serialize;
 
@@ -100,7 +101,7 @@ impl ScenarioError {
             handler.render_report(&mut out, &located).expect("writing to a string does not fail");
             out
         };
-        self.diagnostics.iter().map(render).collect::<Vec<_>>().join("\n")
+        self.diagnostics.iter().map(render).join("\n")
     }
 }
 

@@ -11,6 +11,7 @@ use faultline_protocol::defect::{Defects, Release};
 use faultline_world::Rng;
 use faultline_world::sim::{DiskSpeed, Latency, LinkModel, Ppm};
 use faultline_world::writeback::Writeback;
+use itertools::Itertools as _;
 use rand::RngExt;
 
 use super::{Action, AdminAction};
@@ -63,7 +64,7 @@ impl Variant {
         if self.point.is_empty() {
             return "-".to_owned();
         }
-        self.point.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(",")
+        self.point.iter().map(|(k, v)| format!("{k}={v}")).join(",")
     }
 
     /// Returns the index of the fault that adds this partition to its topic.
@@ -245,7 +246,9 @@ impl Topic {
                     }
                 }
                 Action::Admin(AdminAction::AlterConfig { topic: None, config }) => {
-                    config.iter().for_each(|(key, value)| brokers.set(key, value).expect(CHECKED));
+                    for (key, value) in config {
+                        brokers.set(key, value).expect(CHECKED);
+                    }
                 }
                 _ => continue,
             }
@@ -765,7 +768,9 @@ impl Fault {
 
     /// Calls `change` for the fault's target, and for each one that its action names.
     pub fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
-        self.target.iter_mut().for_each(&mut *change);
+        for target in &mut self.target {
+            change(target);
+        }
         self.action.each_target(change);
     }
 

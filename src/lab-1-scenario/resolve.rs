@@ -220,7 +220,10 @@ fn check_transaction_timeouts(
             let span = origin(KEY, Scope::Producer, &of.config, pins).unwrap_or_else(|| of.span.clone());
             diagnostics
                 .add(&span, format!("`{KEY}` is {own}, above the brokers' `transaction.max.timeout.ms` of {most}"))
-                .help("initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so lower the one or raise the other");
+                .help(
+                    "initTransactions() would always fail with INVALID_TRANSACTION_TIMEOUT, so lower the one or \
+                    raise the other",
+                );
         }
     }
 }
@@ -392,7 +395,9 @@ fn workload(draft: &WorkloadDraft, whole: &Draft, pins: &[AxisValue<'_>], diagno
         Kind::Produce { load, .. } => {
             let defaults = release.map_or_else(|| client.producer(), ProducerConfig::of_release);
             let mut config = ProducerConfig { client_id: name.clone(), ..defaults };
-            settings.iter().for_each(|(key, value)| config.set(key, value).expect(CHECKED));
+            for (key, value) in &settings {
+                config.set(key, value).expect(CHECKED);
+            }
             settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
             if let Err(error) = config.settle(set) {
                 report_conflict(&error, Scope::Producer, &draft.config, pins, &draft.span, diagnostics);
@@ -403,7 +408,9 @@ fn workload(draft: &WorkloadDraft, whole: &Draft, pins: &[AxisValue<'_>], diagno
             let defaults = release.map_or_else(|| client.consumer(), ConsumerConfig::of_release);
             let mut config = ConsumerConfig { client_id: name.clone(), ..defaults };
             let keys = settings.iter().filter(|(key, _)| *key != INSTANCE_ID);
-            keys.for_each(|(key, value)| config.set(key, value).expect(CHECKED));
+            for (key, value) in keys {
+                config.set(key, value).expect(CHECKED);
+            }
             settle_reconnect_backoff(set, config.reconnect_backoff, &mut config.reconnect_backoff_max);
             if let Some(membership) = membership {
                 config.group_id = Some(membership.group.clone());

@@ -56,7 +56,10 @@ fn definitions() -> Value {
         "drift": pattern(r"^ *[+-]?[0-9]+ *ppm$".to_owned(), "200ppm"),
         "target": pattern(target(&|_| true), "leader(orders-0)"),
         // These targets always mean the same machines.
-        "machine": pattern(target(&|name| !["leader", "follower", "isr", "coordinator", "group", "fault"].contains(&name)), "broker(1)"),
+        "machine": pattern(
+            target(&|name| !["leader", "follower", "isr", "coordinator", "group", "fault"].contains(&name)),
+            "broker(1)"
+        ),
         // These targets can be stopped.
         "server": pattern(target(&|name| !["client", "machines"].contains(&name)), "leader(orders-0)"),
         "disk": pattern(format!(r"^ *({})\(.+\) *$", DISK_TARGETS.join("|")), "disk(1)"),
@@ -165,11 +168,13 @@ fn configuration(scope: Scope) -> Value {
     for key in faultline_config::modelled(scope) {
         let mut of = described(setting(key.kind), faultline_config::description(scope, key.name));
         of["default"] = json!(key.default);
-        key.names().for_each(|name| insert_dotted(&mut properties, name, &of));
+        for name in key.names() {
+            insert_dotted(&mut properties, name, &of);
+        }
         let any = described(setting(Kind::Text), &format!("Java's `{}`", key.name));
-        own_names(scope, key.name)
-            .filter(|name| name != key.name)
-            .for_each(|name| insert_dotted(&mut properties, &name, &any));
+        for name in own_names(scope, key.name).filter(|name| name != key.name) {
+            insert_dotted(&mut properties, &name, &any);
+        }
     }
     closed(properties)
 }
@@ -233,8 +238,12 @@ pub(super) fn matrix() -> Value {
     let values = array(json!({"type": ["string", "integer", "number", "boolean"]}), 1);
     for scope in Scope::ALL {
         for key in faultline_config::modelled(scope) {
-            key.names().for_each(|name| insert_dotted(&mut properties, name, &values));
-            own_names(scope, key.name).for_each(|name| insert_dotted(&mut properties, &name, &values));
+            for name in key.names() {
+                insert_dotted(&mut properties, name, &values);
+            }
+            for name in own_names(scope, key.name) {
+                insert_dotted(&mut properties, &name, &values);
+            }
             // An axis may name the scope of its key: `producer.compression.type`.
             if scope != Scope::Topic {
                 insert_dotted(&mut properties, &format!("{scope}.{}", key.name), &values);
@@ -300,7 +309,8 @@ pub(super) fn expect() -> Value {
                 .collect(),
         )
     };
-    json!({"type": "object", "patternProperties": {"^(.*,)? *topic *=.*$": metrics(true)}, "additionalProperties": metrics(false)})
+    json!({"type": "object", "patternProperties": {"^(.*,)? *topic \
+        *=.*$": metrics(true)}, "additionalProperties": metrics(false)})
 }
 
 #[cfg(test)]

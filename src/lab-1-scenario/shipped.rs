@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
+use itertools::Itertools as _;
+
 use super::{Scenario, ScenarioError, find_files, load, parse};
 
 /// The least similarity of a suggested name (Sørensen–Dice, from 0 to 1).
@@ -140,7 +142,7 @@ impl ShippedScenario {
     /// All comments after the claim, as one line.
     pub fn comments(&self) -> String {
         let lines = self.text.lines().skip(1).filter(|line| line.starts_with('#'));
-        lines.flat_map(|line| line.trim_start_matches('#').split_whitespace()).collect::<Vec<_>>().join(" ")
+        lines.flat_map(|line| line.trim_start_matches('#').split_whitespace()).join(" ")
     }
 }
 

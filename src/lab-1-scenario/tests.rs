@@ -253,7 +253,8 @@ fn each_action_and_each_target_is_accepted() {
     for target in targets {
         assert!(TARGETS.iter().any(|name| target.starts_with(name)));
         let fault = format!(
-            "[[fault]]\nat = \"1s\"\ndo = \"crash\"\ntarget = \"broker(2)\"\n[[fault]]\nat = \"2s\"\ndo = \"isolate\"\ntarget = \"{target}\"\n"
+            "[[fault]]\nat = \"1s\"\ndo = \"crash\"\ntarget = \"broker(2)\"\n[[fault]]\nat = \"2s\"\ndo = \"isolate\"\n\
+             target = \"{target}\"\n"
         );
         read(&[racks, TOPIC, PRODUCE, &fault]);
     }
@@ -495,8 +496,10 @@ fn every_fault_is_used_by_a_scenario() {
 
 #[test]
 fn a_command_is_named_after_its_script_and_is_rendered_with_all_its_keys() {
-    let command = "[[workload]]\nkind = \"application\"\ntopic = \"orders\"\ncommand = [\"python\", \"-u\", \"app/billing.py\"]\n\
-                   environment = { MODE = 2 }\nprocessed = \"billed {value}\"\nprocessed-file = \"billed.txt\"\nstart = \"1s\"\n";
+    let command = "[[workload]]\nkind = \"application\"\ntopic = \"orders\"\n\
+        command = [\"python\", \"-u\", \"app/billing.py\"]\n\
+                   environment = { MODE = 2 }\nprocessed = \"billed {value}\"\nprocessed-file = \"billed.txt\"\n\
+                   start = \"1s\"\n";
     let scenario = read(&["duration = \"5s\"\n", TOPIC, command]);
     let Variant { commands, workloads, .. } = &scenario.variants[0];
     assert_eq!(commands["billing"].environment["MODE"], "2");

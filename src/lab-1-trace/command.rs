@@ -101,7 +101,8 @@ impl fmt::Display for CommandEvent {
             CommandEvent::Committed { partition, offset } => write!(f, "committed offset {offset} of {partition}"),
             CommandEvent::Stamped { age_ms, .. } => write!(f, "sent a batch whose timestamps were {age_ms} ms old"),
             CommandEvent::CommitsInTransactions => f.write_str(
-                "commits its offsets in transactions, so aborted work is not counted, even if it had effects outside Kafka",
+                "commits its offsets in transactions, so aborted work is not counted, even if it had effects outside \
+                 Kafka",
             ),
             CommandEvent::Aborted => f.write_str("aborted its transaction"),
             CommandEvent::Refused { address } => {

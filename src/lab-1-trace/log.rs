@@ -1,5 +1,5 @@
-//! Writes events to `tracing`, in the sentences of the trace. This module chooses their targets and levels, and words the
-//! controller's decisions, which are not in a trace.
+//! Writes events to `tracing`, in the sentences of the trace. This module chooses their targets and levels, and words
+//! the controller's decisions, which are not in a trace.
 //!
 //! A process calls `tracing` itself only for a reason that no event has, such as the lag of a follower.
 

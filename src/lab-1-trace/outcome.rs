@@ -64,7 +64,8 @@ pub struct GroupFigures {
     /// The number of aggregates that members printed, and of those not over consecutive records of one partition.
     pub windows: u64,
     pub broken_windows: u64,
-    /// Milliseconds without an owner, summed over partitions, from the first complete assignment until the workloads end.
+    /// Milliseconds without an owner, summed over partitions, from the first complete assignment until the workloads
+    /// end.
     pub unowned_ms: u64,
 }
 

@@ -10,6 +10,7 @@ use faultline_protocol::observe::{LogEvent, Observation, ReplicaEvent, ResponseE
 use faultline_protocol::{Placement, ResetReason};
 use faultline_world::Time;
 use faultline_world::name::Name;
+use itertools::Itertools as _;
 
 use super::{Handling, MemberEvent, Phase, TraceEvent, TraceKind, TransactionCall};
 
@@ -211,7 +212,7 @@ impl fmt::Display for What<'_> {
 /// Prints one sentence whose subject is the member.
 impl fmt::Display for MemberEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |partitions: &[Name]| partitions.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
+        let list = |partitions: &[Name]| partitions.iter().map(|name| name.as_str()).join(", ");
         match self {
             MemberEvent::NoCoordinator { error } => {
                 write!(f, "found no coordinator: {}", error.as_deref().unwrap_or("no response"))

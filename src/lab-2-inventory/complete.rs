@@ -7,6 +7,7 @@ use faultline_config::{BrokerConfig, Scope};
 use faultline_protocol::defect::Release;
 use faultline_scenario::settings::{listed, matters};
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 
 use crate::draft::{Draft, Nodes, Sign};
 use crate::strimzi::Declared;
@@ -281,7 +282,9 @@ impl Draft {
                 Fact::Racks,
                 format!("{what}, so the cluster is assumed to have no zones. --racks gives them."),
             );
-            self.brokers.values_mut().chain(self.controllers.values_mut()).for_each(|rack| *rack = None);
+            for rack in self.brokers.values_mut().chain(self.controllers.values_mut()) {
+                *rack = None;
+            }
             return Ok(());
         }
         for (id, rack) in &mut self.controllers {
@@ -369,7 +372,9 @@ impl Draft {
             ));
         }
         let mut defaults = client.producer();
-        producer.iter().for_each(|(key, value)| drop(defaults.set(key, value)));
+        for (key, value) in producer {
+            drop(defaults.set(key, value));
+        }
         let (has_acks, settled) = (producer.contains_key("acks"), defaults.settle(|key| producer.contains_key(key)));
         let limits = [
             ("retries", u128::from(defaults.retries), i32::MAX as u128),
@@ -377,7 +382,8 @@ impl Draft {
         ];
         for (key, value, _) in limits.into_iter().filter(|(_, value, enough)| value < enough) {
             self.inventory.notes.push(format!(
-                "With {}, sends can fail with an error during a failover. This report does not count those; see `faultline clients`.",
+                "With {}, sends can fail with an error during a failover. This report does not count those; see \
+                 `faultline clients`.",
                 client.spell(key, &value.to_string())
             ));
         }
@@ -512,10 +518,14 @@ impl Draft {
             });
         }
         if !missing.is_empty() {
-            let names = missing.iter().map(|row| row.0).collect::<Vec<_>>().join(" or ");
+            let names = missing.iter().map(|row| row.0).join(" or ");
             self.assume(
                 Fact::InternalTopics,
-                format!("No input lists {names}, so the brokers' settings are assumed. Their replicas are assumed to be {}.", self.placement()),
+                format!(
+                    "No input lists {names}, so the brokers' settings are assumed. Their replicas are assumed to \
+                    be {}.",
+                    self.placement()
+                ),
             );
         }
     }
@@ -552,8 +562,8 @@ impl Draft {
         (first..first + count).map(|number| self.place_partition(number, &[], factor)).collect()
     }
 
-    /// Each replica after those that are `kept` is on the next broker in the least used rack. If Kafka does not know the
-    /// racks, it may choose any brokers, so each follower is in the most used and largest rack.
+    /// Each replica after those that are `kept` is on the next broker in the least used rack. If Kafka does not know
+    /// the racks, it may choose any brokers, so each follower is in the most used and largest rack.
     pub fn place_partition(&self, number: usize, kept: &[i32], factor: usize) -> Partition {
         let mut ids = Vec::from_iter(self.brokers.keys().copied());
         if !self.inventory.lacks_racks {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use faultline_config::Scope;
 use faultline_scenario::settings::{self, Entry, Refusal, Sorter, is_among};
+use itertools::Itertools as _;
 
 use crate::{Config, Error, Fact, Inventory, Topic, listing, strimzi, yaml};
 
@@ -69,8 +70,7 @@ impl Draft {
         // A comment becomes an empty line, so that the other lines keep their numbers.
         let text = String::from_utf8_lossy(&bytes);
         let lines = text.trim_start_matches('\u{feff}').lines();
-        let text =
-            lines.map(|line| if line.trim_start().starts_with('#') { "" } else { line }).collect::<Vec<_>>().join("\n");
+        let text = lines.map(|line| if line.trim_start().starts_with('#') { "" } else { line }).join("\n");
         let kind = match client {
             Some(scope) => self.client(scope, &text),
             None => self.recognize(&text).map(str::to_owned),

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 /// Properties of Kafka under Java's names. They have only keys that Faultline models, with valid values.
 pub type Config = BTreeMap<String, String>;
 
-/// A user's cluster. A *complete* inventory has a release, a broker, one to five controllers, a topic of the user's, and
-/// the internal topics. Either all of its nodes have a rack or none has, and every replica is on one of its brokers.
+/// A user's cluster. A *complete* inventory has a release, a broker, one to five controllers, a topic of the user's,
+/// and the internal topics. Either all of its nodes have a rack or none has, and every replica is on one of its
+/// brokers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inventory {

@@ -20,7 +20,9 @@ fn try_read(files: &[(&str, &str)], racks: &str) -> Result<Inventory, String> {
     }
     let prefix = format!("{}/", directory.path().display());
     let mut inventory = read(&inputs).map_err(|error| error.0.replace(&prefix, ""))?;
-    inventory.notes.iter_mut().for_each(|note| *note = note.replace(&prefix, ""));
+    for note in &mut inventory.notes {
+        *note = note.replace(&prefix, "");
+    }
     Ok(inventory)
 }
 
@@ -42,7 +44,8 @@ fn has_note(inventory: &Inventory, part: &str) -> bool {
 
 const DESCRIBED: &str = "# taken today
 root@a:~$ kafka-topics --describe
-Topic: orders\tTopicId: x\tPartitionCount: 2\tReplicationFactor: 2\tConfigs: cleanup.policy=compact,delete,preallocate=true
+Topic: orders\tTopicId: x\tPartitionCount: 2\tReplicationFactor: 2\tConfigs: \
+cleanup.policy=compact,delete,preallocate=true
 \tTopic: orders\tPartition: 0\tLeader: none\tReplicas: 1,2\tIsr: \tElr: 2\tLastKnownElr: N/A
 \tTopic: orders\tPartition: 1\tLeader: 2\tReplicas: 2,3,1\tIsr: 2,1\tAdding Replicas: 3\tRemoving Replicas: 1
 Topic:old   PartitionCount:1   ReplicationFactor:1   Configs:
@@ -64,7 +67,8 @@ fn without_input_everything_is_assumed() {
 fn a_combined_node_is_one_broker_and_a_lone_broker_is_one_of_three() {
     let single = one(
         "a",
-        "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@a:1\noffsets.topic.replication.factor=1",
+        "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.voters=7@a:1\n\
+         offsets.topic.replication.factor=1",
     );
     assert_eq!((nodes(&single.brokers), nodes(&single.controllers)), ("7".into(), "7".into()));
     assert!(!single.assumed.contains_key(&Fact::Brokers));
@@ -81,7 +85,8 @@ fn a_combined_node_is_one_broker_and_a_lone_broker_is_one_of_three() {
 fn a_listing_keeps_the_state_of_each_partition_and_takes_a_plan() {
     let plan =
         r#"{"version":1,"partitions":[{"topic":"old","partition":0,"replicas":[3,4],"log_dirs":["any","any"]}]}"#;
-    let server = "node.id=1\nbroker.rack=eu-1a\ncontroller.quorum.voters=7@a:1,8@b:1,9@c:1\ninter.broker.protocol.version=3.7-IV4";
+    let server = "node.id=1\nbroker.rack=eu-1a\ncontroller.quorum.voters=7@a:1,8@b:1,9@c:1\n\
+        inter.broker.protocol.version=3.7-IV4";
     let inventory = try_read(&[("a", DESCRIBED), ("b", plan), ("c", server)], "1=a,2=b,3=c,4=a,8=a").unwrap();
     assert_eq!((nodes(&inventory.brokers), nodes(&inventory.controllers)), ("1a 2b 3c 4a".into(), "7b 8a 9c".into()));
     let [offline, moving] = &inventory.topics[0].partitions[..] else { panic!() };
@@ -147,7 +152,8 @@ services:
 fn each_image_reads_only_its_own_prefix() {
     let file = |image: &str, prefix: &str| {
         let text = format!(
-            "services:\n  k:\n    image: {image}\n    environment:\n      - KAFKA_NODE_ID=0\n      - {prefix}MIN_INSYNC_REPLICAS=2\n"
+            "services:\n  k:\n    image: {image}\n    environment:\n      - KAFKA_NODE_ID=0\n      - \
+             {prefix}MIN_INSYNC_REPLICAS=2\n"
         );
         try_read(&[("a", &text)], "")
             .map(|inventory| (inventory.config["min.insync.replicas"].clone(), inventory.is_ephemeral))
@@ -354,7 +360,8 @@ fn brokers_without_a_rack_are_not_assumed_to_spread_replicas() {
     let compose = |rack: &str| {
         let service = |id| {
             format!(
-                "  k{id}:\n    image: apache/kafka\n    environment: [KAFKA_NODE_ID={id}, KAFKA_DEFAULT_REPLICATION_FACTOR=3, {rack}]\n"
+                "  k{id}:\n    image: apache/kafka\n    environment: [KAFKA_NODE_ID={id}, \
+                 KAFKA_DEFAULT_REPLICATION_FACTOR=3, {rack}]\n"
             )
         };
         format!("services:\n{}", [0, 1, 2, 3].map(service).concat())

@@ -3,6 +3,7 @@
 use faultline_protocol::observe::Sequences;
 use faultline_protocol::{BrokerEpoch, BrokerId, ErrorName, LeaderEpoch, Offset, PartitionEpoch};
 use faultline_world::name::Name;
+use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::Rule;
@@ -10,7 +11,8 @@ use crate::rules::controller::{broker_change, partition_change};
 use crate::rules::groups::consumer_position;
 use crate::rules::quorum::{quorum_election, quorum_log};
 
-/// One way to break a rule ([`Breach::rule`]). It prints as a sentence without a full stop, and is serialized as its fields.
+/// One way to break a rule ([`Breach::rule`]). It prints as a sentence without a full stop, and is serialized as its
+/// fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(untagged)]
 pub enum Breach {
@@ -69,8 +71,8 @@ pub enum Breach {
     #[error("compaction on broker-{broker} left a batch at {offset} that was not there")]
     InventedBatch { broker: BrokerId, offset: Offset },
     #[error(
-        "compaction on broker-{broker} took out the tombstone at offset {offset} less than delete.retention.ms after the \
-         first that kept it"
+        "compaction on broker-{broker} took out the tombstone at offset {offset} less than delete.retention.ms after \
+         the first that kept it"
     )]
     TombstoneTooEarly { broker: BrokerId, offset: Offset },
 
@@ -140,7 +142,8 @@ pub enum Breach {
     KeyMoved { producer: Name, key: String, before: i32 },
     #[error("a producer tried in vain for {seconds} s in which no fault was in force")]
     SendStuck { seconds: u64 },
-    #[error("broker-{broker} forgot producer {producer_id} {:.1} s after its last transaction had ended", *.ms as f64 / 1e3)]
+    #[error("broker-{broker} forgot producer {producer_id} {:.1} s after its last transaction had \
+        ended", *.ms as f64 / 1e3)]
     ProducerForgotten { broker: BrokerId, producer_id: i64, ms: u64 },
     #[error("a transaction of {transactional_id} was aborted before transaction.timeout.ms was over")]
     TimedOutEarly { transactional_id: String },
@@ -189,7 +192,8 @@ pub enum Breach {
     #[error("no leader; the in-sync replicas are {:?}", ids(.isr))]
     Leaderless { isr: Vec<BrokerId> },
     #[error(
-        "leader {leader} in epoch {epoch}, in-sync replicas {:?} of {:?}, {uncommitted} records above the high watermark",
+        "leader {leader} in epoch {epoch}, in-sync replicas {:?} of {:?}, {uncommitted} records above the high \
+         watermark",
         ids(.isr), ids(.replicas)
     )]
     NotInSync { leader: BrokerId, epoch: LeaderEpoch, isr: Vec<BrokerId>, replicas: Vec<BrokerId>, uncommitted: i64 },
@@ -314,7 +318,7 @@ fn ids(brokers: &[BrokerId]) -> Vec<i32> {
 }
 
 fn ends(log_ends: &[(Name, Offset)]) -> String {
-    log_ends.iter().map(|(machine, end)| format!("{machine} {end}")).collect::<Vec<_>>().join(", ")
+    log_ends.iter().map(|(machine, end)| format!("{machine} {end}")).join(", ")
 }
 
 fn describe(Sequences { producer_id, producer_epoch, first, last }: &Sequences) -> String {

@@ -71,11 +71,12 @@ causes! {
         "there are too few brokers for __transaction_state, so no transaction can begin";
     ClientTimeouts: Settings("the client's request.timeout.ms or reconnect.backoff.ms"),
         "its requests time out before a response can arrive, or it waits minutes to reconnect";
-    /// A follower hears of the high watermark only in responses, and an empty one comes after `replica.fetch.wait.max.ms`.
+    /// A follower hears of the high watermark only in responses, and an empty one comes after
+    /// `replica.fetch.wait.max.ms`.
     FetcherTimeouts: Settings("replica.socket.timeout.ms"),
         "the consumer reads from a follower whose fetches time out, so it does not hear what is committed";
-    /// The coordinator's clock is behind the group's last target assignment, so there is no new one until it has caught up
-    /// (`GroupMetadataManager.canComputeNextTargetAssignment`, `group.consumer.assignment.interval.ms`).
+    /// The coordinator's clock is behind the group's last target assignment, so there is no new one until it has caught
+    /// up (`GroupMetadataManager.canComputeNextTargetAssignment`, `group.consumer.assignment.interval.ms`).
     CoordinatorClockBehind: Settings("group.consumer.assignment.interval.ms"),
         "the coordinator's clock is behind the last assignment, and it makes no new one until it has caught up";
     /// The clock of a transaction's coordinator was set back to before it began, and the timeout counts from there
@@ -89,8 +90,8 @@ causes! {
         "without idempotence, a retry appends a batch again if only its acknowledgement was lost";
     RetryOvertaken: Settings("enable.idempotence=false"),
         "without idempotence, a retried or delayed batch lands behind batches that were sent later";
-    /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again under a new epoch (KIP-360,
-    /// KAFKA-14034).
+    /// An idempotent producer that met a gap, or gave a batch up, sends what is in flight again under a new epoch
+    /// (KIP-360, KAFKA-14034).
     NewProducerEpoch: Settings("a new epoch of an idempotent producer"),
         "after a failed batch, the producer started a new epoch and resent its unfinished batches, so the order \
          changed";
@@ -113,7 +114,8 @@ causes! {
     ReadUncommitted: Settings("isolation.level=read_uncommitted"),
         "the consumer does not wait for transactions to end, and reads those that are aborted";
     /// kafka-go reads the list of aborted transactions in a Fetch response, and drops it (`read.go`).
-    AbortedNotDropped: Settings("client=kafka-go"), "the client library returns aborted records even with read_committed";
+    AbortedNotDropped: Settings("client=kafka-go"), "the client library returns aborted records even with \
+        read_committed";
     /// All transactions of a producer have one epoch, so the request to end one of them can end the next (KAFKA-17754).
     EndedByLateRequest: Settings("transaction.version=0"),
         "a late request to end the producer's last transaction ended this one, which had the same epoch";
@@ -150,22 +152,24 @@ causes! {
     /// (`Partition.makeLeader`).
     MissedDeposition: KnownDefect("missed-replacement"),
         "the leader did not hear that it had been deposed in between, nor what its followers truncated";
-    /// `min.insync.replicas` changed while the ISR was empty, so the controller forgot who was eligible to lead, and who led
-    /// last (`ReplicationControlManager.replayClearTopicElrs`). From then on only an unclean election finds a leader.
+    /// `min.insync.replicas` changed while the ISR was empty, so the controller forgot who was eligible to lead, and
+    /// who led last (`ReplicationControlManager.replayClearTopicElrs`). From then on only an unclean election finds a
+    /// leader.
     ElrCleared: KnownDefect("min-isr-change-while-down"), "the controller forgot which replicas may lead";
-    /// Eligible leader replicas were switched on while nobody led, so the controller knows no last leader when the ISR becomes
-    /// empty (`PartitionChangeBuilder.maybeUpdateLastKnownLeader`).
+    /// Eligible leader replicas were switched on while nobody led, so the controller knows no last leader when the ISR
+    /// becomes empty (`PartitionChangeBuilder.maybeUpdateLastKnownLeader`).
     ElrEnabledLate: KnownDefect("elr-enabled-while-down"),
         "the controller removed the last replica from the ISR, and had not noted who led last";
-    /// A replica that was moved to another broker is still eligible to lead, so the controller waits for it and does not elect
-    /// the last leader (`PartitionChangeBuilder.maybePopulateTargetElr`).
+    /// A replica that was moved to another broker is still eligible to lead, so the controller waits for it and does
+    /// not elect the last leader (`PartitionChangeBuilder.maybePopulateTargetElr`).
     EligibleButMoved: KnownDefect("eligible-but-moved"),
         "a broker stayed eligible to lead after a reassignment had removed its replica";
     /// A static group leader that restarts treats the partitions of its topics as assigned already
     /// (`ConsumerCoordinator.onLeaderElected`, KIP-814).
     ReturningLeader: KnownDefect("static-leader-misses-growth"),
         "a restarted static group leader treated new partitions as assigned, and nobody has rejoined since";
-    /// The group is rebalancing only in the memory of its old coordinator (`GroupMetadataManager.convertToClassicGroup`).
+    /// The group is rebalancing only in the memory of its old coordinator
+    /// (`GroupMetadataManager.convertToClassicGroup`).
     RebalanceForgotten: KnownDefect("downgrade-forgets-rebalance"),
         "the last member of the new protocol left, and the next coordinator did not know that a rebalance was due";
     /// A static member ended between the two rounds of a cooperative rebalance (KIP-429), and came back to its stored
@@ -173,24 +177,25 @@ causes! {
     HandoverForgotten: KnownDefect("static-crash-in-handover"),
         "a static member revoked the partition and restarted before it rejoined, so nobody was assigned it";
     /// A consumer group reassigned a partition before its old owner had confirmed giving it up. That happens when the
-    /// member reports an earlier assignment in the epoch of a later one (`CurrentAssignmentBuilder.ownsRevokedPartitions`),
-    /// when a removed classic member joins as a new one (`classicGroupJoinToConsumerGroup`), or when the group changes its
-    /// protocol during a rebalance (`ConsumerGroup.fromClassicGroup`).
+    /// member reports an earlier assignment in the epoch of a later one
+    /// (`CurrentAssignmentBuilder.ownsRevokedPartitions`), when a removed classic member joins as a new one
+    /// (`classicGroupJoinToConsumerGroup`), or when the group changes its protocol during a rebalance
+    /// (`ConsumerGroup.fromClassicGroup`).
     NotLetGo: KnownDefect("lost-revocation"),
         "the group reassigned a partition before its old owner confirmed giving it up";
-    /// A cleaned segment of the leader is larger than `segment.bytes`, because a tombstone grows when it gets its delete
-    /// horizon (`RecordBatch.deleteHorizonMs`). No follower accepts it (`UnifiedLog.append`).
+    /// A cleaned segment of the leader is larger than `segment.bytes`, because a tombstone grows when it gets its
+    /// delete horizon (`RecordBatch.deleteHorizonMs`). No follower accepts it (`UnifiedLog.append`).
     GrownByCleaning: KnownDefect("cleaned-segment-grows"),
         "cleaning made a segment of the leader larger than segment.bytes";
-    /// A follower's log began behind its leader's end, so the follower started again at that end and never got what is below
-    /// (`AbstractFetcherThread.fetchOffsetAndTruncate`, `UnifiedLog.truncateFullyAndStartAt`).
+    /// A follower's log began behind its leader's end, so the follower started again at that end and never got what is
+    /// below (`AbstractFetcherThread.fetchOffsetAndTruncate`, `UnifiedLog.truncateFullyAndStartAt`).
     BegunAnew: KnownDefect("follower-log-starts-too-late"),
         "a follower's log began behind its leader's end, so it never got what is below";
     /// Compaction removed the first records of an epoch, so followers cannot see where their logs diverge
     /// (`LeaderEpochFileCache.assign`).
     EpochHidden: KnownDefect("hidden-epoch-start"), "compaction removed the records that show where an epoch began";
-    /// The old leader had deleted the records at the consumer's position, the new leader had not, so the consumer went back
-    /// (log starts go from leader to follower with fetches).
+    /// The old leader had deleted the records at the consumer's position, the new leader had not, so the consumer went
+    /// back (log starts go from leader to follower with fetches).
     BeginsEarlier: KnownDefect("deleted-records-return"),
         "the new leader's log begins earlier than the old leader's did";
     /// A late OFFSET_OUT_OF_RANGE from a follower counted as the leader's (`FetchCollector.handleInitializeErrors`).
@@ -199,8 +204,8 @@ causes! {
     /// A client forgets leader epochs when it returns to its bootstrap servers (`Metadata.updateLatestMetadata`).
     EpochForgotten: KnownDefect("rebootstrap-rewinds"),
         "the client forgot the leader epoch when it lost its metadata, and then believed a deposed leader";
-    /// The leader's log begins within a batch, and so do its epochs. A follower whose log diverged below is not told, and
-    /// stops at a batch from before its log end (`UnexpectedAppendOffsetException`).
+    /// The leader's log begins within a batch, and so do its epochs. A follower whose log diverged below is not told,
+    /// and stops at a batch from before its log end (`UnexpectedAppendOffsetException`).
     BeginsWithinBatch: KnownDefect("unconfirmed"),
         "the leader's log begins within a batch, and the follower diverged before that";
     /// The leader sent AlterPartition twice, and gave the change up when the second copy was rejected
@@ -211,7 +216,8 @@ causes! {
     /// and a leader only when it has fetched the change (`Partition.isUnderMinIsr`).
     MinIsrUnheard: KnownDefect("unconfirmed"),
         "a leader committed by the old min.insync.replicas, while the controller made replicas eligible by the new one";
-    /// A transaction coordinator checks a request against its memory before it writes (`TransactionCoordinator.endTransaction`).
+    /// A transaction coordinator checks a request against its memory before it writes
+    /// (`TransactionCoordinator.endTransaction`).
     StaleCoordinator: KnownDefect("unconfirmed"),
         "a deposed transaction coordinator rejected the request, because it did not know the current transaction";
     /// The previous epoch, by which a coordinator recognizes a retry (KIP-360), is not stored (`TransactionLogValue`).

@@ -5,6 +5,7 @@ use std::fmt;
 
 use faultline_trace::outcome::End;
 use faultline_trace::seconds;
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use crate::check::{self, Anomalies, Anomaly, Evidence};
@@ -47,7 +48,8 @@ impl Ruling {
         if self.is_bug() { Some(Class::Bug) } else { self.cause().map(Cause::class) }
     }
 
-    /// Returns the class if it fails a scenario. A bug is greater than a known defect, and both are greater than `None`.
+    /// Returns the class if it fails a scenario. A bug is greater than a known defect, and both are greater than
+    /// `None`.
     pub fn severity(&self) -> Option<Class> {
         self.class().filter(|class| *class >= Class::KnownDefect)
     }
@@ -223,8 +225,8 @@ impl Failure {
         Failure { signature: Signature { rule, site }, broken }
     }
 
-    /// The first bug names the failure: the earliest broken invariant is nearest to the cause, and without one it is a loss
-    /// before all other anomalies.
+    /// The first bug names the failure: the earliest broken invariant is nearest to the cause, and without one it is a
+    /// loss before all other anomalies.
     pub fn among(findings: &[Finding]) -> Option<Failure> {
         let mut bugs = findings.iter().filter_map(|finding| match &finding.ruling {
             Ruling::Bug(site) => Some((finding, site)),
@@ -261,5 +263,5 @@ pub fn examine_all(outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
 fn place_of(message: &str) -> String {
     let place = message.split_once("panicked at ").map_or(message, |(_, rest)| rest);
     let mut parts = place.split(':');
-    [parts.next(), parts.next()].into_iter().flatten().collect::<Vec<_>>().join(":")
+    [parts.next(), parts.next()].into_iter().flatten().join(":")
 }

@@ -1,7 +1,7 @@
 //! Rulings on a run on real processes, of which only the clients and the decisions of the controller are seen.
 //!
-//! The judge's rules apply as far as that goes. If they find no allowance, an event inside the brokers may still be one.
-//! The ruling is then "not known". Damage that nothing could allow with these settings and faults is a bug.
+//! The judge's rules apply as far as that goes. If they find no allowance, an event inside the brokers may still be
+//! one. The ruling is then "not known". Damage that nothing could allow with these settings and faults is a bug.
 
 use faultline_protocol::topic_of;
 use faultline_scenario::{MetricKind, Variant, metric};
@@ -89,7 +89,9 @@ impl Superseded {
                 MicroOp::Poll { records: polled } => {
                     for (key, (offset, value)) in polled.iter().flat_map(|(key, of)| of.iter().map(move |r| (key, r))) {
                         let record = value.as_u64().and_then(|value| records.get(&(*key, value)));
-                        record.zip(*offset).into_iter().for_each(|(record, offset)| note(*key, record.0, offset));
+                        if let Some((record, offset)) = record.zip(*offset) {
+                            note(*key, record.0, offset);
+                        }
                     }
                 }
             }

@@ -135,11 +135,15 @@ impl<'a> Judge<'a> {
         for (index, event) in trace.iter().enumerate() {
             judge.index_event(Moment { event: EventId(index), at: event.at }, event, &mut settled);
         }
-        history.iter().for_each(|operation| judge.index_operation(operation));
+        for operation in history {
+            judge.index_operation(operation);
+        }
         #[allow(clippy::iter_over_hash_type, reason = "each log is sorted by itself")]
         for log in judge.logs.values_mut() {
             log.appends.sort_by_key(|append| append.batch.base_offset);
-            log.markers.values_mut().for_each(|markers| markers.sort_by_key(|marker| marker.batch.base_offset));
+            for markers in log.markers.values_mut() {
+                markers.sort_by_key(|marker| marker.batch.base_offset);
+            }
             log.seen.sort_unstable();
             log.seen.dedup();
             for (offset, value) in &log.seen {
@@ -167,9 +171,9 @@ impl<'a> Judge<'a> {
             let (mut all, mut by_value) = (log.all_copies(), FxHashMap::<u64, SmallVec<_>>::default());
             all.sort_by_key(|(value, offset, append)| (append.event, *offset, *value));
             all.dedup_by_key(|(value, offset, append)| (append.event, *offset, *value));
-            all.into_iter().for_each(|(value, offset, append)| {
+            for (value, offset, append) in all {
                 by_value.entry(value).or_default().push(Stored::of(offset, append))
-            });
+            }
             by_value
         });
         by_value.get(&value).map_or(&[], SmallVec::as_slice)
@@ -179,8 +183,8 @@ impl<'a> Judge<'a> {
         self.logs.get(partition)
     }
 
-    /// The record with this value in each topic that has had the partition's name, from the first to this one. A producer
-    /// moves its unfinished records on to a recreated topic.
+    /// The record with this value in each topic that has had the partition's name, from the first to this one. A
+    /// producer moves its unfinished records on to a recreated topic.
     fn namesakes(&self, id: TopicPartition, value: u64) -> impl Iterator<Item = &Record<'a>> {
         (1..=id.nth).filter_map(move |nth| self.logs.get(&id.of_nth(nth).name)?.records.get(&value))
     }
@@ -258,7 +262,9 @@ impl<'a> Judge<'a> {
         match *change {
             LogEvent::Appended { as_leader: true, ref batches, sequences, .. } => {
                 let (log, broker) = (self.log_mut(id.name)?, broker_of(&machine)?);
-                batches.iter().for_each(|batch| log.appended(*batch, now, broker, sequences));
+                for batch in batches {
+                    log.appended(*batch, now, broker, sequences);
+                }
             }
             // A leader that failed during an append has not reported it.
             LogEvent::Loaded { ref batches, .. } => {
@@ -308,7 +314,9 @@ impl<'a> Judge<'a> {
                     for (key, records) in records {
                         let seen =
                             records.iter().filter_map(|(offset, value)| Some((Offset((*offset)?), value.as_u64()?)));
-                        self.log_mut(*key).into_iter().for_each(|log| log.seen.extend(seen.clone()));
+                        if let Some(log) = self.log_mut(*key) {
+                            log.seen.extend(seen.clone());
+                        }
                     }
                 }
             }
@@ -401,7 +409,9 @@ impl<'a> Log<'a> {
     /// Every copy of every record, in no order. A changed batch is known only where a client has seen its records.
     pub fn all_copies(&self) -> Vec<(u64, Offset, &Append)> {
         let mut by_crc: FxHashMap<u32, SmallVec<[&Append; 1]>> = FxHashMap::default();
-        self.appends.iter().for_each(|append| by_crc.entry(append.batch.crc).or_default().push(append));
+        for append in &self.appends {
+            by_crc.entry(append.batch.crc).or_default().push(append);
+        }
         let attempts =
             self.records.iter().flat_map(|(value, record)| record.attempts.iter().map(|attempt| (*value, attempt)));
         let sent = attempts.flat_map(|(value, attempt)| {

@@ -43,7 +43,8 @@ impl RunReport {
         self.metric("overtaken") > 0 && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
     }
 
-    /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is refuted comes before others.
+    /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is refuted comes before
+    /// others.
     pub(crate) fn add_accounts(&mut self, variant: &Variant, facts: &Facts<'_>) {
         let is_refuted = |partition: &str| self.refutes_topic(topic_of(partition));
         let has_lost = self.counts.lost + self.counts.gone > 0;

@@ -99,7 +99,9 @@ impl Application {
             }
         }
         if seen.all(|what| *what == CommandEvent::CommitsInTransactions).next().is_some() {
-            times.iter_mut().for_each(|(place, times)| seen.drop_aborted(*place, times));
+            for (place, times) in &mut times {
+                seen.drop_aborted(*place, times);
+            }
         }
         let (done, missed): (Vec<_>, Vec<_>) = times.into_iter().partition(|(_, times)| !times.is_empty());
         let is_passed = |(partition, offset): &Place| reached.get(partition) > Some(offset);
@@ -211,8 +213,9 @@ impl<'a> Seen<'a> {
             |at: usize| self.all(asks).chain(self.steps(partition, true, |_| true)).any(|asked| asked < at);
         if began.is_some_and(|at| is_first(&at) && !has_position(at)) {
             let head = format!(
-                "The application never processed offset {offset} of {partition}. It began behind that record, before it had \
-                 committed any offset. A consumer then begins at the end, unless it has auto.offset.reset=earliest."
+                "The application never processed offset {offset} of {partition}. It began behind that record, before \
+                 it had committed any offset. A consumer then begins at the end, unless it has \
+                 auto.offset.reset=earliest."
             );
             return self.tell(head, [fetch, before, began], false);
         }

@@ -9,9 +9,9 @@ use super::topics::TopicReport;
 pub const NOT_MEASURED: &str = "n/a";
 
 /// The explanation below every table.
-pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted nor read back; skipped = \
-    by a consumer group; repeated = written or processed twice; failed = rejected with an error. Times: no writes = pauses \
-    above 1 s, worst partition; latency = p99 of sends. n/a = not measured in this run.";
+pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted nor read back; skipped \
+    = by a consumer group; repeated = written or processed twice; failed = rejected with an error. Times: no writes = \
+    pauses above 1 s, worst partition; latency = p99 of sends. n/a = not measured in this run.";
 
 /// One figure of a run.
 pub struct Column {
@@ -100,7 +100,8 @@ const COLUMNS: &[Column] = {
             "gone",
             Table(|of| Some(of.counts.gone)),
             |run| run.counts.gone,
-            "records that were acknowledged or sent with acks=0, that nobody deleted, and that the final read did not return",
+            "records that were acknowledged or sent with acks=0, that nobody deleted, and that the final read did not \
+             return",
         ),
         harm(
             "skipped",

@@ -3,7 +3,7 @@
 use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{GroupEvent, Observation};
 use faultline_runner::run::run_one;
-use faultline_trace::{Phase, TraceKind};
+use faultline_trace::TraceKind;
 
 use crate::RunReport;
 use crate::explain::Kind;

@@ -2,9 +2,9 @@
 //! waited at once, how long they waited, and which ones it processed in another order than they were sent.
 //!
 //! An acknowledged record that is in the log at the end is *processed*, *dead-lettered*, *skipped* or *unprocessed*,
-//! for each group that reads its topic. It is skipped if the group's last commit is beyond it. So `unprocessed` leaves out records that
-//! were aborted, lost, deleted or compacted. It includes those that were left when the last member stopped, and those
-//! that `auto.offset.reset=latest` passed over if the group never committed.
+//! for each group that reads its topic. It is skipped if the group's last commit is beyond it. So `unprocessed` leaves
+//! out records that were aborted, lost, deleted or compacted. It includes those that were left when the last member
+//! stopped, and those that `auto.offset.reset=latest` passed over if the group never committed.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -87,7 +87,9 @@ pub struct Wait {
 impl Consumers {
     pub fn of(variant: &Variant, trace: &[TraceEvent], history: &[HistoryEvent], overtaken: &[Overtaken]) -> Consumers {
         let mut pass = Pass::new(variant);
-        trace.iter().enumerate().for_each(|(at, event)| pass.apply(at, event));
+        for (at, event) in trace.iter().enumerate() {
+            pass.apply(at, event);
+        }
         let in_log = LazyCell::new(|| pass.final_read.map(|at| read_back(history, trace[at].at)));
         let is_in_log = |partition, value| in_log.as_ref().is_none_or(|read| read.contains(&(partition, value)));
         let mut readings: Vec<(Reading, Changes)> = Vec::new();
@@ -307,11 +309,15 @@ impl Group {
             },
             // A transaction with an unknown outcome may be committed.
             (TraceKind::Acked { .. } | TraceKind::Unknown { .. }, Some(unwritten)) => {
-                unwritten.drain(..).for_each(|record| self.process(at, record));
+                for record in unwritten.drain(..) {
+                    self.process(at, record);
+                }
             }
             (TraceKind::Failed { .. }, Some(unwritten)) => unwritten.clear(),
             (TraceKind::Member(MemberEvent::Ended { restarts, .. }), unwritten) => {
-                unwritten.iter_mut().for_each(Vec::clear);
+                if let Some(records) = unwritten {
+                    records.clear();
+                }
                 if !restarts {
                     self.running.remove(&event.machine);
                 }

@@ -4,6 +4,7 @@ use faultline_judge::check::{Anomaly, PAUSE_BEYOND};
 use faultline_judge::{Class, Damage};
 use faultline_protocol::defect::Defects;
 use faultline_trace::seconds;
+use itertools::Itertools as _;
 use serde::Serialize;
 
 use crate::consumers::LATE;
@@ -379,7 +380,7 @@ impl RunReport {
         let rest = |set: &Vec<Factor>| {
             self.factors_text(&Vec::from_iter(set.iter().copied().filter(|it| !common.contains(it))))
         };
-        let choice = Vec::from_iter(sets.iter().map(rest)).join("; ");
+        let choice = sets.iter().map(rest).join("; ");
         match (sets.len(), common.is_empty()) {
             (1, true) => "It needs no fault.".to_owned(),
             (1, false) => format!("It needs {}.", self.factors_text(&common)),

@@ -18,8 +18,8 @@ struct Ended {
     error: String,
 }
 
-/// A row per record: who sent it when, what the producer learned and when, and whether the last read found it. Times are
-/// in seconds since the workloads began.
+/// A row per record: who sent it when, what the producer learned and when, and whether the last read found it. Times
+/// are in seconds since the workloads began.
 pub fn records(outcome: &RunOutcome) -> String {
     let mut ended: FxHashMap<(&str, u64), Ended> = FxHashMap::default();
     let mut final_read = None;

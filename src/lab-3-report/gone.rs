@@ -69,7 +69,9 @@ pub fn lost_times(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<Time> {
             }
             (TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionDeleted { partition, .. })), _) => {
                 let lost = partitions.entry(*partition).or_default().lost.iter_mut();
-                lost.for_each(|record| _ = record.gone_at.get_or_insert(event.at));
+                for record in lost {
+                    _ = record.gone_at.get_or_insert(event.at);
+                }
             }
             (TraceKind::Stopped { power_lost: true }, Some(broker)) => {
                 for of in partitions.values_mut() {

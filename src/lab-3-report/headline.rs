@@ -3,6 +3,7 @@
 //! The two never mix. A claim *holds* or is *refuted*. Harm is *expected* with some settings, or it is a bug.
 
 use faultline_judge::{Finding, Ruling};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::model::{ExpectationReport, RunReport, Verdict};
@@ -318,7 +319,7 @@ pub fn title(runs: &[RunReport]) -> String {
     } else if first.run.verdict != Verdict::AsExpected {
         format!("{} with {}", first.text, first.name)
     } else if variants.len() <= VARIANTS_MAX {
-        variants.chunk_by(|a, b| a.text == b.text).map(with).collect::<Vec<_>>().join("; ")
+        variants.chunk_by(|a, b| a.text == b.text).map(with).join("; ")
     } else {
         let others = match variants.iter().filter(|of| of.run.is_harmless()).collect::<Vec<_>>()[..] {
             [] => String::new(),

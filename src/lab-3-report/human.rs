@@ -142,7 +142,9 @@ fn write_scenario(text: &mut String, runs: &[RunReport], look: Look, detail: Det
             look.write(text, "1", &format!("{}: other figures", heading(run)));
             wrap(text, &figures.join(", "), "  ", look);
             text.push('\n');
-            run.accounts.iter().for_each(|account| write_account(text, run, account, EVENTS_MAX, look));
+            for account in &run.accounts {
+                write_account(text, run, account, EVENTS_MAX, look);
+            }
             write_tried(text, run, run.all_tried(), look);
         }
         write_findings(text, runs, look);
@@ -216,8 +218,12 @@ pub fn write_applications(text: &mut String, run: &RunReport, look: Look) {
             && application.story.is_empty()
             && run.counts.gone + run.duplicated() == 0;
         let mut lines = application.story.iter();
-        lines.next().into_iter().for_each(|head| wrap(text, head, "  ", look));
-        lines.chain(application.output.iter().filter(|_| is_open)).for_each(|line| wrap(text, line, "    ", look));
+        if let Some(head) = lines.next() {
+            wrap(text, head, "  ", look);
+        }
+        for line in lines.chain(application.output.iter().filter(|_| is_open)) {
+            wrap(text, line, "    ", look);
+        }
         text.push('\n');
     }
 }

@@ -88,7 +88,9 @@ pub(crate) struct Folder<'a> {
 
 pub(crate) fn folders<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Folder<'a>> {
     let mut folders: IndexMap<&str, Vec<&Row>> = IndexMap::new();
-    rows.into_iter().for_each(|row| folders.entry(&row.folder).or_default().push(row));
+    for row in rows {
+        folders.entry(&row.folder).or_default().push(row);
+    }
     let count = |rows: &[&Row], is: fn(&Row) -> bool| rows.iter().filter(|row| is(row)).count();
     let folders = folders.into_iter().map(|(name, rows)| Folder {
         name,
@@ -129,7 +131,8 @@ fn first_five(rows: &[Row]) -> Vec<&Row> {
     ranked.into_iter().take(if is_long { FIRST.len() } else { 0 }).map(|(_, row)| row).collect()
 }
 
-/// The page that lists several scenarios. `durability` is the chart of the one to [`start`] with, and `chart` that of all.
+/// The page that lists several scenarios. `durability` is the chart of the one to [`start`] with, and `chart` that of
+/// all.
 pub(crate) fn page(
     rows: &[Row],
     durability: Option<String>,

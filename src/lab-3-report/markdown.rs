@@ -31,7 +31,9 @@ pub fn markdown(runs: &[RunReport]) -> String {
             for line in &account.lines {
                 let _ = writeln!(text, "1. {line}");
             }
-            run.all_tried().iter().for_each(|line| text.extend(["\n", line, "\n"]));
+            for line in &run.all_tried() {
+                text.extend(["\n", line, "\n"]);
+            }
             text += "\n</details>\n\n";
         }
         if let Some(command) = scenario[0].command() {

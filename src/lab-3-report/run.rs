@@ -310,9 +310,9 @@ impl RunReport {
         faultline_scenario::metric(metric).map(|_| self.metric(metric).to_string())
     }
 
-    /// The finding that this run is about: a bug or a known defect, an invariant that the scenario claims to break, or one
-    /// that kept everything from being sent. `None` if records were lost, skipped or duplicated for a reason at least as
-    /// bad. An aborted read always counts, unless its consumer asked for uncommitted records.
+    /// The finding that this run is about: a bug or a known defect, an invariant that the scenario claims to break, or
+    /// one that kept everything from being sent. `None` if records were lost, skipped or duplicated for a reason at
+    /// least as bad. An aborted read always counts, unless its consumer asked for uncommitted records.
     pub fn broken_rule(&self) -> Option<&Finding> {
         let worst = self.worst_defect();
         if let Some((.., ruling)) = self.harmed_records().first() {
@@ -541,7 +541,9 @@ impl Fates {
 
     fn counts(&self) -> Counts {
         let mut all = Counts::default();
-        self.partitions.values().for_each(|counts| all.add(counts));
+        for counts in self.partitions.values() {
+            all.add(counts);
+        }
         all
     }
 }

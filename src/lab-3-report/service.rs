@@ -54,8 +54,8 @@ pub fn produce_latency(outcome: &RunOutcome) -> Option<Percentiles> {
     Percentiles::of(latencies(outcome).into_iter().map(|(.., took)| took).collect())
 }
 
-/// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time before
-/// that consumer began does not count.
+/// The longest time from the acknowledgement of a record to the first poll that returned it, in milliseconds. The time
+/// before that consumer began does not count.
 pub fn read_delay(history: &[HistoryEvent]) -> u64 {
     let mut acked: RecordMap<Option<u64>> = RecordMap::default();
     let mut began: FxHashMap<i64, u64> = FxHashMap::default();
@@ -111,9 +111,13 @@ pub fn rates(outcome: &RunOutcome, lost_at: &[Time], part: Duration) -> Rates {
         let sends = event.ops().iter().filter(|op| matches!(op, MicroOp::Send { .. })).count();
         rates.sent[place(event.time)] += sends as u64;
     }
-    lost_at.iter().for_each(|at| rates.lost[place(at.as_nanos())] += 1);
+    for at in lost_at {
+        rates.lost[place(at.as_nanos())] += 1;
+    }
     let mut took = vec![Vec::new(); parts];
-    latencies(outcome).into_iter().for_each(|(_, at, latency)| took[place(at)].push(latency));
+    for (_, at, latency) in latencies(outcome) {
+        took[place(at)].push(latency);
+    }
     for (part, took) in took.into_iter().enumerate() {
         rates.acked[part] = took.len() as u64;
         rates.p99_ms[part] = Percentiles::of(took).map_or(0, |spread| spread.p99.round() as u64);

@@ -385,7 +385,8 @@ fn a_violation_and_a_fault_that_never_fired_are_unexpected() {
     assert_eq!(
         report.problems,
         [
-            "a bug: log-matching, found 1: at 1.000s in orders-0: compaction on broker-2 left a batch at 4 that was not there",
+            "a bug: log-matching, found 1: at 1.000s in orders-0: compaction on broker-2 left a batch at 4 that was \
+             not there",
             "fault 1 (power-loss leader(orders-0), line 14) never took effect",
         ]
     );

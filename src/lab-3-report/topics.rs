@@ -52,7 +52,9 @@ impl TopicReport {
         };
         let mut topics: IndexMap<_, _> = variant.topics.iter().map(|topic| begin(&topic.name)).collect();
         let mut update = |partition: &str, change: &mut dyn FnMut(&mut TopicReport)| {
-            topics.get_mut(topic_of(partition).as_str()).into_iter().for_each(change);
+            if let Some(topic) = topics.get_mut(topic_of(partition).as_str()) {
+                change(topic);
+            }
         };
         for (partition, counts) in counts {
             update(&partition, &mut |topic| topic.counts.add(&counts));

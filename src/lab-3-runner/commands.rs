@@ -101,7 +101,9 @@ impl Host {
             let mut life = Life::new(self, world, machine);
             let code = life.run(&mut net).await.map_err(|why| format!("cannot be simulated: {why}"))?;
             life.note(CommandEvent::Exited { code });
-            life.links.keys().for_each(|id| net.close(*id));
+            for id in life.links.keys() {
+                net.close(*id);
+            }
             if code == 0 || life.is_terminated {
                 return Ok(());
             }
@@ -206,11 +208,9 @@ impl<'a> Life<'a> {
             }
             Event::Frame(id, frame) if let Some(&(connection, _)) = self.links.get(&id) => {
                 let frame = frame.into_bytes();
-                self.frames
-                    .response(self.world.now(), id, &frame)
-                    .into_iter()
-                    .flatten()
-                    .for_each(|record| self.keep(record));
+                for record in self.frames.response(self.world.now(), id, &frame).into_iter().flatten() {
+                    self.keep(record);
+                }
                 Input::Received(connection, [&(frame.len() as u32).to_be_bytes(), &frame[..]].concat())
             }
             Event::Closed(id) if let Some((connection, _)) = self.links.remove(&id) => Input::Closed(connection),
@@ -245,7 +245,9 @@ impl<'a> Life<'a> {
                 }
             }
             Output::Close(connection) => {
-                self.links.extract_if(.., |_, link| link.0 == connection).for_each(|(id, _)| net.close(id));
+                for (id, _) in self.links.extract_if(.., |_, link| link.0 == connection) {
+                    net.close(id);
+                }
             }
             Output::Printed(line) => {
                 self.note(CommandEvent::Printed { line: line.clone() });
@@ -415,9 +417,15 @@ pub(super) async fn settle(cluster: &Cluster, variant: &Variant) {
             has_ended(service) && progress.next_run(service, &state).is_some_and(|at| at <= now)
         };
         let again: Vec<&str> = services.iter().filter(is_due).map(|(service, _)| service.machines[0]).collect();
-        again.iter().for_each(|name| state.push(now, *name, TraceKind::Command(CommandEvent::RunAgain)));
+        for name in &again {
+            state.push(now, *name, TraceKind::Command(CommandEvent::RunAgain));
+        }
         drop(state);
-        again.iter().for_each(|name| testbed.start(name));
-        ended.iter().flat_map(|(service, _)| &service.machines).for_each(|name| testbed.kill(name));
+        for name in &again {
+            testbed.start(name);
+        }
+        for name in ended.iter().flat_map(|(service, _)| &service.machines) {
+            testbed.kill(name);
+        }
     }
 }

@@ -38,7 +38,8 @@ pub struct MemberSpec {
     pub started_at: Time,
     /// Members of its group may stop sending heartbeats without leaving.
     pub may_miss_others: bool,
-    /// Idle connections are dropped or closed sooner than a rebalance may take, so every JoinGroup response can get lost.
+    /// Idle connections are dropped or closed sooner than a rebalance may take, so every JoinGroup response can get
+    /// lost.
     pub loses_idle_connections: bool,
 }
 

@@ -12,7 +12,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub fn for_each<T>(jobs: usize, next: impl Fn() -> Option<T> + Sync, work: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
-            scope.spawn(|| std::iter::from_fn(&next).for_each(&work));
+            scope.spawn(|| {
+                for task in std::iter::from_fn(&next) {
+                    work(task);
+                }
+            });
         }
     });
 }

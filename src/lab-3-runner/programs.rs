@@ -274,7 +274,8 @@ impl ProgramRecorder {
                     let first = self.recorder.state().written.last + 1;
                     records.extend(self.begin_batch(at, connection, partition, &batch).unwrap_or_default());
                     let (last, newest) = (self.recorder.state().written.last, batch.header().max_timestamp);
-                    // Retention goes by the time of the file if records have no timestamps (`LogSegment.largestTimestamp`).
+                    // Retention goes by the time of the file if records have no timestamps
+                    // (`LogSegment.largestTimestamp`).
                     let age_ms = if newest < 0 { 0 } else { self.wall_clock_zero_ms + at.as_millis() as i64 - newest };
                     if first <= last {
                         self.note(at, CommandEvent::Stamped { first, last, age_ms: age_ms.max(0) as u64 });

@@ -373,7 +373,8 @@ impl RunState {
         self.event(at, process, kind, Function::Send, Some(Value::Ops(Ops::from_buf([op])))).error = Some(error.into());
     }
 
-    /// Notes that the application does not look at the error of the send that has just ended. Only the trace has the error.
+    /// Notes that the application does not look at the error of the send that has just ended. Only the trace has the
+    /// error.
     pub fn send_ignored(&mut self) {
         let event = self.history.last_mut().expect("the send has ended");
         (event.kind, event.error) = (EventType::Info, Some(IGNORED.into()));

@@ -35,7 +35,7 @@ use super::environment::sim_config;
 use super::member::{MemberProcess, MemberSpec};
 use super::nemesis::{Injector as _, Nemesis};
 #[cfg(feature = "programs")]
-use super::programs::Programs;
+pub use super::programs::Programs;
 #[cfg(feature = "programs")]
 use super::programs::{Program, ProgramRecorder};
 use super::recorder::{Recorder, RunState};
@@ -109,7 +109,8 @@ fn log_files(disk: &SimDisk, partition: TopicPartition) -> LogFiles {
     files
 }
 
-/// As [`run_one`], but on madsim's runtime, which replaces the host's clock and entropy. A run that differs depends on them.
+/// As [`run_one`], but on madsim's runtime, which replaces the host's clock and entropy. A run that differs depends on
+/// them.
 #[cfg(feature = "programs")]
 pub fn run_on_madsim(scenario: &Scenario, variant: usize, seed: u64) -> RunOutcome {
     let state = blank_state(&scenario.variants[variant]);
@@ -402,7 +403,9 @@ impl Supervisor {
         if !self.replicas_catch_up(&self.partitions()).await {
             return Err("the records of the past to reach every replica".to_owned());
         }
-        self.cluster.server_machines().iter().for_each(|machine| self.testbed.age_disk(machine));
+        for machine in &self.cluster.server_machines() {
+            self.testbed.age_disk(machine);
+        }
         self.recorder.state().tallies.clear();
         Ok(())
     }
@@ -507,7 +510,9 @@ impl Supervisor {
         }
         self.testbed.sleep_until(self.testbed.now() + SETTLING).await;
         let names = self.variant.workloads.iter().map(Workload::name);
-        names.filter(|name| self.programs.contains_key(*name)).for_each(|name| self.testbed.kill(name));
+        for name in names.filter(|name| self.programs.contains_key(*name)) {
+            self.testbed.kill(name);
+        }
     }
 
     /// Runs the workloads under the faults until both are over, or until `until` if the scenario has a duration.
@@ -563,10 +568,9 @@ impl Supervisor {
             let mut state = self.recorder.state();
             for id in &partitions {
                 let partition = state.cluster.partitions.get(id).filter(|partition| !partition.is_whole());
-                partition
-                    .map(Partition::why_not_whole)
-                    .into_iter()
-                    .for_each(|why| state.cluster.violate(now, *id, why));
+                if let Some(why) = partition.map(Partition::why_not_whole) {
+                    state.cluster.violate(now, *id, why);
+                }
             }
             state.trace_violations();
         } else if ended.is_err() && self.variant.has_transactions() {

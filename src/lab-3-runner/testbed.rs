@@ -1,5 +1,5 @@
-//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`faultline-real`). The supervisor,
-//! the nemesis and the clients are the same on both.
+//! A testbed is what a run happens on: a simulated world, or real processes on this machine (`faultline-real`). The
+//! supervisor, the nemesis and the clients are the same on both.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -81,7 +81,8 @@ pub trait Testbed {
         topic
     }
 
-    /// Brings the state of the cluster up to date. It sees real processes only at intervals, and a simulation at every event.
+    /// Brings the state of the cluster up to date. It sees real processes only at intervals, and a simulation at every
+    /// event.
     fn poll(&self) {}
 
     /// Whether the brokers have had the time to load the first topics.

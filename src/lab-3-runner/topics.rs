@@ -86,7 +86,9 @@ impl Topics {
                 GroupEvent::OffsetExpired { partition, .. } | GroupEvent::Unclaimed { partition },
             ) => *partition = self.latest(*partition),
             Observation::Detail(Detail::Decided(decision)) => {
-                decision.partitions.iter_mut().for_each(|of| of.partition = self.latest(of.partition));
+                for of in &mut decision.partitions {
+                    of.partition = self.latest(of.partition);
+                }
             }
             // Scenarios delete no topic that transactions write to.
             Observation::Transaction(..)

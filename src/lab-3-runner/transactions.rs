@@ -284,7 +284,9 @@ impl Writer {
 
     pub fn on_timer(&mut self, net: &mut Endpoint) {
         self.producer.on_timer(net);
-        self.reader.iter_mut().for_each(|reader| reader.consumer.on_timer(net));
+        for reader in &mut self.reader {
+            reader.consumer.on_timer(net);
+        }
     }
 
     pub fn deadline(&self) -> Option<Time> {

@@ -317,7 +317,9 @@ impl ProduceProcess {
             self.arrivals.draw_next();
         }
         while let again @ [_, ..] = &self.record_outcomes(now)[..] {
-            again.iter().for_each(|sent| self.send(Sent { at: now, ..sent.clone() }, net));
+            for sent in again {
+                self.send(Sent { at: now, ..sent.clone() }, net);
+            }
         }
         if self.stopped_at.is_some_and(|at| at <= now) && !self.finished {
             // The rules decide whether the oldest record had a reason to wait so long.
@@ -384,7 +386,8 @@ impl ProduceProcess {
             let is_resent = *on_error == OnSendError::Resend
                 && resends + 1 < *attempts
                 && !state.stop_sending
-                && matches!(report.outcome, Outcome::Failed { error } | Outcome::Unknown { error } if is_transient(error));
+                && matches!(report.outcome, Outcome::Failed { error } | Outcome::Unknown { error }
+                    if is_transient(error));
             if is_resent {
                 self.resends.insert(sent.value, (resends + 1, chosen.map(|of| of.partition).or(first_partition)));
                 again.push(sent.clone());

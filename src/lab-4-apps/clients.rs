@@ -1,5 +1,6 @@
-//! `faultline clients`: what the defaults of each client library lose in four common incidents, and which of its settings
-//! mends that. Each incident is a shipped scenario with the libraries as its matrix, and each remedy was tried on it.
+//! `faultline clients`: what the defaults of each client library lose in four common incidents, and which of its
+//! settings mends that. Each incident is a shipped scenario with the libraries as its matrix, and each remedy was tried
+//! on it.
 
 use std::fmt::Write as _;
 
@@ -127,8 +128,8 @@ impl Table {
 
     fn subtitle(&self) -> String {
         format!(
-            "Simulated on three brokers with min.insync.replicas=2. Damage occurred in every run, unless a share is given. \
-             Below it is the change of the client that ended it. Made by: {}",
+            "Simulated on three brokers with min.insync.replicas=2. Damage occurred in every run, unless a share is \
+             given. Below it is the change of the client that ended it. Made by: {}",
             self.command
         )
     }
@@ -172,8 +173,8 @@ impl Table {
             self.title(),
             self.subtitle()
         );
-        text += "\nEach remedy was tried alone, against one kind of damage. `commit=after` means that the program commits \
-                 after its work.\n";
+        text += "\nEach remedy was tried alone, against one kind of damage. `commit=after` means that the program \
+            commits after its work.\n";
         for (heading, name) in INCIDENTS {
             let _ = writeln!(
                 text,

@@ -1,8 +1,7 @@
-//! Applications on top of runs and reports: [`assess`] rates the settings of a cluster, [`durability`] compares the values
-//! of acks, [`lesson`] teaches with runs, and [`playground`] lets people break a cluster with the mouse.
-//! [`experiment`] finds causes and remedies.
-//! [`clients`] compares the defaults of client libraries.
-//! None of them reads command-line arguments.
+//! Applications on top of runs and reports: [`assess`] rates the settings of a cluster, [`durability`] compares the
+//! values of acks, [`lesson`] teaches with runs, and [`playground`] lets people break a cluster with the mouse.
+//! [`experiment`] finds causes and remedies. [`clients`] compares the defaults of client libraries. None of them reads
+//! command-line arguments.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod assess;

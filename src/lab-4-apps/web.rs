@@ -1,12 +1,14 @@
 //! The simulator as a WebAssembly module: the playground's responses, and digests to compare with those of the binary.
 //!
-//! The caller writes a text to [`faultline_memory`], and passes it to a function. The result begins with its length, four
-//! bytes in little endian. The module imports nothing. It never frees what it returns, so each call needs a fresh instance.
+//! The caller writes a text to [`faultline_memory`], and passes it to a function. The result begins with its length,
+//! four bytes in little endian. The module imports nothing. It never frees what it returns, so each call needs a fresh
+//! instance.
 
 use std::cell::Cell;
 use std::panic;
 
 use faultline_runner::run::run_one;
+use itertools::Itertools as _;
 
 use crate::playground;
 
@@ -49,7 +51,7 @@ pub unsafe extern "C" fn faultline_digests(text: *const u8, length: usize) -> *c
     let scenario =
         faultline_scenario::parse("scenario", "", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 80)));
     let digest = |variant| format!("{:016x}", run_one(&scenario, variant, scenario.seed).digest);
-    returned(&(0..scenario.variants.len()).map(digest).collect::<Vec<_>>().join("\n"))
+    returned(&(0..scenario.variants.len()).map(digest).join("\n"))
 }
 
 /// # Safety

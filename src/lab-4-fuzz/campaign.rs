@@ -194,7 +194,9 @@ impl Tally {
     /// Adds up blocks, which may come in any order.
     pub fn sum<'a>(blocks: impl IntoIterator<Item = &'a Block>) -> Tally {
         let mut tally = Tally::default();
-        blocks.into_iter().for_each(|block| tally.add(block.result.clone()));
+        for block in blocks {
+            tally.add(block.result.clone());
+        }
         tally.sort();
         tally
     }
@@ -203,7 +205,9 @@ impl Tally {
     pub fn add(&mut self, other: Tally) {
         self.runs += other.runs;
         self.coverage.add(&other.coverage);
-        other.found.into_iter().for_each(|found| self.note(found));
+        for found in other.found {
+            self.note(found);
+        }
         for (cause, Known { runs, seed }) in other.known {
             let known = self.known.entry(cause).or_insert(Known { runs: 0, seed });
             *known = Known { runs: known.runs + runs, seed: known.seed.min(seed) };
@@ -397,7 +401,9 @@ fn run_with(
         let block = work.done(task, attempt);
         work.tally.wall = clock.elapsed();
         progress(&work.tally);
-        block.into_iter().for_each(&complete);
+        for block in block {
+            complete(block);
+        }
     });
     let mut tally = std::mem::take(&mut lock(&work).tally);
     tally.wall = clock.elapsed();

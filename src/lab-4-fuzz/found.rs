@@ -7,6 +7,7 @@ use faultline_protocol::defect::Defects;
 use faultline_report::{Look, RunReport, Verdict, count, wrap};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Axis, Comparison, DEFECTS_AXIS, Expectation, Scenario};
+use itertools::Itertools as _;
 
 use super::shrink::Shrunk;
 use super::{Profile, reparsed};
@@ -102,7 +103,7 @@ fn with_and_without(scenario: &Scenario, defects: Defects, rules: &BTreeSet<Stri
 }
 
 fn names(defects: Defects) -> String {
-    defects.iter().map(|defect| defect.name()).collect::<Vec<_>>().join(" and ")
+    defects.iter().map(|defect| defect.name()).join(" and ")
 }
 
 fn title(shrunk: &Shrunk, defects: Defects) -> String {
@@ -146,15 +147,19 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
     });
     let broken = Vec::from_iter(&shrunk.failure.broken);
     for same in broken.chunk_by(|one, next| one.1 == next.1) {
-        say(format!("{}: {}", Vec::from_iter(same.iter().map(|it| it.0.as_str())).join(", "), same[0].1));
+        say(format!("{}: {}", same.iter().map(|it| it.0.as_str()).join(", "), same[0].1));
     }
     if let Some(account) = report.refuting_account() {
         let place = if account.partition.is_empty() { String::new() } else { format!("{}, ", account.partition) };
         text += &format!("\n{place}{}:\n", account.title);
-        account.lines.iter().for_each(|line| wrap(&mut text, line, "", LOOK));
+        for line in account.lines.iter() {
+            wrap(&mut text, line, "", LOOK);
+        }
     } else if let Some(program) = report.applications.iter().find(|program| !program.story.is_empty()) {
         text += &format!("\n{}:\n", program.name);
-        program.story.iter().for_each(|line| wrap(&mut text, line, "", LOOK));
+        for line in program.story.iter() {
+            wrap(&mut text, line, "", LOOK);
+        }
     }
     text.lines().map(str::to_owned).collect()
 }

@@ -22,8 +22,11 @@ use faultline_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 /// The area of Kafka on which a campaign concentrates.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, strum::IntoStaticStr, strum::EnumString,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Profile {
     /// Leadership, ISR, high watermark and truncation: network faults, pauses and crashes of three brokers or so.
     Replication,
@@ -43,18 +46,12 @@ impl Profile {
 
     /// Looks a profile up by its [name](Profile::name).
     pub fn named(name: &str) -> Option<Profile> {
-        Profile::ALL.into_iter().find(|profile| profile.name() == name)
+        name.parse().ok()
     }
 
     /// The profile's name on the command line.
     pub fn name(self) -> &'static str {
-        match self {
-            Profile::Replication => "replication",
-            Profile::Storage => "storage",
-            Profile::Groups => "groups",
-            Profile::Transactions => "transactions",
-            Profile::All => "all",
-        }
+        self.into()
     }
 }
 

@@ -14,6 +14,7 @@ use faultline_report::RunReport;
 use faultline_scenario::{Scenario, Workload};
 use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, End, IGNORED};
 use faultline_trace::{MemberEvent, TraceKind, seconds};
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 /// The number of real runs in which a figure from a race must be far from the simulated range.
@@ -176,7 +177,7 @@ impl Figure {
             Kind::Count | Kind::Millis => format!("{} to {}", text(&self.least), text(&self.most)),
             Kind::Fatal | Kind::Error => "sometimes".to_owned(),
         };
-        [range, self.real.iter().map(text).collect::<Vec<_>>().join(", ")]
+        [range, self.real.iter().map(text).join(", ")]
     }
 }
 

@@ -17,6 +17,7 @@ use faultline_protocol::observe::{Observation, Observer, QuorumEvent};
 use faultline_server::metadata::MetadataImage;
 use faultline_world::real::{self, FaultyDisk, RealEndpoint, RealWorld, RequestLimits};
 use faultline_world::{HostPort, Time, World};
+use itertools::Itertools as _;
 
 use super::complain;
 use super::control::{Command, NodeAction, NodeName, Reply};
@@ -274,7 +275,9 @@ impl Cluster {
     /// Ends all faults of the network and the disks.
     pub fn heal(&self) {
         self.network.faults(|faults| *faults = NetworkFaults::default());
-        self.members.iter().for_each(|member| member.disk.end_all());
+        for member in self.members.iter() {
+            member.disk.end_all();
+        }
     }
 
     fn controllers(&self) -> &[Member] {
@@ -288,7 +291,7 @@ impl Cluster {
             Role::Broker { options, .. } => Some(options.listen.to_string()),
             Role::Controller { .. } => None,
         };
-        self.members.iter().filter_map(advertised).collect::<Vec<String>>().join(",")
+        self.members.iter().filter_map(advertised).join(",")
     }
 
     /// Summarises what the brokers saw of their clients.
@@ -324,7 +327,9 @@ impl Cluster {
             }
         }
         let mut brokers: Vec<&mut Node> = brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
-        brokers.iter_mut().for_each(|node| node.terminate());
+        for node in brokers.iter_mut() {
+            node.terminate();
+        }
         for node in brokers {
             node.ended().await;
         }

@@ -102,7 +102,8 @@ impl Faults {
                 injector.finish(index, now);
             }
         }
-        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and periods.
+        // A tick comes late. Advancing to the deadline first keeps that delay from adding up over durations and
+        // periods.
         for at in injector.deadline().filter(|at| *at < now).into_iter().chain([now]) {
             injector.now = at;
             injector.advance(at);
@@ -171,7 +172,9 @@ fn qualify_clients(fault: &mut Fault) -> Vec<String> {
         }
     };
     fault.action.each_target(&mut qualify);
-    fault.target.iter_mut().for_each(qualify);
+    for target in fault.target.iter_mut() {
+        qualify(target);
+    }
     names
 }
 

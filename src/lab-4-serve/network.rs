@@ -42,7 +42,8 @@ pub struct Network {
     faults: Mutex<NetworkFaults>,
     /// The node that has opened a connection from this address to this port, until its first request arrives.
     dialers: Mutex<BTreeMap<(SocketAddr, u16), String>>,
-    /// The address on which a broker listens, by the address that it advertises. Only clients may be able to reach that.
+    /// The address on which a broker listens, by the address that it advertises. Only clients may be able to reach
+    /// that.
     pub listeners: Mutex<BTreeMap<HostPort, HostPort>>,
     /// The clients that faults name, such as `client(billing)`, and [`CLIENTS`].
     pub clients: BTreeSet<String>,

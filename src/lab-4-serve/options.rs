@@ -37,8 +37,8 @@ pub struct Settings {
     pub options: Options,
     /// The address of the first broker. The others use the next ports, or any free ones if this port is 0.
     pub listen: HostPort,
-    /// The address that the first broker gives to clients, if it is not `listen`. The others have the next ports, or those
-    /// on which they listen if this port is 0.
+    /// The address that the first broker gives to clients, if it is not `listen`. The others have the next ports, or
+    /// those on which they listen if this port is 0.
     pub advertise: Option<HostPort>,
     /// The address of the first controller. `None` means free ports on 127.0.0.1.
     pub controller_listen: Option<HostPort>,

@@ -84,7 +84,12 @@ impl Page {
                 (Vec::from_iter(faults.links.cuts.keys()), Vec::from_iter(faults.links.conditions.keys()));
             json!({ "isolated": faults.isolated, "slow": faults.slow, "cuts": cuts, "impaired": impaired })
         });
-        json!({ "addresses": self.addresses, "nodes": *lock(&self.nodes), "network": network, "partitions": partitions })
+        json!({
+            "addresses": self.addresses,
+            "nodes": *lock(&self.nodes),
+            "network": network,
+            "partitions": partitions
+        })
     }
 
     /// This asks the coordinators, so it can take seconds.
@@ -124,7 +129,9 @@ impl Page {
             }
             NodeAction::Slow => {
                 let slow = LinkConditions { delay: SLOW, ..LinkConditions::default() };
-                links.iter().for_each(|link| faults.impair(link, MANUAL_FAULT, Some(slow)));
+                for link in links.iter() {
+                    faults.impair(link, MANUAL_FAULT, Some(slow));
+                }
                 Ok("is slow")
             }
             NodeAction::Resume => {

@@ -12,7 +12,8 @@ use super::{Ending, Options, Settings, complain, serve};
 
 /// A Kafka cluster that runs in this process, on free ports of 127.0.0.1 and in a temporary directory.
 ///
-/// Dropping it stops the nodes and deletes the directory. It then panics if a fault has never fired, so that the test fails.
+/// Dropping it stops the nodes and deletes the directory. It then panics if a fault has never fired, so that the test
+/// fails.
 #[derive(Debug)]
 pub struct Server {
     addresses: String,

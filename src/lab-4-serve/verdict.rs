@@ -181,7 +181,9 @@ impl Ledger {
             let sums = topics.entry(partition.topic.0.as_str()).or_default();
             let unacknowledged = traffic.written.without(&traffic.acknowledged, i64::MAX);
             let all = [traffic.acknowledged.above(0) + traffic.lost, unacknowledged, traffic.sent_again, traffic.lost];
-            sums.iter_mut().zip(all).for_each(|(sum, count)| *sum += count);
+            for (sum, count) in sums.iter_mut().zip(all) {
+                *sum += count;
+            }
         }
         let mut text = String::new();
         for (topic, [acknowledged, unacknowledged, sent_again, lost]) in &topics {
@@ -279,7 +281,9 @@ impl Traffic {
                 for ranges in [&mut self.written, &mut self.acknowledged, &mut self.sent] {
                     ranges.cut(log_end.0);
                 }
-                self.reads.values_mut().for_each(|reads| reads.sent.cut(log_end.0));
+                for reads in self.reads.values_mut() {
+                    reads.sent.cut(log_end.0);
+                }
             }
             Observation::Response(_, ResponseEvent::Acknowledged { required_acks, base_offset, last_offset })
                 if *required_acks != 0 =>
@@ -434,7 +438,9 @@ mod tests {
 
     fn verdict(events: &[Observation], positions: &Positions) -> String {
         let ledger = Ledger::default();
-        events.iter().for_each(|event| ledger.note(None, event));
+        for event in events.iter() {
+            ledger.note(None, event);
+        }
         ledger.verdict(positions)
     }
 
@@ -469,7 +475,9 @@ mod tests {
         let ledger = Ledger::default();
         ledger.note(None, &appended(0, 99));
         for (id, groups, from, to) in fetches {
-            groups.iter().for_each(|group| ledger.note_client(id, ClientActivity::InGroup(group)));
+            for group in groups.iter() {
+                ledger.note_client(id, ClientActivity::InGroup(group));
+            }
             ledger
                 .note_client(id, ClientActivity::Fetched { partition: orders(), from: Offset(*from), to: Offset(*to) });
         }

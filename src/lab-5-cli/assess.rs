@@ -17,8 +17,8 @@ use super::{Exit, announce_report, complain, print, stdout_look, to_json};
 /// Say which of your topics lose records or stop, and what to change.
 ///
 /// Your cluster is read from its files or from its brokers, and simulated with its real placement of replicas. Each
-/// broker, disk and zone fails in turn. The fixes are simulated too, and written for Kafka's tools. Faultline sends only
-/// requests that read, and never applies a fix.
+/// broker, disk and zone fails in turn. The fixes are simulated too, and written for Kafka's tools. Faultline sends
+/// only requests that read, and never applies a fix.
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
@@ -34,21 +34,23 @@ Exit codes:
   2  wrong usage, or a file that is not understood
   3  a run could not finish")]
 pub struct AssessArgs {
-    /// server.properties, the output of `kafka-topics --describe` or `kcat -L -J`, a Compose file, Strimzi's resources, a
-    /// reassignment plan or a snapshot. Each is recognized by its content.
+    /// server.properties, the output of `kafka-topics --describe` or `kcat -L -J`, a Compose file, Strimzi's resources,
+    /// a reassignment plan or a snapshot. Each is recognized by its content.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// The same as FILE.
     #[arg(long, value_name = "FILE", hide = true)]
     properties: Vec<PathBuf>,
     /// The settings of your producers: Java's or librdkafka's properties, or Spring Boot's. Repeat it with
-    /// patterns of topics, as in 'payments.*=payments.properties'. A plain FILE is for all other topics [default: Java's defaults]
+    /// patterns of topics, as in 'payments.*=payments.properties'. A plain FILE is for all other topics [default:
+    /// Java's defaults]
     #[arg(long, value_name = "[PATTERN=]FILE")]
     producer: Vec<String>,
     /// The settings of your consumers, in the same forms.
     #[arg(long, value_name = "FILE")]
     consumer: Option<PathBuf>,
-    /// The library of your clients, such as librdkafka, sarama or "kafka-python 2.0" [default: what the files show, or java]
+    /// The library of your clients, such as librdkafka, sarama or "kafka-python 2.0" [default: what the files show, or
+    /// java]
     #[arg(long, value_name = "NAME", value_parser = super::clients::named)]
     client: Option<&'static ClientProfile>,
     /// The zone of each broker and controller, where the files do not say.

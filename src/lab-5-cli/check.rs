@@ -173,7 +173,9 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     }
     if has_times {
         let start = events.iter().map(|event| event.time).min().unwrap_or(0);
-        events.iter_mut().for_each(|event| event.time -= start);
+        for event in events.iter_mut() {
+            event.time -= start;
+        }
     }
     let mut measured = check::measure(&events);
     let keys = anomalies.iter().flat_map(|(_, cases)| cases).filter_map(Evidence::key);
@@ -274,7 +276,9 @@ fn human(outcome: &Outcome, look: Look) -> String {
     if let Some(loss) = outcome.loss() {
         wrap(&mut text, &format!("{loss}: it gave the same offsets to other records."), "", look);
     }
-    outcome.measured.groups.iter().for_each(|group| write_group(&mut text, outcome, group, look));
+    for group in outcome.measured.groups.iter() {
+        write_group(&mut text, outcome, group, look);
+    }
     let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(*name).is_some());
     for (name, evidence) in bad.into_iter().chain(fine) {
         let reason = outcome.reason(name);

@@ -8,6 +8,7 @@ use clap::Args;
 use faultline_apps::clients::{Cell, INCIDENTS, Table, profiles};
 use faultline_config::ClientProfile;
 use faultline_report::SCHEMA;
+use itertools::Itertools as _;
 
 use super::pool::{self, Task};
 use super::{Exit, HumanOrJson, SHIPPED, inform, print, stdout_look, to_json};
@@ -52,7 +53,7 @@ pub struct ClientsArgs {
 
 /// Reads the name of a client library on the command line.
 pub fn named(name: &str) -> Result<&'static ClientProfile, String> {
-    let names = || Vec::from_iter(ClientProfile::all().iter().map(|profile| profile.name)).join(", ");
+    let names = || ClientProfile::all().iter().map(|profile| profile.name).join(", ");
     ClientProfile::named(name).ok_or_else(|| format!("the clients are {}", names()))
 }
 

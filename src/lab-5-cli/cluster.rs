@@ -10,6 +10,7 @@ use faultline_protocol::{ErrorCode, ErrorName};
 use faultline_world::real::{RealEndpoint, RealWorld};
 use faultline_world::{Endpoint, Event, HostPort, Process, Time, World};
 use futures_util::future::select_all;
+use itertools::Itertools as _;
 use kafka_protocol::messages::{MetadataResponse, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
 use serde_json::Value;
@@ -177,7 +178,7 @@ impl Cluster {
 
 /// Formats brokers as `localhost:9092,localhost:9093`.
 fn list(brokers: &[HostPort]) -> String {
-    brokers.iter().map(HostPort::to_string).collect::<Vec<_>>().join(",")
+    brokers.iter().map(HostPort::to_string).join(",")
 }
 
 /// Returns the index of the first broker that accepts a connection. It waits, because a server may still be starting.

@@ -93,7 +93,9 @@ pub fn durability(args: &DurabilityArgs) -> anyhow::Result<Exit> {
         Err(PlanError::Files(mistakes)) => return Err(mistakes.into()),
         plan => plan?,
     };
-    plan.notes().iter().for_each(|note| inform(&format!("note: {note}")));
+    for note in plan.notes().iter() {
+        inform(&format!("note: {note}"));
+    }
     let cannot_write = || format!("cannot write the report to {}", args.out.display());
     fs::create_dir_all(args.out.join("losses")).with_context(cannot_write)?;
     let tasks: Vec<Task> = (0..Plan::CELLS).map(|cell| Task { scenario: cell, variant: 0, seed: 0 }).collect();

@@ -57,7 +57,9 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         if wanted == Wanted::First {
             explanations = explain::first_of_each(explanations);
         }
-        explanations.iter_mut().for_each(|story| report.revise(story));
+        for story in explanations.iter_mut() {
+            report.revise(story);
+        }
         let SavedRun { file, variant, seed, digest, .. } = run;
         let (left_out, experiments, remedies) =
             (all - explanations.len(), report.experiments.clone(), report.remedies.clone());
@@ -140,8 +142,8 @@ pub fn run_again(run: &SavedRun, scenario: &Scenario, variant: usize) -> anyhow:
     let digest = format!("{:016x}", outcome.digest);
     if digest != run.digest {
         bail!(
-            "{}: run again, its digest is {digest}, but the report says {}. The scenario file or the build has changed since: \
-             `faultline run {}` makes a new report",
+            "{}: run again, its digest is {digest}, but the report says {}. The scenario file or the build has changed \
+             since: `faultline run {}` makes a new report",
             run.name(),
             run.digest,
             run.file

@@ -36,10 +36,11 @@ const FOUND: &str = "reports/found";
 /// is shrunk to a scenario file that states what it shows and can run alone. Damage by a defect that Kafka is known to
 /// have today is counted apart, and is no failure.
 ///
-/// With --on kafka, each seed is a short scenario that also runs on real brokers, and the profiles take turns. Scenarios
-/// in which clients see something else there are shrunk and kept.
+/// With --on kafka, each seed is a short scenario that also runs on real brokers, and the profiles take turns.
+/// Scenarios in which clients see something else there are shrunk and kept.
 #[derive(Args, Debug)]
-#[command(group = clap::ArgGroup::new("real").arg("on").conflicts_with_all(["scenario", "coverage", "defects", "failures", "png"]))]
+#[command(group = clap::ArgGroup::new("real").arg("on")
+    .conflicts_with_all(["scenario", "coverage", "defects", "failures", "png"]))]
 #[command(after_help = format!("\
 Examples:
   faultline fuzz --time 10m                          every core, for ten minutes
@@ -53,7 +54,8 @@ Examples:
 Ctrl-C ends a campaign early; it still reports.
 
 {}
-With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was interrupted.", super::EXIT_CODES))]
+With --shard, 0 means that the shard is complete, whatever it found, and 3 that it was \
+interrupted.", super::EXIT_CODES))]
 pub struct FuzzArgs {
     /// How many seeds to try. With --defect, variations of those that reach it are also tried.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -75,7 +77,8 @@ pub struct FuzzArgs {
     #[arg(long = "defect", value_name = "NAME", value_parser = parse_defect)]
     defects: Vec<Defect>,
     /// The first seed. Seeds of 2^48 and above are variations of another seed's scenario.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
     seed: u64,
     /// Runs at the same time [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -86,7 +89,8 @@ pub struct FuzzArgs {
     /// Do not shrink failures. Their scenarios are written as they were generated, and only if --out is given.
     #[arg(long)]
     no_shrink: bool,
-    /// Directory for the chart and the scenario files of failures, or for the results of a shard [default: reports/found]
+    /// Directory for the chart and the scenario files of failures, or for the results of a shard [default:
+    /// reports/found]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Also write the charts as PNG. They are always written as SVG.
@@ -94,7 +98,8 @@ pub struct FuzzArgs {
     png: bool,
     /// Run one part of a campaign that is shared by several machines: 3/8 is the third of eight. Its results go to a
     /// file in --out as they come, and a shard that was killed continues there. `faultline merge` joins all shards.
-    #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"], conflicts_with_all = ["time", "failures", "format", "png"])]
+    #[arg(long, value_name = "I/N", requires_all = ["seeds", "out"])]
+    #[arg(conflicts_with_all = ["time", "failures", "format", "png"])]
     shard: Option<Shard>,
     /// What to print on stdout.
     #[arg(long, value_enum, default_value_t = HumanOrJson::Human)]

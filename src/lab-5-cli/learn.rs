@@ -71,7 +71,9 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         write_course(Path::new(DIRECTORY), shipped)?;
     } else {
         let (tabs, differences) = lesson.play_changed()?;
-        differences.iter().for_each(|what| inform(&format!("warning: {what}")));
+        for what in differences.iter() {
+            inform(&format!("warning: {what}"));
+        }
         if !differences.is_empty() {
             inform("The page shows the changed run. Its texts may no longer be true.");
         }

@@ -36,8 +36,8 @@ const TARGETS: [(&str, &str); 9] = [
 
 #[derive(Args, Clone, Debug)]
 pub struct LogArgs {
-    /// Print what the machines log, on stderr: a level (error, warn, info, debug, trace), or TARGET=LEVEL, or several of
-    /// these with commas. Targets: broker, log, quorum, controller, coordinator, client, requests, network, faults
+    /// Print what the machines log, on stderr: a level (error, warn, info, debug, trace), or TARGET=LEVEL, or several
+    /// of these with commas. Targets: broker, log, quorum, controller, coordinator, client, requests, network, faults
     /// [default: RUST_LOG]
     #[arg(long, value_name = "FILTER")]
     pub log: Option<String>,

@@ -186,8 +186,8 @@ fn merge_campaign(args: &MergeArgs, shards: &BTreeMap<String, Kept<Campaign>>) -
     Ok(exit(&tally))
 }
 
-/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that merging
-/// twice neither counts runs twice nor undoes a later campaign.
+/// Adds a campaign to its coverage file. A file that has changed since the campaign began stays as it is, so that
+/// merging twice neither counts runs twice nor undoes a later campaign.
 fn add_coverage(Steering { file, store }: &Steering, tally: &Tally) -> anyhow::Result<()> {
     if Path::new(file).exists() && Store::parse(&fs::read_to_string(file)?)? != *store {
         inform(&format!("{file} has changed since this campaign began, so nothing is added"));

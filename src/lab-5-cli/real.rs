@@ -28,12 +28,13 @@ use super::{Exit, HumanOrJson, RunArgs, RunFormat, inform, print, simulate, stdo
 /// The options that select the real side.
 #[derive(Args, Debug)]
 pub struct RealArgs {
-    /// Also play each scenario on real processes, and compare what clients see. A run takes half a minute, and --jobs is 1
-    /// unless you set it.
+    /// Also play each scenario on real processes, and compare what clients see. A run takes half a minute, and --jobs
+    /// is 1 unless you set it.
     #[arg(long, value_enum, value_name = "WHAT")]
     pub on: Option<On>,
     /// With --on kafka: the release to run on, from 4.0 to 4.4 [default: 4.4]
-    #[arg(long, value_name = "RELEASE", requires = "on", value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
+    #[arg(long, value_name = "RELEASE", requires = "on")]
+    #[arg(value_parser = ["4.0", "4.1", "4.2", "4.3", "4.4"], hide_possible_values = true)]
     kafka: Option<String>,
     /// With --on kafka: the workloads use Kafka's own Java client there, so the simulated client is compared too.
     #[arg(long, requires = "on")]
@@ -225,7 +226,9 @@ pub fn fuzz(
         match &played {
             Ok(played) => {
                 say(&played.comparison.agreement.to_string());
-                log.iter().for_each(|log| log.add(Block { block, result: played.clone() }));
+                for log in log.iter() {
+                    log.add(Block { block, result: played.clone() });
+                }
             }
             Err(_) => stop.store(true, Ordering::Relaxed),
         }

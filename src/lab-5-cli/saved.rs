@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail};
 use faultline_report::SCHEMA;
 use faultline_scenario::{Scenario, Shipped};
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 use serde::Deserialize;
 
 use super::pool::Task;
@@ -62,7 +63,7 @@ impl SavedRun {
         if self.variant.is_empty() {
             return "-".to_owned();
         }
-        self.variant.iter().map(|(axis, value)| format!("{axis}={value}")).collect::<Vec<_>>().join(",")
+        self.variant.iter().map(|(axis, value)| format!("{axis}={value}")).join(",")
     }
 }
 

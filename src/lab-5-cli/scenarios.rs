@@ -106,7 +106,8 @@ fn subjects(entries: &[Entry]) -> String {
     }
     let count = entries.len();
     text + &format!(
-        "\n{count} scenarios. `faultline scenarios acks/` lists a subject, `faultline scenarios\nfsync` searches, and --all lists everything.\n"
+        "\n{count} scenarios. `faultline scenarios acks/` lists a subject, `faultline scenarios\n\
+         fsync` searches, and --all lists everything.\n"
     )
 }
 

@@ -18,9 +18,9 @@ use super::{Exit, HumanOrJson, inform, note_new_name, print, to_json};
 
 /// Make a failing scenario small.
 ///
-/// The first variant that refutes your claim is shrunk, or else the first that fails. Faults, clients, settings and times
-/// are removed as long as the run fails for the same cause. The result keeps your release of Kafka and your expectations,
-/// so it fails until the problem is mended.
+/// The first variant that refutes your claim is shrunk, or else the first that fails. Faults, clients, settings and
+/// times are removed as long as the run fails for the same cause. The result keeps your release of Kafka and your
+/// expectations, so it fails until the problem is mended.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::{Args, Subcommand};
 use faultline_client::{AdminOutcome, NewTopic};
 use faultline_protocol::ErrorCode;
+use itertools::Itertools as _;
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest;
 use kafka_protocol::messages::{DescribeTopicPartitionsRequest, TopicName};
 use serde_json::{Value, json};
@@ -237,7 +238,9 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
     let names: Vec<TopicName> = metadata.topics.iter().filter_map(|topic| topic.name.clone()).collect();
     let configs = if names.is_empty() { BTreeMap::new() } else { configs(cluster, names)? };
     let mut topics: Vec<Value> = metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
-    topics.iter_mut().for_each(|topic| add_eligible(cluster, topic));
+    for topic in topics.iter_mut() {
+        add_eligible(cluster, topic);
+    }
     cluster.print(|| topics.iter().map(|topic| human(topic, only)).collect(), &json!({ "topics": topics }))
 }
 
@@ -291,7 +294,7 @@ fn human(topic: &Value, only: Only) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let list = |value: &Value| {
         let Some(items) = value.as_array() else { return "N/A".to_owned() };
-        items.iter().map(Value::to_string).collect::<Vec<_>>().join(",")
+        items.iter().map(Value::to_string).join(",")
     };
     let mut out = String::new();
     let name = text(&topic["topic"]);

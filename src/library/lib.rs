@@ -1,7 +1,7 @@
 //! Faultline runs a whole Kafka cluster in a simulation, breaks it on purpose, and says what was lost and why.
 //!
-//! A [`Scenario`] describes a cluster, its clients and its faults. Load one from a file, or make one with a [`Builder`].
-//! Running it gives a [`Run`], and the same scenario and seed always give the same run.
+//! A [`Scenario`] describes a cluster, its clients and its faults. Load one from a file, or make one with a
+//! [`Builder`]. Running it gives a [`Run`], and the same scenario and seed always give the same run.
 //!
 //! ```
 //! use faultline_sim::Builder;

@@ -28,9 +28,9 @@ type Verify = dyn Fn(&Contents) -> Result<(), String> + Send + Sync;
 
 /// A test of your own async code against a simulated cluster. `examples/invoices` is a whole project with such tests.
 ///
-/// A program takes the place of the workload of its name. Faults are aimed at it as at any client, and the judge sees what
-/// it sends. The program gets the brokers' addresses. Its `rdkafka` must be the crate `faultline-rdkafka`, its `tokio`
-/// the crate `faultline-tokio`, and the test must be built with `--cfg madsim`.
+/// A program takes the place of the workload of its name. Faults are aimed at it as at any client, and the judge sees
+/// what it sends. The program gets the brokers' addresses. Its `rdkafka` must be the crate `faultline-rdkafka`, its
+/// `tokio` the crate `faultline-tokio`, and the test must be built with `--cfg madsim`.
 pub struct Test {
     scenario: Scenario,
     is_drawn: bool,
@@ -74,8 +74,8 @@ impl Test {
         self
     }
 
-    /// Adds a check of the records of each topic, by its name. It runs when all faults are healed, and every program has had
-    /// a simulated minute to finish its work.
+    /// Adds a check of the records of each topic, by its name. It runs when all faults are healed, and every program
+    /// has had a simulated minute to finish its work.
     pub fn verify(mut self, check: impl Fn(&Contents) -> Result<(), String> + Send + Sync + 'static) -> Test {
         self.verify = Some(Arc::new(check));
         self

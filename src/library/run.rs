@@ -31,8 +31,8 @@ impl Run {
     /// A loss that Kafka allows with these settings passes, unless `[expect]` forbids it. Use [`Run::lost`] to see it.
     ///
     /// # Errors
-    /// Says why the run fails: a line of `[expect]` does not hold, a bug showed, or the run did not finish. A fault that
-    /// never took effect also fails the run, unless a strategy drew it.
+    /// Says why the run fails: a line of `[expect]` does not hold, a bug showed, or the run did not finish. A fault
+    /// that never took effect also fails the run, unless a strategy drew it.
     pub fn check(&self) -> Result<(), String> {
         self.failure.clone().map_or(Ok(()), Err)
     }
@@ -45,8 +45,8 @@ impl Run {
         self.report.counts.lost
     }
 
-    /// The value of any metric that `[expect]` can name: `acked`, `duplicate`, `skipped`, `unavailable`, and so on. Times
-    /// are simulated milliseconds, and all others are counts. `docs/scenario-reference.md` lists them.
+    /// The value of any metric that `[expect]` can name: `acked`, `duplicate`, `skipped`, `unavailable`, and so on.
+    /// Times are simulated milliseconds, and all others are counts. `docs/scenario-reference.md` lists them.
     ///
     /// # Panics
     /// If there is no such metric, so that a misspelt name cannot pass a test.

@@ -33,12 +33,14 @@ impl fmt::Debug for Error {
 
 impl std::error::Error for Error {}
 
-/// A cluster, its clients, a schedule of faults, and what is expected of them. It has been checked, and is ready to run.
+/// A cluster, its clients, a schedule of faults, and what is expected of them. It has been checked, and is ready to
+/// run.
 ///
-/// A scenario has one *variant* for each point of its matrix. `acks` is an axis of the matrix unless the producers set it.
+/// A scenario has one *variant* for each point of its matrix. `acks` is an axis of the matrix unless the producers set
+/// it.
 ///
-/// `Display` and `Debug` print it as a scenario file. So you can save the input of a failing property test, and give it to
-/// `faultline run`.
+/// `Display` and `Debug` print it as a scenario file. So you can save the input of a failing property test, and give it
+/// to `faultline run`.
 #[derive(Clone)]
 pub struct Scenario {
     pub(crate) inner: faultline_scenario::Scenario,
@@ -163,13 +165,15 @@ impl Builder {
         self.toml(&format!("[[workload]]\nkind = \"produce\"\ntopic = {topic:?}\nrecords = {records}\nrate = {rate}"))
     }
 
-    /// Adds the machine of a program that works on this topic. [`Test::program`](crate::Test::program) supplies its code.
+    /// Adds the machine of a program that works on this topic. [`Test::program`](crate::Test::program) supplies its
+    /// code.
     #[cfg(feature = "programs")]
     pub fn application(self, program: &str, topic: &str) -> Builder {
         self.toml(&format!("[[workload]]\nkind = \"application\"\nprogram = {program:?}\ntopic = {topic:?}"))
     }
 
-    /// Adds a fault that starts `at` a time and `lasts` a while, such as `("1s..3s", "crash", "leader(orders-0)", "5s")`.
+    /// Adds a fault that starts `at` a time and `lasts` a while, such as `("1s..3s", "crash", "leader(orders-0)",
+    /// "5s")`.
     pub fn fault(self, at: &str, action: &str, target: &str, lasts: &str) -> Builder {
         self.toml(&format!("[[fault]]\nat = {at:?}\ndo = {action:?}\ntarget = {target:?}\nfor = {lasts:?}"))
     }

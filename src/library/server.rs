@@ -15,7 +15,8 @@ pub struct ServerOptions {
     pub config: Vec<(String, String)>,
     /// The `broker.rack` of the brokers, in turn.
     pub racks: Vec<String>,
-    /// A file with `[[fault]]` entries, as for `faultline serve --faults`. Their times count from the start of the server.
+    /// A file with `[[fault]]` entries, as for `faultline serve --faults`. Their times count from the start of the
+    /// server.
     pub faults: Option<PathBuf>,
 }
 

@@ -13,7 +13,8 @@ struct Allocator;
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-// SAFETY: every block of `mi_malloc` is aligned to a word, and mimalloc frees and resizes all of its blocks in the same way.
+// SAFETY: every block of `mi_malloc` is aligned to a word, and mimalloc frees and resizes all of its blocks in the same
+// way.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

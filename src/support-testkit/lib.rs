@@ -28,8 +28,8 @@ pub fn partition_changed(
     })
 }
 
-/// The size of a sweep over seeds or scenarios. Without optimisation a run takes ten times as long, so `cargo test` takes
-/// only a `sample`. `cargo xtask test sweeps` takes `all`, and `.ci/run` calls it.
+/// The size of a sweep over seeds or scenarios. Without optimisation a run takes ten times as long, so `cargo test`
+/// takes only a `sample`. `cargo xtask test sweeps` takes `all`, and `.ci/run` calls it.
 pub const fn sweep<T: Copy>(sample: T, all: T) -> T {
     if cfg!(debug_assertions) { sample } else { all }
 }

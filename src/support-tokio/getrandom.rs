@@ -1,5 +1,5 @@
-//! Gives the same random numbers to programs that ask the kernel directly, past libc's `getrandom`, which madsim replaces.
-//! The crates `getrandom` 0.2 and `rand` 0.8 do that.
+//! Gives the same random numbers to programs that ask the kernel directly, past libc's `getrandom`, which madsim
+//! replaces. The crates `getrandom` 0.2 and `rand` 0.8 do that.
 
 use std::ffi::{c_char, c_long, c_void};
 use std::sync::OnceLock;

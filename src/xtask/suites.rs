@@ -249,8 +249,8 @@ const SUITES: &[Suite] = &[
             "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
              --test clients --test durability --test experiments --test harmless_faults --test scenarios",
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge -p faultline-log \
-             -p faultline-cli -p xtask",
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge -p \
+             faultline-log -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
     },
@@ -324,7 +324,9 @@ pub const COVERAGE: Suite = Suite {
 /// Returns whether all suites have passed.
 pub fn test(args: &TestArgs) -> anyhow::Result<bool> {
     if args.suites.is_empty() {
-        SUITES.iter().for_each(|suite| println!("{:<19}{}", suite.name, suite.about));
+        for suite in SUITES.iter() {
+            println!("{:<19}{}", suite.name, suite.about);
+        }
         return Ok(true);
     }
     let find = |name: &String| {
@@ -373,7 +375,8 @@ fn shell(script: &str) -> anyhow::Result<bool> {
     bash.args(["-euo", "pipefail", "-c", &format!("IFS=; {script}")]).current_dir(root());
     bash.env("FAULTLINE", root().join("target/release/faultline"));
     bash.env("PYTHON", "target/clients-venv/bin/python").env("MODULE", MODULE);
-    // `cargo run` describes this crate in variables. A build script that watches them would run again in a nested build.
+    // `cargo run` describes this crate in variables. A build script that watches them would run again in a nested
+    // build.
     for (name, _) in std::env::vars_os() {
         if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             bash.env_remove(name);

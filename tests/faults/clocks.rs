@@ -23,7 +23,8 @@ fn refused_at(outcome: &RunOutcome) -> Vec<u64> {
     refused
 }
 
-/// Every record sent in one of these stretches is refused, and no other; at their ends a few milliseconds are left to chance.
+/// Every record sent in one of these stretches is refused, and no other; at their ends a few milliseconds are left to
+/// chance.
 fn assert_refused_within(outcome: &RunOutcome, stretches: &[(u64, u64)], what: &str) {
     const SLACK_MS: u64 = 15;
     let refused = refused_at(outcome);

@@ -13,8 +13,8 @@ use faultline_trace::TraceKind;
 use faultline_trace::outcome::End;
 use faultline_world::Time;
 
-/// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these faults. Without idempotence,
-/// so that no record waits for a producer id and every retry shows.
+/// Three brokers, a topic on all of them, 200 records at 100 per second with acks=all, and these faults. Without
+/// idempotence, so that no record waits for a producer id and every retry shows.
 fn run(faults: &str) -> (RunOutcome, RunReport) {
     run_with("", faults)
 }

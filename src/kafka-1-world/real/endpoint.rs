@@ -517,7 +517,9 @@ mod tests {
     async fn the_pieces_of_a_frame_go_to_the_socket_as_they_are() {
         let pieces: Vec<Bytes> = (0..3_000).map(|n| vec![n as u8; 10 + n % 7].into()).collect();
         let mut frame = BytesList::new();
-        pieces.iter().for_each(|piece| frame.push(piece.clone()));
+        for piece in &pieces {
+            frame.push(piece.clone());
+        }
         let (outbox, queued) = mpsc::channel(2);
         outbox.try_send(Outgoing::Frame(frame.clone())).unwrap();
         outbox.try_send(Outgoing::Frame(Bytes::from_static(b"small").into())).unwrap();

@@ -120,7 +120,9 @@ mod tests {
     fn order_kind_machine_and_words_matter() {
         let of = |happenings: &[(Kind, u32, u64)]| {
             let digest = Digest::default();
-            happenings.iter().for_each(|&(kind, machine, word)| digest.record(kind, MachineId(machine), [word]));
+            for &(kind, machine, word) in happenings {
+                digest.record(kind, MachineId(machine), [word]);
+            }
             digest.value()
         };
         let (one, two) = ((Kind::Frame, 0, 1), (Kind::Frame, 0, 2));

@@ -96,7 +96,9 @@ fn bandwidth_makes_frames_queue() {
         let (a, b) = connected(&sim).await;
         sim.set_conditions("a", "b", LinkConditions { bandwidth: Some(1_000), ..LinkConditions::default() });
         let sent_at = sim.now();
-        (0..3).for_each(|_| a.order(Order::Send("x")));
+        for _ in 0..3 {
+            a.order(Order::Send("x"));
+        }
         b.order(Order::Send("the other way is free"));
         pass(&sim, 3 * MS).await;
         assert_eq!(a.seen(), ["the other way is free"]);
@@ -164,11 +166,15 @@ fn what_one_link_suffers_does_not_move_the_draws_of_another_nor_its_own_latency(
             if is_impaired {
                 let conditions = LinkConditions { jitter: MS, loss: Ppm(200_000), ..LinkConditions::default() };
                 sim.set_conditions("c", "b", conditions);
-                (0..20).for_each(|_| c.order(Order::Send("noise")));
+                for _ in 0..20 {
+                    c.order(Order::Send("noise"));
+                }
                 pass(&sim, 10_000 * MS).await;
                 sim.set_conditions("c", "b", LinkConditions::default());
             } else {
-                (0..20).for_each(|_| c.order(Order::Send("noise")));
+                for _ in 0..20 {
+                    c.order(Order::Send("noise"));
+                }
                 pass(&sim, 10_000 * MS).await;
             }
             b.times();

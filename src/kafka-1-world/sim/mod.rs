@@ -318,7 +318,8 @@ impl Simulation {
         self.forget_process(machine);
     }
 
-    /// Cuts the machine's power: what was neither synced nor written back is dropped; the machine is silent until `start`.
+    /// Cuts the machine's power: what was neither synced nor written back is dropped; the machine is silent until
+    /// `start`.
     pub fn power_off(&self, name: &str) {
         self.power_off_choosing(name, &mut |pending| vec![false; pending.changes.len()]);
     }
@@ -345,7 +346,8 @@ impl Simulation {
         }
     }
 
-    /// Freezes the process until `resume`; its machine still accepts connections and receives. No-op if it does not run.
+    /// Freezes the process until `resume`; its machine still accepts connections and receives. No-op if it does not
+    /// run.
     pub fn pause(&self, name: &str) {
         self.on_machine(name, Network::pause);
     }

@@ -261,7 +261,9 @@ impl Network {
     /// Every address that the machine ever had leads to it again.
     pub(super) fn restore_addresses(&mut self, id: MachineId) {
         let own = self.addresses.values_mut().filter(|(machine, _)| *machine == id);
-        own.for_each(|(_, leads_there)| *leads_there = true);
+        for (_, leads_there) in own {
+            *leads_there = true;
+        }
     }
 
     fn route(&self, host: &str) -> Route {
@@ -332,10 +334,16 @@ impl Network {
         machine.inbox = Inbox::new(Task::Process(id));
         let open = std::mem::take(&mut machine.open);
         match why {
-            Stop::Process => open.into_iter().for_each(|conn| self.close_end(conn, now)),
+            Stop::Process => {
+                for conn in open {
+                    self.close_end(conn, now);
+                }
+            }
             Stop::PowerLoss => {
                 machine.outstanding.extend(in_flight.iter().filter_map(|due| travels_on(&due.what)));
-                open.into_iter().for_each(|conn| self.vanish(conn));
+                for conn in open {
+                    self.vanish(conn);
+                }
             }
         }
     }

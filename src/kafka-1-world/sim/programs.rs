@@ -82,7 +82,11 @@ impl MadsimBridge {
         if simulation.step(task, Pin::new(supervisor), &self.is_main_woken, &waker).is_ready() {
             *main = None;
         } else if let Task::Supervisor = task {
-            HOSTS.with_borrow(|hosts| hosts.values().for_each(|host| host.follow_pause()));
+            HOSTS.with_borrow(|hosts| {
+                for host in hosts.values() {
+                    host.follow_pause();
+                }
+            });
         }
         true
     }
@@ -117,8 +121,8 @@ impl Simulation {
         })
     }
 
-    /// Adds a machine on which a program runs, and starts it. `life` is called again at each start, with the addresses of
-    /// `servers`.
+    /// Adds a machine on which a program runs, and starts it. `life` is called again at each start, with the addresses
+    /// of `servers`.
     pub fn add_program(
         &self,
         name: &str,
@@ -174,7 +178,11 @@ impl Running {
             let net = &mut *host.endpoint.borrow_mut();
             let Endpoint::Sim(endpoint) = net else { unreachable!("a simulated machine") };
             match ready!(endpoint.poll_next(deadline)) {
-                None => clients.iter().for_each(|client| client.borrow_mut().on_timer(net)),
+                None => {
+                    for client in clients.iter() {
+                        client.borrow_mut().on_timer(net);
+                    }
+                }
                 Some(Event::Terminate) => {
                     Handle::current().send_ctrl_c(host.node);
                     // The signal kills a program that has no handler for it.
@@ -186,7 +194,9 @@ impl Running {
                     if let Event::Frame(id, frame) = &event {
                         host.tap.borrow_mut().received(host.simulation.now(), *id, &frame.clone().into_bytes());
                     }
-                    clients.iter().for_each(|client| client.borrow_mut().on_event(event.clone(), net));
+                    for client in clients.iter() {
+                        client.borrow_mut().on_event(event.clone(), net);
+                    }
                 }
             }
         }

@@ -20,7 +20,9 @@ fn a_slow_process_takes_its_time_for_each_event_one_after_another() {
         let (a, b) = connected(&sim).await;
         sim.set_load("b", Load { event_cost: 10 * MS, drain: None });
         let sent_at = sim.now();
-        (0..3).for_each(|_| a.order(Order::Send("x")));
+        for _ in 0..3 {
+            a.order(Order::Send("x"));
+        }
         pass(&sim, 100 * MS).await;
         let took: Vec<u128> = b.times().into_iter().map(|at| (at - sent_at).as_millis()).collect();
         // The timer of 20 us that a puppet has costs as much as an event.
@@ -60,7 +62,9 @@ fn a_slow_reader_gets_its_frames_at_its_own_rate_while_its_timers_go_on() {
         // A frame of one byte has a length of four before it: 5 ms.
         sim.set_load("b", Load { event_cost: Duration::ZERO, drain: Some(1_000) });
         let sent_at = sim.now();
-        (0..4).for_each(|_| a.order(Order::Send("x")));
+        for _ in 0..4 {
+            a.order(Order::Send("x"));
+        }
         b.order(Order::Send("timers run"));
         pass(&sim, MS).await;
         assert_eq!(a.seen(), ["timers run"]);

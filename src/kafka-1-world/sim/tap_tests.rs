@@ -31,7 +31,9 @@ fn the_next_request_of_a_kind_is_late_and_what_follows_it_waits() {
     run(|sim| async move {
         let (a, b) = connected(&sim).await;
         sim.add_rule(rule(b'F', Direction::Request, MessageEffect::Delay(100 * MS), Some(1)));
-        ["P1", "F2", "P3"].iter().for_each(|text| a.order(Order::Send(text)));
+        for text in &["P1", "F2", "P3"] {
+            a.order(Order::Send(text));
+        }
         pass(&sim, 50 * MS).await;
         assert_eq!(b.seen(), ["P1"]);
         pass(&sim, 51 * MS).await;
@@ -47,7 +49,9 @@ fn the_next_request_of_a_kind_is_late_and_what_follows_it_waits() {
 fn a_response_is_known_by_its_request_even_if_that_was_sent_before_the_rule() {
     run(|sim| async move {
         let (a, b) = connected(&sim).await;
-        ["P1", "F2", "P3", "F4"].iter().for_each(|text| a.order(Order::Send(text)));
+        for text in &["P1", "F2", "P3", "F4"] {
+            a.order(Order::Send(text));
+        }
         pass(&sim, MS).await;
         let delay = MessageEffect::Delay(100 * MS);
         let id = sim.add_rule(rule(b'F', Direction::Response, delay, None));

@@ -150,7 +150,9 @@ fn frames_of_a_connection_stay_in_order() {
         let (a, b) = connected(&sim).await;
         let texts = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
         for _ in 0..20 {
-            texts.iter().for_each(|text| a.order(Order::Send(text)));
+            for text in &texts {
+                a.order(Order::Send(text));
+            }
             pass(&sim, MS / 5).await;
         }
         pass(&sim, 2 * MS).await;

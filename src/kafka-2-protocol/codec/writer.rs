@@ -83,7 +83,9 @@ impl<'a> Writer<'a> {
     #[inline]
     pub(crate) fn array<I: ExactSizeIterator>(&mut self, items: I, mut write: impl FnMut(I::Item, &mut Writer<'_>)) {
         self.length(items.len());
-        items.for_each(|item| write(item, self));
+        for item in items {
+            write(item, self);
+        }
     }
 
     #[inline]

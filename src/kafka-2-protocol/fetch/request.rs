@@ -129,7 +129,9 @@ impl EncodeRequest for FollowerRequest {
         for topic in topics() {
             out.extend_from_slice(topic[0].0.as_bytes());
             Writer::new(out, 16, FLEXIBLE).unsigned_varint(topic.len() as u32 + 1);
-            topic.iter().for_each(|(_, partition)| partition.encode_v16(out));
+            for (_, partition) in topic {
+                partition.encode_v16(out);
+            }
             out.push(0);
         }
         put_fixed::<18>(out, |out| {
@@ -279,7 +281,8 @@ mod tests {
             let ids = request.topics.iter().flat_map(|topic| std::iter::repeat_n(topic.id, topic.partitions));
             let partitions = ids.zip(request.partitions.iter().copied()).collect();
             let mut bytes = Vec::new();
-            FollowerRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, partitions }.write(&mut bytes, 16);
+            FollowerRequest { replica, replica_epoch, max_wait_ms, bytes_min, bytes_max, partitions }
+                .write(&mut bytes, 16);
             prop_assert_eq!(Bytes::from(bytes), encoded(&in_library(&request, 16), 16));
         }
 

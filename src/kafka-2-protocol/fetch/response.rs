@@ -165,7 +165,9 @@ impl PartitionResponse {
         }
         out.length(self.records.len());
         if self.records.len() <= COPIED_BYTES_MAX {
-            self.records.pieces().for_each(|piece| out.buffer.extend_from_slice(piece));
+            for piece in self.records.pieces() {
+                out.buffer.extend_from_slice(piece);
+            }
         } else {
             uncopied.push((out.buffer.len(), self.records));
         }
@@ -235,7 +237,9 @@ mod tests {
                 pieces,
             )| {
                 let mut records = BytesList::new();
-                pieces.into_iter().for_each(|piece| records.push(piece.into()));
+                for piece in pieces {
+                    records.push(piece.into());
+                }
                 let transaction = |(id, first): (i64, i64)| {
                     AbortedTransaction::default().with_producer_id(id.into()).with_first_offset(first)
                 };
@@ -318,7 +322,8 @@ mod tests {
         #[test]
         fn the_bytes_are_those_of_the_library(response in response(), version in 4..=18i16, correlation_id: i32) {
             let expected =
-                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, correlation_id).unwrap();
+                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, correlation_id)
+                    .unwrap();
             prop_assert_eq!(response.encode(version, correlation_id).into_bytes(), expected);
         }
     }
@@ -326,7 +331,8 @@ mod tests {
     proptest! {
         #[test]
         fn what_the_library_writes_is_read(response in response(), version in 4..=18i16) {
-            let frame = wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, 7).unwrap();
+            let frame =
+                wire::encode_response::<LibraryFetchRequest>(&in_library(&response, version), version, 7).unwrap();
             let read = FetchResponse::decode(&frame, version).unwrap();
             let again = wire::encode_response::<LibraryFetchRequest>(&in_library(&read, version), version, 7).unwrap();
             // Offsets that are not in old versions read as unknown.

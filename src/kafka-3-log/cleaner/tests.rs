@@ -498,7 +498,8 @@ proptest! {
                             let value = has_value.then(|| model.values.to_string());
                             batch.push((model.end + index, now + index, key.to_string(), value));
                         }
-                        let keyed: Vec<_> = batch.iter().map(|(_, _, key, value)| (&key[..], value.as_deref())).collect();
+                        let keyed: Vec<_> =
+                            batch.iter().map(|(_, _, key, value)| (&key[..], value.as_deref())).collect();
                         let high_watermark = log.log.high_watermark();
                         log.append(&keyed, now);
                         log.log.set_high_watermark(high_watermark);
@@ -538,7 +539,9 @@ proptest! {
 
     #[test]
     fn with_little_memory_every_key_still_keeps_its_latest_record(
-        records in proptest::collection::vec((0..9u8, any::<bool>()), 1..80), keys_max in 1..4usize, rounds in 1..6usize,
+        records in proptest::collection::vec((0..9u8, any::<bool>()), 1..80),
+        keys_max in 1..4usize,
+        rounds in 1..6usize,
     ) {
         Machine::run(|machine| async move {
             let mut log = Compacted::new(machine, config());

@@ -80,7 +80,9 @@ impl Run {
             }
             Op::AppendAsFollower { batches, ref records, gap } => {
                 let set = self.sent_by_leader(batches, &records_of(records), gap);
-                set.iter().for_each(|batch| reach.append(batch));
+                for batch in &set {
+                    reach.append(batch);
+                }
                 written(self.log.append_as_follower(&concat(&set), wall_clock_ms))
             }
             Op::NextEpoch => {

@@ -83,7 +83,9 @@ fn range(partitions: &BTreeMap<TopicName, i32>, sorted: &[&Subscriber]) -> Assig
         let mut next = 0;
         for (at, reader) in (0..).zip(readers) {
             let share = each + i32::from(at < extra);
-            (next..next + share).for_each(|partition| give(&mut assignment, &reader.member, topic, partition));
+            for partition in next..next + share {
+                give(&mut assignment, &reader.member, topic, partition);
+            }
             next += share;
         }
     }
@@ -354,7 +356,9 @@ mod tests {
                 counts.iter().zip(names).map(|(count, topic)| (name(topic), *count)).collect();
             let member = |(at, reads): (usize, &Vec<bool>)| {
                 let topics: Vec<&str> =
-                    names.iter().zip(reads).filter(|(_, reads)| is_uniform || **reads).map(|(topic, _)| *topic).collect();
+                    names.iter().zip(reads)
+                        .filter(|(_, reads)| is_uniform || **reads)
+                        .map(|(topic, _)| *topic).collect();
                 subscriber(&format!("m{at}"), &topics, &[], -1)
             };
             let members: Vec<Subscriber> = reads.iter().enumerate().map(member).collect();
@@ -379,7 +383,9 @@ mod tests {
                 }
                 let again: Vec<Subscriber> = members
                     .iter()
-                    .map(|member| Subscriber { owned: assignment[&member.member].clone(), generation: 1, ..member.clone() })
+                    .map(|member| Subscriber {
+                        owned: assignment[&member.member].clone(), generation: 1, ..member.clone()
+                    })
                     .collect();
                 if matches!(assignor, Assignor::Sticky | Assignor::CooperativeSticky) {
                     prop_assert_eq!(print(&assign_rightly(assignor, &counts, &again)), print(&assignment));

@@ -282,7 +282,10 @@ impl ClassicMembership {
         let (config, topics) = (&cx.config, cx.application.topics());
         // This member waits for metadata. Kafka's joins without it and rejoins later.
         if topics.iter().any(|topic| partition_count(step, topic).is_none()) {
-            return topics.iter().for_each(|topic| step.metadata.add_topic(topic));
+            for topic in topics {
+                step.metadata.add_topic(topic);
+            }
+            return;
         }
         let Some(coordinator) = cx.coordinator.peer() else { return };
         let (owned, generation) = (step.owned(), self.member.generation);
@@ -368,7 +371,10 @@ impl ClassicMembership {
         let topics = || subscribers.iter().flat_map(|subscriber| &subscriber.topics);
         let unknown: Vec<&TopicName> = topics().filter(|topic| partition_count(step, topic).is_none()).collect();
         if !unknown.is_empty() {
-            return unknown.into_iter().for_each(|topic| step.metadata.add_topic(topic));
+            for topic in unknown {
+                step.metadata.add_topic(topic);
+            }
+            return;
         }
         self.rebalance = None;
         let mut request = SyncGroupRequest::default()
@@ -469,7 +475,8 @@ impl ClassicMembership {
             Some(error @ (ErrorCode::IllegalGeneration | ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId)) => {
                 self.on_error(now, cx, error);
             }
-            // The heartbeat thread retries after any other error, even one of authorization (`Heartbeat.failHeartbeat`).
+            // The heartbeat thread retries after any other error, even one of authorization
+            // (`Heartbeat.failHeartbeat`).
             Some(_) => self.heartbeat.due_at = now + cx.config.retry_backoff,
         }
     }

@@ -246,7 +246,9 @@ impl CommitRequestManager {
     fn finish(&mut self, at: usize, result: Result<(), CommitError>) {
         let PendingCommit { id, offsets, is_automatic, attempts, .. } = self.pending.remove(at);
         if result.is_err() {
-            offsets.iter().for_each(|(partition, ..)| _ = self.sent.remove(partition));
+            for (partition, ..) in &offsets {
+                self.sent.remove(partition);
+            }
         }
         let offsets = offsets.into_iter().map(|(partition, offset, _)| (partition, offset)).collect();
         self.results.push(CommitResult { id, offsets, is_automatic, is_retried: attempts > 0, result });

@@ -82,7 +82,9 @@ impl CommittedOffsets {
         if fetch.assignment != self.assignment {
             return Ok(seeks);
         }
-        fetch.partitions.iter().for_each(|partition| _ = self.in_flight.remove(partition));
+        for partition in &fetch.partitions {
+            self.in_flight.remove(partition);
+        }
         let response = reply.and_then(|reply| reply.decode::<OffsetFetchRequest>().ok());
         let group = response.and_then(|response| response.groups.into_iter().next());
         match group.as_ref().and_then(|group| ErrorCode::try_from_code(group.error_code)) {

@@ -71,7 +71,9 @@ fn user_data(assignor: Assignor, previous: &[TopicPartition], generation: i32) -
                 out.put_i16(i16::try_from(topic.len()).expect("a topic's name"));
                 out.put_slice(topic.as_bytes());
                 out.put_i32(i32::try_from(partitions.len()).expect("partitions of one member"));
-                partitions.iter().for_each(|partition| out.put_i32(*partition));
+                for partition in &partitions {
+                    out.put_i32(*partition);
+                }
             }
             out.put_i32(generation);
         }

@@ -101,7 +101,9 @@ fn consume(coordinator: Coordinator, until: Time) -> (usize, Coordinator) {
             let mut config = ConsumerConfig { group_id: Some("g".to_owned()), ..ConsumerConfig::default() };
             let set =
                 [("group.protocol", "consumer"), ("auto.offset.reset", "earliest"), ("max.poll.interval.ms", "2000")];
-            set.iter().for_each(|(key, value)| config.set(key, value).expect("one of Kafka's"));
+            for (key, value) in &set {
+                config.set(key, value).expect("one of Kafka's");
+            }
             let mut consumer = Consumer::new(&world, config, vec![address(1)]);
             consumer.subscribe(vec![TopicName(StrBytes::from_static_str("t"))]);
             let mut records = 0;

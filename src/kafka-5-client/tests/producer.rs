@@ -202,7 +202,9 @@ fn record(partition: i32, value: &str) -> ProducerRecord {
 
 fn config(keys: &[(&str, &str)]) -> ProducerConfig {
     let mut config = ProducerConfig { linger: Duration::ZERO, ..ProducerConfig::default() };
-    keys.iter().for_each(|(key, value)| config.set(key, value).unwrap());
+    for (key, value) in keys {
+        config.set(key, value).unwrap();
+    }
     config
 }
 

@@ -383,8 +383,8 @@ fn validate_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>, defec
         std::cmp::Ordering::Greater => "greater",
     };
     let message = format!(
-        "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group coordinator ({}). \
-         The member must abandon all its partitions and rejoin.",
+        "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group coordinator \
+         ({}). The member must abandon all its partitions and rejoin.",
         current.member_epoch
     );
     Err(Refusal::new(ErrorCode::FencedMemberEpoch, &message))

@@ -254,7 +254,9 @@ impl Shard {
     ) -> Outcome {
         let Some(mut step) = self.step(moment, group) else { return Outcome::default() };
         let members: Vec<StrBytes> = step.group.members.keys().cloned().collect();
-        members.iter().for_each(|member| step.reschedule_heartbeat(member));
+        for member in &members {
+            step.reschedule_heartbeat(member);
+        }
         match rebalances(members.len()) {
             true => step.prepare_rebalance(StrBytes::default(), RebalanceReason::Reloaded),
             false => Outcome::default(),

@@ -305,7 +305,9 @@ impl Shard {
             let (client, reason) = (group.members[&left[0]].metadata.client_id.clone(), RebalanceReason::Left);
             self.observations.push(GroupObservation::rebalance(group_id, &client, reason));
         }
-        left.iter().for_each(|member| self.cancel_member_timers(group_id, member));
+        for member in &left {
+            self.cancel_member_timers(group_id, member);
+        }
         let response = Response::Leave(LeaveGroupResponse::default().with_members(members));
         Outcome::write(records, ticket, response)
     }

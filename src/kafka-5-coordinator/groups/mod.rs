@@ -205,7 +205,9 @@ impl GroupCoordinator {
             }
         }
         if !changed.is_empty() {
-            self.runtime.all_mut().for_each(|context| context.shard.on_topics_changed(&changed));
+            for context in self.runtime.all_mut() {
+                context.shard.on_topics_changed(&changed);
+            }
         }
     }
 
@@ -216,7 +218,9 @@ impl GroupCoordinator {
         deleted: &[(Uuid, StrBytes)],
         log: &mut dyn CoordinatorLog,
     ) {
-        deleted.iter().for_each(|(id, _)| self.metadata.topics.remove(id));
+        for (id, _) in deleted {
+            self.metadata.topics.remove(id);
+        }
         let topics: Vec<StrBytes> = deleted.iter().map(|(_, name)| name.clone()).collect();
         for context in self.runtime.all_mut() {
             context.shard.on_topics_changed(&topics);

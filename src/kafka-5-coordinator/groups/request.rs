@@ -244,26 +244,36 @@ impl Response {
             Response::Leave(_) => Response::Leave(LeaveGroupResponse::default().with_error_code(code)),
             Response::Commit(mut response) => {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-                partitions.for_each(|partition| partition.error_code = code);
+                for partition in partitions {
+                    partition.error_code = code;
+                }
                 Response::Commit(response)
             }
             Response::TransactionalCommit(mut response) => {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-                partitions.for_each(|partition| partition.error_code = code);
+                for partition in partitions {
+                    partition.error_code = code;
+                }
                 Response::TransactionalCommit(response)
             }
             Response::Fetch(response) => Response::Fetch(fetch_failed(response.group_id, error)),
             Response::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse::default().with_error_code(code)),
             Response::Describe(mut groups) => {
-                groups.iter_mut().for_each(|group| group.error_code = code);
+                for group in &mut groups {
+                    group.error_code = code;
+                }
                 Response::Describe(groups)
             }
             Response::ConsumerDescribe(mut groups) => {
-                groups.iter_mut().for_each(|group| group.error_code = code);
+                for group in &mut groups {
+                    group.error_code = code;
+                }
                 Response::ConsumerDescribe(groups)
             }
             Response::Delete(mut results) => {
-                results.iter_mut().for_each(|result| result.error_code = code);
+                for result in &mut results {
+                    result.error_code = code;
+                }
                 Response::Delete(results)
             }
         }

@@ -285,7 +285,9 @@ impl Shard {
     pub fn start_timers(&mut self, moment: Moment<'_>) -> Vec<Outcome> {
         self.schedule_expiration(moment);
         let groups: Vec<StrBytes> = self.groups.keys().cloned().collect();
-        groups.iter().for_each(|group| self.on_consumer_group_loaded(moment, group));
+        for group in &groups {
+            self.on_consumer_group_loaded(moment, group);
+        }
         let max_size = self.config.max_size;
         groups.iter().map(|group| self.start_sessions(moment, group, |members| members > max_size)).collect()
     }

@@ -572,7 +572,9 @@ impl Bench {
         }
         // What they have in the end is seen at the group.
         let said = self.out.split_off(before);
-        said.lines().filter(|line| !line.contains(": epoch ")).for_each(|line| self.say(line));
+        for line in said.lines().filter(|line| !line.contains(": epoch ")) {
+            self.say(line);
+        }
     }
 
     /// `leave NAME [epoch=-1] [classic]`

@@ -134,7 +134,9 @@ impl TransactionCoordinator {
     /// producer is fenced.
     pub fn set_transaction_version(&mut self, level: i16) {
         self.config.transaction_version = level;
-        self.runtime.all_mut().for_each(|context| context.shard.config.transaction_version = level);
+        for context in self.runtime.all_mut() {
+            context.shard.config.transaction_version = level;
+        }
     }
 
     /// This broker leads `partition` since `leader_epoch`.

@@ -537,8 +537,16 @@ impl CoordinatorShard for Shard {
             (Then::Nothing, _) => {}
             (Then::Transition(id, next, cause), Ok(())) => return self.apply(moment, &id, *next, cause),
             (Then::Transition(id, _, cause), Err(error)) => self.fail(moment, id, cause, error),
-            (Then::Expired(ids), Ok(())) => ids.iter().for_each(|id| drop(self.entries.remove(id))),
-            (Then::Expired(ids), Err(_)) => ids.iter().for_each(|id| _ = self.release(id)),
+            (Then::Expired(ids), Ok(())) => {
+                for id in &ids {
+                    self.entries.remove(id);
+                }
+            }
+            (Then::Expired(ids), Err(_)) => {
+                for id in &ids {
+                    _ = self.release(id);
+                }
+            }
         }
         Outcome::default()
     }

@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 
 /// `TransactionState`. Kafka's other two, Dead and PrepareEpochFence, are never written: a transaction is in them only
 /// while Kafka has released its lock.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr, strum::FromRepr, strum::EnumString)]
 pub enum TxnLogState {
     Empty,
     Ongoing,
@@ -21,30 +21,21 @@ pub enum TxnLogState {
 }
 
 impl TxnLogState {
-    const ALL: [(TxnLogState, &'static str); 6] = [
-        (TxnLogState::Empty, "Empty"),
-        (TxnLogState::Ongoing, "Ongoing"),
-        (TxnLogState::PrepareCommit, "PrepareCommit"),
-        (TxnLogState::PrepareAbort, "PrepareAbort"),
-        (TxnLogState::CompleteCommit, "CompleteCommit"),
-        (TxnLogState::CompleteAbort, "CompleteAbort"),
-    ];
-
     pub fn id(self) -> i8 {
         self as i8
     }
 
     pub fn of_id(id: i8) -> Option<TxnLogState> {
-        TxnLogState::ALL.get(usize::try_from(id).ok()?).map(|(state, _)| *state)
+        TxnLogState::from_repr(usize::try_from(id).ok()?)
     }
 
     pub fn name(self) -> &'static str {
-        TxnLogState::ALL[self as usize].1
+        self.into()
     }
 
     /// Whether Kafka has a state of this name.
     pub fn is_name(name: &str) -> bool {
-        TxnLogState::ALL.iter().any(|(_, known)| *known == name) || matches!(name, "Dead" | "PrepareEpochFence")
+        name.parse::<TxnLogState>().is_ok() || matches!(name, "Dead" | "PrepareEpochFence")
     }
 
     /// No transaction is open or about to end.

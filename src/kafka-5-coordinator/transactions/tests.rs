@@ -83,7 +83,9 @@ impl Bench {
         match args.words[0] {
             "coordinator" => {
                 let mut config = BrokerConfig::default();
-                args.named.iter().for_each(|(key, value)| config.set(key, value).unwrap());
+                for (key, value) in &args.named {
+                    config.set(key, value).unwrap();
+                }
                 *self = Bench::new(config.transactions);
             }
             "begin" => {

@@ -263,7 +263,9 @@ impl MetadataImage {
     pub fn of_snapshot(snapshot: &Snapshot, end: Offset, epoch: LeaderEpoch) -> MetadataImage {
         let (mut image, mut changes) = (MetadataImage::default(), ImageChanges::default());
         image.voters.clone_from(&snapshot.voters);
-        snapshot.records.iter().for_each(|record| image.apply(end + -1, epoch, record, &mut changes));
+        for record in &snapshot.records {
+            image.apply(end + -1, epoch, record, &mut changes);
+        }
         (image.next_offset, image.last_epoch) = (end.0, epoch.0);
         image
     }

@@ -93,7 +93,9 @@ impl Admin {
         let may_create = host.cx.options.config.auto_create_topics_enable && request.allow_auto_topic_creation;
         topics.extend(missing_topics(host, missing, may_create));
         if request.include_topic_authorized_operations {
-            topics.iter_mut().for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
+            for topic in &mut topics {
+                topic.topic_authorized_operations = TOPIC_OPERATIONS;
+            }
         }
         let has_operations =
             request.include_cluster_authorized_operations && METADATA_HAS_CLUSTER_OPERATIONS.contains(&to.api_version);

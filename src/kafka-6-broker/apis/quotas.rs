@@ -204,8 +204,8 @@ fn check(components: &[ComponentData]) -> Result<(), (ErrorCode, String)> {
         kinds.push(kind);
     }
     if kinds.contains(&"ip") && kinds.len() > 1 {
-        let message = "Invalid entity filter component combination. IP filter component should not be used with user or \
-                       clientId filter component.";
+        let message = "Invalid entity filter component combination. IP filter component should not be used with user \
+            or clientId filter component.";
         return invalid(message.to_owned());
     }
     Ok(())

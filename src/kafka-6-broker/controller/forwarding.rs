@@ -144,7 +144,9 @@ impl ForwardingManager {
                 for topic in &topics {
                     self.creating.remove(topic);
                 }
-                response.iter().for_each(|frame| self.observe_rejections(cx, frame));
+                for frame in &response {
+                    self.observe_rejections(cx, frame);
+                }
             }
             (Origin::ProducerIds(_), _) => self.producer_ids.on_block(cx.now, None),
         }

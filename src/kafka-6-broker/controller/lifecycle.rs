@@ -243,7 +243,9 @@ impl BrokerLifecycleManager {
         let timeout = (self.called_at + self.request_timeout).since(cx.now);
         if self.is_registered {
             let request = self.heartbeat(&cx.env);
-            self.offline_dirs.values_mut().for_each(|dir| dir.is_sent = true);
+            for dir in self.offline_dirs.values_mut() {
+                dir.is_sent = true;
+            }
             self.channel.rpc.send(cx.now, self.channel.active, 1, &request, timeout, Call::Heartbeat, net);
         } else {
             let request = self.registration(&cx.options);
@@ -311,7 +313,9 @@ impl BrokerLifecycleManager {
 
     fn on_heartbeat(&mut self, cx: &mut Context, replicas: &mut ReplicaManager, response: &BrokerHeartbeatResponse) {
         self.failed_attempts = 0;
-        self.offline_dirs.values_mut().filter(|dir| dir.is_sent).for_each(|dir| dir.deadline = None);
+        for dir in self.offline_dirs.values_mut().filter(|dir| dir.is_sent) {
+            dir.deadline = None;
+        }
         let mut interval = self.heartbeat_interval;
         match self.state {
             BrokerState::Starting => {

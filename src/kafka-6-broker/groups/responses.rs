@@ -78,19 +78,25 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
         Response::ConsumerHeartbeat(response) => host.respond::<ConsumerGroupHeartbeatRequest>(to, &response),
         Response::Leave(response) => host.respond::<LeaveGroupRequest>(to, &leave_in_version(response, to.api_version)),
         Response::Commit(mut response) => {
-            add_rejected!(response, rejected, offset_commit_response::{OffsetCommitResponseTopic, OffsetCommitResponsePartition});
+            add_rejected!(response, rejected, offset_commit_response::{
+                OffsetCommitResponseTopic, OffsetCommitResponsePartition
+            });
             if to.api_version < OFFSET_COMMIT_HAS_IDS {
                 return host.respond::<OffsetCommitRequest>(to, &response);
             }
             for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
-                topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                for partition in &mut topic.partitions {
+                    partition.error_code = UNKNOWN_TOPIC_ID;
+                }
             }
             let id = |name: &TopicName| id_of(host, name);
             let frame = newer::offset_commit_response(&response, to.correlation_id, id);
             host.cx.connections.respond_with(to, frame.into(), host.net);
         }
         Response::TransactionalCommit(mut response) => {
-            add_rejected!(response, rejected, txn_offset_commit_response::{TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition});
+            add_rejected!(response, rejected, txn_offset_commit_response::{
+                TxnOffsetCommitResponseTopic, TxnOffsetCommitResponsePartition
+            });
             if to.api_version < COMMIT_KNOWS_LOADING {
                 let loading = ErrorCode::CoordinatorLoadInProgress.code();
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -102,7 +108,9 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
                 return host.respond::<TxnOffsetCommitRequest>(to, &response);
             }
             for topic in response.topics.iter_mut().filter(|topic| is_unknown(&topic.name)) {
-                topic.partitions.iter_mut().for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                for partition in &mut topic.partitions {
+                    partition.error_code = UNKNOWN_TOPIC_ID;
+                }
             }
             let id = |name: &TopicName| id_of(host, name);
             let frame = newer::txn_offset_commit_response(&response, to.correlation_id, id);
@@ -110,7 +118,9 @@ pub(super) fn respond_group(host: &mut Host<'_>, to: ReplyTo, response: Response
         }
         Response::OffsetDelete(mut response) => {
             if response.error_code == 0 {
-                add_rejected!(response, rejected, offset_delete_response::{OffsetDeleteResponseTopic, OffsetDeleteResponsePartition});
+                add_rejected!(response, rejected, offset_delete_response::{
+                    OffsetDeleteResponseTopic, OffsetDeleteResponsePartition
+                });
             }
             host.respond::<OffsetDeleteRequest>(to, &response);
         }
@@ -154,7 +164,9 @@ pub(super) fn respond_gathered(
             }
             for topic in response.groups.iter_mut().flat_map(|group| &mut group.topics) {
                 let errors = topic.partitions.iter_mut().filter(|_| is_unknown(&topic.name));
-                errors.for_each(|partition| partition.error_code = UNKNOWN_TOPIC_ID);
+                for partition in errors {
+                    partition.error_code = UNKNOWN_TOPIC_ID;
+                }
             }
             let id = |name: &TopicName| id_of(host, name);
             let frame = newer::offset_fetch_response(&response, to.correlation_id, id);

@@ -189,7 +189,9 @@ impl Bench {
         }
         for (id, node) in &mut self.nodes {
             let mut told = node.told.borrow_mut();
-            told.truncations.drain(..).for_each(|line| writeln!(self.out, "{line}").unwrap());
+            for line in told.truncations.drain(..) {
+                writeln!(self.out, "{line}").unwrap();
+            }
             assert_eq!(told.high_watermark, node.partition.log().high_watermark(), "as broker {id} told");
             let line = node.line();
             if args.is_last && line != node.shown {
@@ -268,7 +270,9 @@ impl Bench {
 
     fn advance(&mut self, ms: u64) {
         self.now += Duration::from_millis(ms);
-        self.nodes.values_mut().for_each(|node| node.partition.end_delay(self.now));
+        for node in self.nodes.values_mut() {
+            node.partition.end_delay(self.now);
+        }
     }
 
     /// `elect LEADER [isr=1,2] [to=1,3]`: the brokers `to` hear of it. `epoch=` and `partition-epoch=`, if not the
@@ -319,7 +323,9 @@ impl Bench {
                 refused = appended.err();
                 Effects { high_watermark_advanced, ..Effects::default() }
             });
-            refused.into_iter().for_each(|error| self.say(error));
+            if let Some(error) = refused {
+                self.say(error);
+            }
         }
     }
 

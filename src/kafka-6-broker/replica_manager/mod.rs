@@ -135,11 +135,13 @@ impl ReplicaManager {
                 let (position, bytes, reason) = (dropped.position, dropped.bytes, dropped.reason);
                 tracing::warn!(
                     target: "faultline_log",
-                    "recovery dropped {bytes} bytes of {partition} from byte {position} of segment {segment}, because {reason}"
+                    "recovery dropped {bytes} bytes of {partition} from byte {position} of segment {segment}, because \
+                     {reason}"
                 );
             }
             observe_loaded(cx, &log);
-            // A directory that was offline may still have the log of a deleted topic of this name, which is no duplicate.
+            // A directory that was offline may still have the log of a deleted topic of this name, which is no
+            // duplicate.
             let mut namesakes = unclaimed.range((log.partition, DirIndex::MIN)..=(log.partition, DirIndex::MAX));
             if namesakes.any(|(_, other)| other.topic_id == log.topic_id) {
                 // The broker died when the last move of this replica was nearly over (`LogManager.loadLog`).

@@ -121,7 +121,9 @@ impl ReplicaManager {
         }
         let responds_at_once = cx.options.config.defects.has(Defect::AckAfterLeader);
         if request.acks != -1 || appended.is_empty() || responds_at_once {
-            appended.iter().for_each(|one| cx.observe(one.observation(request.acks, Ok(()))));
+            for one in &appended {
+                cx.observe(one.observation(request.acks, Ok(())));
+            }
             return self.respond_to_produce(cx, to, request.acks, &mut response, &appended, net);
         }
         for appended in &appended {

@@ -40,10 +40,26 @@ impl Delayed {
             }
         };
         match self {
-            Delayed::Produce(produce) => produce.keys().for_each(|key| visit(key, |lists| &mut lists.produce)),
-            Delayed::Fetch(fetch) => fetch.keys().for_each(|key| visit(key, |lists| &mut lists.fetch)),
-            Delayed::DeleteRecords(delete) => delete.keys().for_each(|key| visit(key, |lists| &mut lists.delete)),
-            Delayed::Markers(markers) => markers.keys().for_each(|key| visit(key, |lists| &mut lists.produce)),
+            Delayed::Produce(produce) => {
+                for key in produce.keys() {
+                    visit(key, |lists| &mut lists.produce);
+                }
+            }
+            Delayed::Fetch(fetch) => {
+                for key in fetch.keys() {
+                    visit(key, |lists| &mut lists.fetch);
+                }
+            }
+            Delayed::DeleteRecords(delete) => {
+                for key in delete.keys() {
+                    visit(key, |lists| &mut lists.delete);
+                }
+            }
+            Delayed::Markers(markers) => {
+                for key in markers.keys() {
+                    visit(key, |lists| &mut lists.produce);
+                }
+            }
         }
     }
 }

@@ -133,7 +133,9 @@ impl FetchSessions {
         session.epoch = next_epoch(epoch);
         session.used_at = now;
         request.topics.clear();
-        session.partitions.keys().for_each(|key| count_partition(&mut request.topics, key));
+        for key in session.partitions.keys() {
+            count_partition(&mut request.topics, key);
+        }
         request.partitions = session.partitions.values().map(|cached| cached.request).collect();
         Ok(Some(InSession::Known { id, epoch: session.epoch }))
     }

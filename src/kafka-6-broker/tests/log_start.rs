@@ -100,7 +100,10 @@ fn deleted_records_are_gone_on_every_replica_and_from_every_query() {
         let next = client.leader_other_than(leader).await;
         assert_eq!(client.offset_at(next, EARLIEST).await, (0, 3, -1));
         let moved = |reason| {
-            client.saw(move |_, what| matches!(what, Observation::Log(_, LogEvent::StartMoved { to: Offset(3), reason: r, .. }) if *r == reason))
+            client.saw(move |_, what| {
+                matches!(what,
+                Observation::Log(_, LogEvent::StartMoved { to: Offset(3), reason: r, .. }) if *r == reason)
+            })
         };
         assert!(
             moved(faultline_protocol::observe::LogStartReason::DeleteRecords)

@@ -23,7 +23,8 @@ fn a_leader_sends_consumers_to_the_replica_in_their_rack_which_serves_them() {
         }
         assert_eq!(asks, [(near, false), (-1, true), (-1, true), (-1, true)]);
         assert!(client.saw(|machine, what| machine == host(leader).host
-            && matches!(what, Observation::Response(_, ResponseEvent::ReferredTo { offset: Offset(0), replica, .. }) if replica.0 == near)));
+            && matches!(what, Observation::Response(_, ResponseEvent::ReferredTo { offset: Offset(0), replica, .. })
+                if replica.0 == near)));
         while client.read_all(near, topic_id).await.is_empty() {
             client.sleep(Duration::from_millis(50)).await;
         }

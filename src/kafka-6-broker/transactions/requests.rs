@@ -158,7 +158,9 @@ impl Transactions {
                 let error_code = code(in_version(adding.to, OTHERS_KNOW_FENCED));
                 let topics = &mut adding.results[at].topic_results;
                 let partitions = topics.iter_mut().flat_map(|topic| &mut topic.results_by_partition);
-                partitions.for_each(|partition| partition.partition_error_code = error_code);
+                for partition in partitions {
+                    partition.partition_error_code = error_code;
+                }
                 adding.outstanding -= 1;
                 self.respond_added(host, id);
             }

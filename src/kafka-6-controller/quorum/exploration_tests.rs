@@ -82,7 +82,9 @@ impl Node {
         self.crashes += 1;
         self.bench.stop(id);
         let is_its_request = |m: &&mut Message| m.from == id && matches!(m.payload, Payload::Request(_));
-        self.bench.network.iter_mut().filter(is_its_request).for_each(|request| request.id = ORPHAN);
+        for request in self.bench.network.iter_mut().filter(is_its_request) {
+            request.id = ORPHAN;
+        }
     }
 
     fn successors(&self, bounds: Bounds) -> Vec<Node> {
@@ -119,7 +121,9 @@ impl Node {
                         && quorum.are_voters_committed()
                         && quorum.voters().voters.len() == 3
                     {
-                        self.bench.voters.keys().for_each(|gone| step(&|next| next.bench.remove(next.now, id, *gone)));
+                        for gone in self.bench.voters.keys() {
+                            step(&|next| next.bench.remove(next.now, id, *gone));
+                        }
                     }
                     let committed = quorum.high_watermark().map_or(0, |offset| offset.0 as usize);
                     if self.snapshots < bounds.snapshots && committed > voter.snapshot {
@@ -164,7 +168,9 @@ fn first_node(bounds: Bounds, neglect: Neglect) -> Node {
     }
     while bounds.is_led && (bench.committed.is_empty() || bench.voters.values().any(|voter| voter.log.is_empty())) {
         now += Duration::from_millis(10);
-        (1..=3).for_each(|id| bench.settle(now, BrokerId(id)));
+        for id in 1..=3 {
+            bench.settle(now, BrokerId(id));
+        }
         for message in std::mem::take(&mut bench.network) {
             bench.deliver(now, message);
         }

@@ -79,7 +79,9 @@ impl Stage {
                     return "  there is no such message\n".to_owned();
                 }
                 let now = self.now(id(2));
-                due.into_iter().filter(|_| command == "deliver").for_each(|m| self.bench.deliver(now, m));
+                for m in due.into_iter().filter(|_| command == "deliver") {
+                    self.bench.deliver(now, m);
+                }
             }
             command => panic!("no command {command}"),
         }

@@ -177,7 +177,9 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
         }
         2 => {
             // All crash; a majority returns.
-            s.ids().into_iter().for_each(|id| s.bench.stop(id));
+            for id in s.ids() {
+                s.bench.stop(id);
+            }
             s.pass(MS * 500);
             for id in s.ids().into_iter().take(voters as usize / 2 + 1) {
                 s.bench.start(s.now, id);
@@ -218,7 +220,9 @@ fn play(kind: usize, voters: i32, seed: u64, neglect: Neglect) {
         }
         GROWTH => {
             // One voter becomes all, and then each leader removes itself.
-            s.ids().into_iter().skip(1).for_each(|id| s.change(id, Bench::add));
+            for id in s.ids().into_iter().skip(1) {
+                s.change(id, Bench::add);
+            }
             assert_eq!(s.voters(), s.ids());
             while s.voters().len() > 1 {
                 let leader = s.bench.leader().expect("somebody has committed");

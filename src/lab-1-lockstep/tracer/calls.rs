@@ -15,7 +15,8 @@ use super::{MICROSECOND, MILLISECOND, NEVER, SECOND, Tracer, UPTIME};
 /// All other calls run at full speed.
 #[rustfmt::skip]
 pub const TRACED: &[Sysno] = &[
-    clock_gettime, gettimeofday, time, times, getrusage, sysinfo, getrandom, getcpu, sched_getaffinity, sched_setaffinity,
+    clock_gettime, gettimeofday, time, times, getrusage, sysinfo, getrandom, getcpu,
+    sched_getaffinity, sched_setaffinity,
     sched_yield, nanosleep, clock_nanosleep, futex, poll, ppoll, select, pselect6, epoll_wait, epoll_pwait, epoll_ctl,
     read, readv, recvfrom, recvmsg, write, writev, sendto, sendmsg, sendfile, close, dup2, dup3, fsync, fdatasync,
     socket, bind, connect, accept, accept4, getsockname, getpeername, setsockopt, getsockopt, shutdown,
@@ -113,7 +114,11 @@ impl Tracer {
             sysinfo => {
                 memory.write_words(a, &[(UPTIME + now) / SECOND, 0, 0, 0, 4 << 30, 3 << 30, 0, 0, 0, 0, 1, 0, 0, 1])
             }
-            getcpu => [a, b].into_iter().for_each(|at| memory.write(at, &[0; 4])),
+            getcpu => {
+                for at in [a, b] {
+                    memory.write(at, &[0; 4]);
+                }
+            }
             _ => memory.write_words(c, &[1]),
         }
         Outcome::Returns(match name {

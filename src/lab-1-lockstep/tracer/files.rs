@@ -84,7 +84,9 @@ impl Tracer {
         }
         let outcome = self.await_ready(call, &wanted, call.memory.time(timeout, unit))?;
         if let Outcome::Returns(0) = outcome {
-            sets.iter().for_each(|(at, _)| call.memory.write(*at, &vec![0; count.div_ceil(64) * 8]));
+            for (at, _) in &sets {
+                call.memory.write(*at, &vec![0; count.div_ceil(64) * 8]);
+            }
             call.memory.write_time(timeout, 0, unit);
         }
         Ok(outcome)

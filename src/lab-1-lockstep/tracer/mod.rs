@@ -224,7 +224,9 @@ impl Tracer {
                     thread.wake(Woken::Event);
                 }
             }
-            readable.into_iter().for_each(|connection| self.pick_up(connection));
+            for connection in readable {
+                self.pick_up(connection);
+            }
         }
         Ok(())
     }

@@ -134,7 +134,8 @@ unsafe extern "C" {
 // rax. When the free readings are used up, it calls `time(NULL)`, at which the thread stops.
 std::arch::global_asm!(
     ".pushsection .rodata.faultline_clock, \"a\"",
-    ".globl faultline_clock_start, faultline_clock_gettime, faultline_gettimeofday, faultline_time, faultline_clock_end",
+    ".globl faultline_clock_start, faultline_clock_gettime, faultline_gettimeofday, faultline_time, \
+     faultline_clock_end",
     "faultline_clock_start:",
     "2:  dec qword ptr [{free_readings}]; jns 3f",
     "    push rdi; xor edi, edi; mov eax, {time}; syscall; pop rdi",

@@ -202,7 +202,9 @@ impl Tracer {
 
     fn wake_all(&mut self, is_meant: impl Fn(&Thread) -> bool) {
         self.is_dirty = true;
-        self.threads.values_mut().filter(|thread| is_meant(thread)).for_each(|thread| thread.wake(Woken::Event));
+        for thread in self.threads.values_mut().filter(|thread| is_meant(thread)) {
+            thread.wake(Woken::Event);
+        }
     }
 
     /// Sends a signal to the first thread that does not block it. The kernel would choose one by itself.
@@ -214,7 +216,9 @@ impl Tracer {
             return self.reap(pid);
         }
         if signal == libc::SIGSTOP || signal == libc::SIGCONT {
-            tids.iter().for_each(|tid| self.thread(*tid).is_paused = signal == libc::SIGSTOP);
+            for tid in &tids {
+                self.thread(*tid).is_paused = signal == libc::SIGSTOP;
+            }
         } else if !tids.is_empty() {
             let receiver = tids.into_iter().find(|tid| self.interrupt(*tid, signal));
             sys::signal(pid, receiver, signal);

@@ -68,14 +68,15 @@ keys! {
     "forgets-idle": Named("duration"), Means("never"), like "5m" => |cluster| cluster.link.forgets_idle;
     /// simulated time that brokers and controller need for each event, such as a request, a response or a timer
     "event-cost": Named("duration"), Is("0s"), like "10us" => |cluster| cluster.event_cost;
-    /// the speed of the servers' disks: "nvme", "cloud", "hdd", "instant", or `{ fsync = "1ms", bandwidth = "250MB/s" }`.
-    /// See [machines](machines.md)
+    /// the speed of the servers' disks: "nvme", "cloud", "hdd", "instant", or `{ fsync = "1ms", bandwidth = "250MB/s"
+    /// }`. See [machines](machines.md)
     "disk": Custom(schema::disk), Is("cloud"), like "nvme" => |cluster| hardware::disk_toml(cluster.disk);
     /// when data becomes durable without an fsync. "linux": within 40 s. "never" is the worst case. A table has your
     /// kernel's settings, such as `{ "vm.dirty_expire_centisecs" = 1000 }`
     "writeback": Custom(schema::writeback), Is("linux"), like "never"
         => |cluster| hardware::writeback_toml(cluster.writeback);
-    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and brokers have it as `broker.rack`
+    /// the rack or zone of each broker: `racks = ["a", "a", "b"]`. Faults can hit a rack, and brokers have it as
+    /// `broker.rack`
     "racks": Custom(|| array(json!({"type": "string"}), 1)), Means("none"), like ["a", "b", "c"]
         => |cluster| non_empty(&cluster.racks);
     /// the rack of each controller that has a machine of its own. A fault that hits the rack also hits its controllers
@@ -141,9 +142,12 @@ keys! {
     /// 1 to 1000; they are called `orders-0`, `orders-1`, …
     "partitions": PARTITIONS, Is("1"), like 4 => |topic| topic.partitions;
     /// at most the number of brokers
-    "replication-factor": REPLICATION_FACTOR, Means("required without `replicas`"), like 3 => |topic| topic.replication_factor;
-    /// the brokers of each partition, its leader first: `replicas = [[1, 2, 3], [2, 3, 1]]`. It can replace the two keys above
-    "replicas": Custom(|| array(array(json!({"type": "integer", "minimum": 1}), 1), 1)), Means("Kafka's placement"), like [[1, 2, 3]]
+    "replication-factor": REPLICATION_FACTOR, Means("required without `replicas`"), like 3
+        => |topic| topic.replication_factor;
+    /// the brokers of each partition, its leader first: `replicas = [[1, 2, 3], [2, 3, 1]]`. It can replace the two
+    /// keys above
+    "replicas": Custom(|| array(array(json!({"type": "integer", "minimum": 1}), 1), 1)),
+        Means("Kafka's placement"), like [[1, 2, 3]]
         => |topic| non_empty(&topic.replicas);
     /// topic configuration, `config = { "min.insync.replicas" = 2 }`
     "config": Config, Means("the cluster's") => |topic| topic.config;

@@ -54,10 +54,16 @@ const ATTEMPTS: Form = Integer(1, u32::MAX as i64);
 
 keys! {
     WORKLOAD of Client:
-    /// `produce`: sends unique values; `consume`: reads all partitions of the topic; `application`: your own `command` or
-    /// `program`, which may also have `topic`, `start` and `rack`
+    /// `produce`: sends unique values; `consume`: reads all partitions of the topic; `application`: your own `command`
+    /// or `program`, which may also have `topic`, `start` and `rack`
     "kind": Words(|| WORKLOAD_KINDS.to_vec()), Required
-        => |client| if client.load().is_some() { "produce" } else if client.command.is_some() { "application" } else { "consume" };
+        => |client| if client.load().is_some() {
+            "produce"
+        } else if client.command.is_some() {
+            "application"
+        } else {
+            "consume"
+        };
     /// the topic that the client writes or reads
     "topic": Text, Required, like "orders" => |client| client.workload.topic();
     /// the client library, with its defaults, its names of keys and its behaviour ([clients.md](clients.md))
@@ -148,7 +154,8 @@ keys! {
         };
     /// what the application does when `processing-fails` ([applications.md](applications.md)). "crash": it dies and
     /// restarts a second later; "retry": it retries in place. With "skip" it continues with the next record. With
-    /// "retry-topic" it continues, and retries the record later. With "dead-letter" it moves the record to `dead-letters`
+    /// "retry-topic" it continues, and retries the record later. With "dead-letter" it moves the record to
+    /// `dead-letters`
     "on-error" for Members: Words(|| names(ERROR_REACTIONS)), Is("crash"), like "skip"
         => |client| name_of(ERROR_REACTIONS, &client.member()?.errors.on_error);
     /// with "retry" or "retry-topic": the most attempts for one record, including the first

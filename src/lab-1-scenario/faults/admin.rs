@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use faultline_config::Scope;
 use faultline_config::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, TRANSACTION_VERSION};
 use faultline_protocol::TopicPartition;
+use itertools::Itertools as _;
 
 use super::{Action, Entry, Names, ReadAction, checked};
 use crate::catalogue::PARTITIONS_MAX;
@@ -228,7 +229,7 @@ fn upgrade(section: &Section<'_>, diagnostics: &mut Diagnostics) -> Option<(Admi
             .help(format!("these can: {}", FEATURES.join(", ")));
     }
     let levels = to_map(&settings);
-    let text = levels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ");
+    let text = levels.iter().map(|(key, value)| format!("{key}={value}")).join(" ");
     (diagnostics.len() == before).then_some((AdminAction::Upgrade(levels), text))
 }
 
@@ -262,7 +263,10 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
             }
         }
         AdminAction::CreateTopic { topic: name, .. } => {
-            let deletes = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::DeleteTopic { topic }) if topic == name);
+            let deletes = |fault: &Fault| match &fault.action {
+                Action::Admin(AdminAction::DeleteTopic { topic }) => topic == name,
+                _ => false,
+            };
             if !variant.faults.iter().any(deletes) {
                 let found =
                     diagnostics.add(&section.span_of("target"), format!("topic `{name}` exists from the start"));
@@ -281,7 +285,10 @@ pub(crate) fn check(action: &AdminAction, variant: &Variant, section: &Section<'
         | AdminAction::Upgrade(_)
         | AdminAction::AlterConfig { .. } => {}
         AdminAction::AddController(_) | AdminAction::RemoveController(_) => {
-            let upgrades = |fault: &Fault| matches!(&fault.action, Action::Admin(AdminAction::Upgrade(levels)) if levels.contains_key(KRAFT_VERSION));
+            let upgrades = |fault: &Fault| match &fault.action {
+                Action::Admin(AdminAction::Upgrade(levels)) => levels.contains_key(KRAFT_VERSION),
+                _ => false,
+            };
             if variant.cluster.config.kraft_version == 0 && !variant.faults.iter().any(upgrades) {
                 let found = diagnostics.add(&section.span_of("do"), "the voters cannot change with `kraft.version` 0");
                 found.help("set `\"kraft.version\" = 1` in [cluster.config], or `upgrade` it first");
@@ -372,7 +379,7 @@ fn replicas(section: &Section<'_>, names: &Names<'_>, diagnostics: &mut Diagnost
 }
 
 fn list(ids: &[u32]) -> String {
-    ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+    ids.iter().map(u32::to_string).join(", ")
 }
 
 /// Reads the `target` of an action on a whole topic.

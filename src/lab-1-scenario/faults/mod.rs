@@ -39,6 +39,7 @@ pub use action::{Action, Cycle, Link, Machines, Strike, Subject};
 pub use admin::AdminAction;
 pub use clock::ClockAction;
 use faultline_protocol::TopicPartition;
+use itertools::Itertools as _;
 pub use links::Resolve;
 pub use network::{Messages, NetworkAction, Rejection};
 pub(super) use network::{between, loss, requests};
@@ -272,7 +273,7 @@ impl<'a> Names<'a> {
         let help = if groups.is_empty() {
             "give consumers a `group`, or a producer a `transactional.id`".to_owned()
         } else {
-            format!("this scenario has {}", groups.into_iter().collect::<Vec<_>>().join(", "))
+            format!("this scenario has {}", groups.into_iter().join(", "))
         };
         Err((format!("there is no group or transactional.id `{name}`"), Some(help)))
     }

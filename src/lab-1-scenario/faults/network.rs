@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use faultline_protocol::{ErrorCode, ErrorName};
 use faultline_world::sim::{Direction, LinkConditions, MessageEffect, Ppm};
+use itertools::Itertools as _;
 use kafka_protocol::messages::ApiKey;
 
 use super::{
@@ -212,7 +213,11 @@ impl NetworkAction {
 
     pub(super) fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
         match self {
-            NetworkAction::Partition { groups, .. } => groups.iter_mut().flatten().for_each(&mut *change),
+            NetworkAction::Partition { groups, .. } => {
+                for target in groups.iter_mut().flatten() {
+                    change(target);
+                }
+            }
             NetworkAction::Delay { links, .. }
             | NetworkAction::DelayLoop { links, .. }
             | NetworkAction::Throttle { links, .. }
@@ -222,7 +227,9 @@ impl NetworkAction {
                 change(&mut links.to);
             }
             NetworkAction::DelayMessage { messages, .. } | NetworkAction::DropMessage { messages } => {
-                messages.from.iter_mut().chain(&mut messages.to).for_each(&mut *change);
+                for target in messages.from.iter_mut().chain(&mut messages.to) {
+                    change(target);
+                }
             }
             NetworkAction::Isolate | NetworkAction::RejectClient(_) | NetworkAction::Heal => {}
         }
@@ -259,7 +266,9 @@ impl NetworkAction {
         let none = LinkConditions::default();
         match self {
             NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
-                strike.links.iter().for_each(|link| cluster.cut(link));
+                for link in strike.links {
+                    cluster.cut(link);
+                }
             }
             NetworkAction::Delay { by, jitter, .. } => {
                 cluster.set_conditions(strike, Some(LinkConditions { delay: *by, jitter: *jitter, ..none }));
@@ -288,7 +297,9 @@ impl NetworkAction {
     pub(super) fn end(&self, strike: &Strike<'_>, cluster: &mut dyn Machines) {
         match self {
             NetworkAction::Isolate | NetworkAction::Partition { .. } | NetworkAction::Flap { .. } => {
-                strike.links.iter().for_each(|link| cluster.mend(link));
+                for link in strike.links {
+                    cluster.mend(link);
+                }
             }
             NetworkAction::Delay { .. }
             | NetworkAction::DelayLoop { .. }
@@ -544,10 +555,8 @@ fn partition(
         diagnostics.add(&section.span_of("one-way"), message);
         return None;
     }
-    let side = |group: &Vec<Spanned<Target>>| {
-        group.iter().map(|member| member.value.to_string()).collect::<Vec<_>>().join(", ")
-    };
-    let text = groups.iter().map(side).collect::<Vec<_>>().join(if one_way { " -> " } else { " | " });
+    let side = |group: &Vec<Spanned<Target>>| group.iter().map(|member| member.value.to_string()).join(", ");
+    let text = groups.iter().map(side).join(if one_way { " -> " } else { " | " });
     let groups = groups.into_iter().map(|group| group.into_iter().map(|member| member.value).collect()).collect();
     Some((NetworkAction::Partition { groups, one_way }, text))
 }

@@ -102,7 +102,9 @@ fn client(scenario: &Scenario, index: usize) -> Client {
     let workload = scenario.variants[0].workloads[index].clone();
     let scope = if let Workload::Produce { .. } = workload { Scope::Producer } else { Scope::Consumer };
     // `acks` is written even at its default, because it would become an axis otherwise.
-    defaults.iter_mut().for_each(|defaults| drop(defaults.remove("acks")));
+    for defaults in &mut defaults {
+        defaults.remove("acks");
+    }
     let mut config = settings(scope, &defaults, &entries, &scenario.matrix);
     config.retain(|key, _| all().any(|of| of.client().has(key)));
     let is_named = !workload.client().is_java() || scenario.matrix.iter().any(|axis| axis.name == CLIENT);

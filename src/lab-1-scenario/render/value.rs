@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use faultline_world::sim::{Latency, Ppm, Survival};
+use itertools::Itertools as _;
 
 use super::quantity;
 use crate::Target;
@@ -57,7 +58,7 @@ impl<T: ToToml> ToToml for Option<T> {
 
 impl<T: ToToml> ToToml for Vec<T> {
     fn to_toml(&self) -> Option<String> {
-        Some(format!("[{}]", self.iter().filter_map(T::to_toml).collect::<Vec<_>>().join(", ")))
+        Some(format!("[{}]", self.iter().filter_map(T::to_toml).join(", ")))
     }
 }
 

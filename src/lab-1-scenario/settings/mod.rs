@@ -8,6 +8,7 @@ mod spellings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::{ClientProfile, ConfigError, Scope, canonical_name, check, unknown_key};
+use itertools::Itertools as _;
 
 /// One key of a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -262,7 +263,7 @@ pub fn is_among(patterns: &str, key: &str) -> bool {
 
 /// Joins items with commas.
 pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+    items.into_iter().map(|item| item.to_string()).join(", ")
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Translates the client settings of Spring Boot (`KafkaProperties`) to Java's, and finds the library that a file is for.
+//! Translates the client settings of Spring Boot (`KafkaProperties`) to Java's, and finds the library that a file is
+//! for.
 
 use faultline_config::{ClientProfile, Scope, check};
 

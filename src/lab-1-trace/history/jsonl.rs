@@ -170,12 +170,14 @@ mod tests {
     #[test]
     fn histories_of_other_tools_are_accepted() {
         let (config, events) = parse(concat!(
-            "{\"process\":7,\"type\":\"ok\",\"f\":\"send\",\"extra\":1,\"value\":[{\"op\":\"send\",\"key\":3,\"value\":\"a\"}]}\n",
+            "{\"process\":7,\"type\":\"ok\",\"f\":\"send\",\"extra\":1,\
+             \"value\":[{\"op\":\"send\",\"key\":3,\"value\":\"a\"}]}\n",
             "\n",
             "{\"process\":\"nemesis\",\"type\":\"info\",\"f\":\"kill\",\"value\":null}\n",
             "{\"index\":90,\"process\":7,\"type\":\"fail\",\"f\":\"txn\",\"time\":1.5e3,\"error\":[\"x\",1],",
             "\"value\":[{\"op\":\"poll\",\"records\":{\"3\":[[null,true],[4,null]]}},{\"op\":\"poll\"}]}\r\n",
-            "{\"index\":91,\"process\":7,\"type\":\"invoke\",\"f\":\"poll\",\"value\":[{\"op\":\"poll\",\"records\":null}]}",
+            "{\"index\":91,\"process\":7,\"type\":\"invoke\",\"f\":\"poll\",\
+             \"value\":[{\"op\":\"poll\",\"records\":null}]}",
         ))
         .expect("all of it is usable");
         assert!(config.is_empty());

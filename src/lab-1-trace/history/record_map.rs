@@ -14,7 +14,8 @@ const BLOCK: u64 = 16;
 /// The place of an integer that is not in the map. No vector of keys is this long.
 const ABSENT: u32 = u32::MAX;
 
-/// One `T` for each record, which its key (a partition) and its value identify. As a slice it has the order of insertion.
+/// One `T` for each record, which its key (a partition) and its value identify. As a slice it has the order of
+/// insertion.
 pub struct RecordMap<T> {
     places: Places,
     items: Vec<T>,

@@ -144,8 +144,8 @@ struct Seen {
     payload: Json,
 }
 
-/// A line of the verifiable producer or consumer (`VerifiableProducer`, `VerifiableConsumer`). Lines with other names are
-/// about rebalances and the end.
+/// A line of the verifiable producer or consumer (`VerifiableProducer`, `VerifiableConsumer`). Lines with other names
+/// are about rebalances and the end.
 #[derive(Deserialize)]
 #[serde(tag = "name", rename_all = "snake_case")]
 enum Verifiable {

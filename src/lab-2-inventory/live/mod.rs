@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use faultline_config::features::{ELR_VERSION, FEATURES, METADATA_VERSION, level_name};
 use faultline_config::{MetadataVersion, Scope, check, modelled, scopes_of};
+use itertools::Itertools as _;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Entry;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -407,5 +408,5 @@ fn describe(connection: &mut Connection, kind: i8, names: &[String]) -> Vec<Outc
 
 /// Returns `2.8` for `2.8-IV1` and for `2.8.1`.
 fn release(version: &str) -> String {
-    version.split(['.', '-']).take(2).collect::<Vec<_>>().join(".")
+    version.split(['.', '-']).take(2).join(".")
 }

@@ -1,6 +1,7 @@
 //! Decides which anomalies may be allowed in a history that has no trace, from its configuration line ([`Context`]).
 //! Every anomaly that is not in the table is a bug. Most rows need an event that touched the very record, and a history
-//! does not show that. Their ruling is "not known". Simulated runs are judged case by case instead, by the crate's root.
+//! does not show that. Their ruling is "not known". Simulated runs are judged case by case instead, by the crate's
+//! root.
 
 use std::borrow::Cow;
 
@@ -80,13 +81,13 @@ pub fn allowed(context: &Context) -> Vec<Allowance> {
 /// Idempotence holds as long as both sides know the producer's epoch and sequences.
 fn allow_lost_sequences(context: &Context, table: &mut Table) {
     if context.sequences_restated {
-        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what is in \
-                      flight, in the log or not (KIP-360, KAFKA-14034)";
+        let reason = "an idempotent producer that met a gap, or gave a batch up, begins a new epoch and resends what \
+            is in flight, in the log or not (KIP-360, KAFKA-14034)";
         table.allow(&[Duplicate, NonmonotonicSend, IntNonmonotonicSend], reason);
     }
     if context.producers_forgotten {
-        let reason = "a leader that knows nothing of a producer any more (producer.id.expiration.ms, or a restart after its \
-                      records were deleted) takes any sequence";
+        let reason = "a leader that knows nothing of a producer any more (producer.id.expiration.ms, or a restart \
+            after its records were deleted) takes any sequence";
         table.allow(&[Duplicate], reason);
     }
 }

@@ -27,7 +27,9 @@ pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
 /// may hold a record back for `linger` without any pause.
 pub fn pauses(history: &[HistoryEvent], linger: Duration) -> BTreeMap<&str, Vec<Outage>> {
     let mut pauses = without_successful_send(history);
-    pauses.values_mut().for_each(|stretches| stretches.retain(|stretch| stretch.tried > PAUSE_BEYOND.max(linger * 2)));
+    for stretches in pauses.values_mut() {
+        stretches.retain(|stretch| stretch.tried > PAUSE_BEYOND.max(linger * 2));
+    }
     pauses.retain(|_, stretches| !stretches.is_empty());
     pauses
 }

@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use itertools::Itertools as _;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -334,7 +335,7 @@ fn at(value: &Value, offset: Option<i64>) -> String {
 }
 
 fn list(items: &[impl ToString]) -> String {
-    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    items.iter().map(ToString::to_string).join(", ")
 }
 
 /// Formats a number of records and the first of their values: `20 records: 1, 2, …`.

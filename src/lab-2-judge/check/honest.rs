@@ -213,7 +213,9 @@ pub fn history(plan: &Plan) -> Vec<HistoryEvent> {
     for action in &plan.actions {
         simulation.act(action);
     }
-    (0..CLIENTS).for_each(|client| simulation.complete_all(client));
+    for client in 0..CLIENTS {
+        simulation.complete_all(client);
+    }
     simulation.read_everything();
     simulation.history
 }
@@ -413,7 +415,9 @@ impl Simulation {
             Fate::Fail | Fate::InfoPartly | Fate::InfoNot => TxnState::Aborted,
         };
         let keys: BTreeSet<usize> = pending.sends.iter().map(|(key, _)| *key).collect();
-        keys.into_iter().for_each(|key| self.logs[key].push(Slot::Control));
+        for key in keys {
+            self.logs[key].push(Slot::Control);
+        }
     }
 
     fn keep_or_rewind(&mut self, client: usize, pending: &Pending) {

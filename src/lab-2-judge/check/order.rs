@@ -67,7 +67,9 @@ impl VersionOrders {
     pub fn of(facts: &Facts<'_>) -> VersionOrders {
         // Most values are sent once and polled once.
         let mut expected = vec![0; facts.keys.len()];
-        facts.values.iter().for_each(|value| expected[value.key.0 as usize] += 2);
+        for value in facts.values.iter() {
+            expected[value.key.0 as usize] += 2;
+        }
         let mut entries: Vec<Vec<(i64, ValueId)>> = expected.into_iter().map(Vec::with_capacity).collect();
         let mut add = |record: &SeenRecord| {
             if let Some(offset) = record.offset {
@@ -77,9 +79,13 @@ impl VersionOrders {
         for id in facts.op_ids() {
             let op = facts.op(id);
             if facts.is_committed(id) {
-                facts.sends(op).iter().for_each(&mut add);
+                for record in facts.sends(op) {
+                    add(record);
+                }
             }
-            facts.polls(op).iter().for_each(&mut add);
+            for record in facts.polls(op) {
+                add(record);
+            }
         }
         let orders: Vec<KeyOrder> = entries.into_iter().map(KeyOrder::from_entries).collect();
         let mut spans: Vec<Option<Span>> = vec![None; facts.values.len()];

@@ -16,7 +16,8 @@ impl Evidence {
 
 /// Parses lines like `0 ok send x:a@0 x:b@1`, `1 ok poll x:a@0`, `1 ok txn send x:a@0 poll y:b@1`,
 /// `1 ok assign x y`, `1 ok assign! x` (seeks to the beginning), `0 fail poll x:a@0 rebalanced x`.
-/// `x:a@0#k` names the record key, `x:a@0#k!` is a tombstone of it. An offset `?` is unknown. Any line may say `group=g` and `committed=x:3`.
+/// `x:a@0#k` names the record key, `x:a@0#k!` is a tombstone of it. An offset `?` is unknown. Any line may say
+/// `group=g` and `committed=x:3`.
 pub fn history(text: &str) -> Vec<HistoryEvent> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines.enumerate().map(|(index, line)| event(index as u64, line)).collect()

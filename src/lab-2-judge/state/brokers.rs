@@ -65,7 +65,9 @@ impl Brokers {
     pub(super) fn fault_changed(&mut self, at: Time, targets: &[String], step: i32) {
         if targets.is_empty() || targets.iter().any(|target| is_controller(target)) {
             self.controller_faults = self.controller_faults.saturating_add_signed(step);
-            self.dead_since.values_mut().for_each(|since| *since = at);
+            for since in self.dead_since.values_mut() {
+                *since = at;
+            }
         }
     }
 
@@ -140,7 +142,9 @@ impl ClusterState {
             BrokerEvent::Recovering { .. } | BrokerEvent::TopicRejected { .. } => {}
             BrokerEvent::CleanShutdown => {
                 known.has_shut_down = true;
-                self.replicas_of(broker).for_each(|replica| replica.is_closed = true);
+                for replica in self.replicas_of(broker) {
+                    replica.is_closed = true;
+                }
             }
             BrokerEvent::LogDirFailed { .. } => {
                 known.has_failed_dir = true;
@@ -205,7 +209,9 @@ impl ClusterState {
             }
             self.ledger.set(self.now, Subject::Broker(id), Cause::LogDirFailed, before.has_failed_dir);
             // The controller now knows that the broker may have lost what it had.
-            self.replicas_of(id).for_each(|replica| replica.is_loss_unheard = false);
+            for replica in self.replicas_of(id) {
+                replica.is_loss_unheard = false;
+            }
             self.report(Subject::Broker(id), broker_epoch_went_back::check(id, known, epoch));
         }
         self.note_registration(id);
@@ -250,7 +256,8 @@ impl ClusterState {
         let went_back = partition_epoch_went_back::check(partition, *partition_epoch);
         // The product's word is not enough: the new leader must really have had no right to lead.
         let is_outsider = |broker: &BrokerId| !partition.isr.contains(broker) && !partition.elr.contains(broker);
-        // A cancellation that removes every member of the ISR puts another replica there (`PartitionReassignmentRevert`).
+        // A cancellation that removes every member of the ISR puts another replica there
+        // (`PartitionReassignmentRevert`).
         let is_forced = isr.iter().any(is_outsider)
             && partition.replicas.len() > replicas.len()
             && partition.isr.iter().all(|member| !replicas.contains(member))
@@ -307,7 +314,8 @@ impl ClusterState {
             if !partition.may_lead(broker) {
                 ledger.end(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
             } else if partition.logs[index].is_loss_unheard {
-                // Its leader has added it for its earlier fetches, and the controller had no reason to object (KIP-903).
+                // Its leader has added it for its earlier fetches, and the controller had no reason to object
+                // (KIP-903).
                 ledger.begin(now, Subject::Replica(id, broker), Cause::InSyncReplicaLostPower);
             }
         }
@@ -332,7 +340,9 @@ impl ClusterState {
             ResponseEvent::Served { to: offset, .. } | ResponseEvent::LatestOffset { offset },
         ) = observation
         {
-            self.deleted.get_mut(id).into_iter().for_each(|known| known.reached = known.reached.max(*offset));
+            if let Some(known) = self.deleted.get_mut(id) {
+                known.reached = known.reached.max(*offset);
+            }
             self.note_inherited_positions(*id, *offset);
         }
     }

@@ -25,7 +25,9 @@ impl ClusterState {
         match *event {
             GroupEvent::Deleted => {
                 let members = self.decisions.members.values_mut().filter(|member| *member.group == *group);
-                members.for_each(|member| member.is_group_deleted = true);
+                for member in members {
+                    member.is_group_deleted = true;
+                }
                 self.groups.deleted(self.now.at, group);
             }
             GroupEvent::UnawaitedSync => self.report(subject, Some(Breach::UnawaitedSync { broker })),
@@ -77,8 +79,8 @@ impl ClusterState {
         }
     }
 
-    /// A coordinator that hears late of the deletion of a topic also removes the commits for the next topic of that name
-    /// (`OffsetMetadataManager.onPartitionsDeleted`).
+    /// A coordinator that hears late of the deletion of a topic also removes the commits for the next topic of that
+    /// name (`OffsetMetadataManager.onPartitionsDeleted`).
     pub(super) fn offsets_deleted(&mut self, machine: Name, topic: Name) {
         let broker = self.broker_id(machine);
         let groups = self.settings.clients.values().filter_map(|client| client.group);
@@ -179,7 +181,9 @@ impl ClusterState {
     /// Notes that the application of a member has moved its position: back to an offset, or to the end.
     pub fn sought(&mut self, (group, member): (&str, &str), partition: &TopicPartition, back_to: Option<Offset>) {
         self.ledger.note(self.now, Subject::Position(*partition, Name::of(member)), Cause::Sought);
-        back_to.into_iter().for_each(|to| self.groups.sought_back(group, partition, to));
+        if let Some(to) = back_to {
+            self.groups.sought_back(group, partition, to);
+        }
     }
 
     /// A group's coordinator, and the leader epoch in which it leads the group's partition of `__consumer_offsets`.
@@ -201,7 +205,9 @@ impl ClusterState {
         }
         for (partition, since) in self.groups.owned(now, who, generation, partitions) {
             let breach = unowned_too_long::check(self, who.0, since.at);
-            breach.into_iter().for_each(|breach| self.report_in_group(since.event, partition, breach));
+            if let Some(breach) = breach {
+                self.report_in_group(since.event, partition, breach);
+            }
         }
         self.check_owners(who.0);
     }
@@ -212,7 +218,9 @@ impl ClusterState {
         self.groups.released(now, who, Some(partitions));
         for partition in partitions.iter().filter(|partition| self.groups.owners(who.0, partition) <= 1) {
             let assignment = Subject::Assignment(*partition, Name::of(who.0));
-            Cause::TWO_OWNERS.iter().for_each(|cause| self.ledger.end(now, assignment, *cause));
+            for cause in Cause::TWO_OWNERS {
+                self.ledger.end(now, assignment, *cause);
+            }
         }
     }
 
@@ -244,7 +252,9 @@ impl ClusterState {
         self.now.at = at;
         if let Some(rewind) = self.groups.began(who, generation, partition, offset) {
             let breach = offset_rewind::check(self, who, offset, &rewind);
-            breach.into_iter().for_each(|breach| self.report_since(rewind.since, (*partition).into(), breach));
+            if let Some(breach) = breach {
+                self.report_since(rewind.since, (*partition).into(), breach);
+            }
         }
     }
 

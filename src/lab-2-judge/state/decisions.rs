@@ -1,4 +1,5 @@
-//! Applies the [`Detail`]s of single decisions, and asks their rules. It keeps the facts that later decisions depend on.
+//! Applies the [`Detail`]s of single decisions, and asks their rules. It keeps the facts that later decisions depend
+//! on.
 
 use std::collections::BTreeMap;
 
@@ -109,7 +110,9 @@ impl ClusterState {
             }
             Detail::MemberReplaced { group, instance } => {
                 let replaced = members.values_mut().filter(|of| (of.group, of.instance) == (group, Some(instance)));
-                replaced.for_each(|member| member.replacements += 1);
+                for member in replaced {
+                    member.replacements += 1;
+                }
             }
             Detail::OffsetsDeleted { topic } => self.offsets_deleted(machine, topic),
             Detail::MemberFailed { error } => {

@@ -241,7 +241,9 @@ impl Groups {
     ) {
         let group = self.groups.entry(group.to_owned()).or_default();
         if group.present.is_empty() {
-            group.owners.values_mut().for_each(|owners| owners.awaited_since = None);
+            for owners in group.owners.values_mut() {
+                owners.awaited_since = None;
+            }
         }
         if keeps_place {
             group.keep_places.insert(member.to_owned());
@@ -367,7 +369,9 @@ impl Groups {
         let generation = if may_be_gone { EARLIER } else { generation };
         if group.away.remove(member) {
             let left = group.owners.values_mut().filter(|owners| owners.last.as_deref() == Some(member));
-            left.for_each(|owners| owners.returned_in = Some(generation));
+            for owners in left {
+                owners.returned_in = Some(generation);
+            }
         }
         match group.joined.get_mut(member) {
             Some(known) if known.id == id => (known.generation, known.coordinator) = (generation, coordinator),
@@ -481,7 +485,9 @@ impl Groups {
     /// unless they were committed.
     pub fn dropped_work(&mut self, group: &str, partition: &TopicPartition, from: Offset) {
         let polled = self.groups.get_mut(group).and_then(|group| group.polled.get_mut(partition));
-        polled.into_iter().for_each(|polled| *polled = from.0.min(*polled));
+        if let Some(polled) = polled {
+            *polled = from.0.min(*polled);
+        }
     }
 
     /// Notes that the application moved its position back, so later records may be read again.
@@ -741,7 +747,9 @@ impl Groups {
     /// The workloads are over, so a partition without an owner is not counted any further.
     pub fn end(&mut self, at: Time) {
         self.has_ended = true;
-        self.groups.values_mut().flat_map(|group| group.owners.values_mut()).for_each(|owners| owners.end_vacancy(at));
+        for owners in self.groups.values_mut().flat_map(|group| group.owners.values_mut()) {
+            owners.end_vacancy(at);
+        }
     }
 
     /// The figures of all groups, or `None` if the run has no group.
@@ -866,8 +874,8 @@ impl Group {
     }
 }
 
-/// The offsets of acknowledged records, by partition. An offset has the value of its record if that is the one which was
-/// read there last. An unclean election can give an offset to a second record.
+/// The offsets of acknowledged records, by partition. An offset has the value of its record if that is the one which
+/// was read there last. An unclean election can give an offset to a second record.
 type Acknowledged<'a> = BTreeMap<&'a str, BTreeMap<i64, Option<u64>>>;
 
 /// The acknowledged records without those that compaction has replaced.

@@ -1,4 +1,5 @@
-//! This is the only model of a running cluster. It has the leaders, the logs of all replicas, and the committed records.
+//! This is the only model of a running cluster. It has the leaders, the logs of all replicas, and the committed
+//! records.
 //!
 //! [`ClusterState::apply`] takes each event once, in the order of the trace. It updates the model, files precedents in
 //! the ledger, and asks the rules that the event could break. The runner also reports what only its clients know, such
@@ -67,7 +68,8 @@ pub struct ClusterState {
     pub(crate) stuck: Vec<(Rule, TopicPartition)>,
     /// The cluster consists of real processes, see `outside.rs`.
     pub is_outside: bool,
-    /// The offset at which the final reader had to begin in each partition. From outside, only this shows deleted records.
+    /// The offset at which the final reader had to begin in each partition. From outside, only this shows deleted
+    /// records.
     pub final_read_from: BTreeMap<Name, Offset>,
     pub(crate) workloads_began: Option<Time>,
     pub(crate) final_read: Option<EventId>,
@@ -92,7 +94,9 @@ impl ClusterState {
     /// The state after a whole trace.
     pub fn replay(variant: &Variant, trace: &[TraceEvent]) -> ClusterState {
         let mut state = ClusterState::new(variant);
-        trace.iter().enumerate().for_each(|(index, event)| state.apply(EventId(index), event));
+        for (index, event) in trace.iter().enumerate() {
+            state.apply(EventId(index), event);
+        }
         state
     }
 

@@ -52,8 +52,8 @@ pub struct Partition {
     pub(crate) expiries: BTreeMap<EventId, Duration>,
     /// Where the logs of leaders began. A follower's deletion takes nothing from consumers until that follower leads.
     pub(crate) leader_starts: Vec<LeaderStart>,
-    /// The highest log start of a leader, below which nothing is compared. A leader that crashes may forget where its log
-    /// began, but not that it has dropped the epochs below (`LeaderEpochFileCache.truncateFromStart`).
+    /// The highest log start of a leader, below which nothing is compared. A leader that crashes may forget where its
+    /// log began, but not that it has dropped the epochs below (`LeaderEpochFileCache.truncateFromStart`).
     pub(crate) led_from: Offset,
     /// What some replica's compaction did to a batch, by base offset. Any replica may have the batch in that form.
     pub(crate) compacted: BTreeMap<Offset, Compacted>,
@@ -385,7 +385,9 @@ impl Partition {
             // The others have what lies below its log start, until they hear of that.
             self.led_from = self.led_from.min(end).max(replica.log.log_start());
             (self.high_watermark, self.expired_to) = (end, self.expired_to.min(end));
-            self.logs.iter_mut().for_each(|replica| replica.compared = replica.compared.min(end));
+            for replica in &mut self.logs {
+                replica.compared = replica.compared.min(end);
+            }
         }
         self.takeovers.push_mut(Takeover {
             event,

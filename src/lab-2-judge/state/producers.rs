@@ -200,7 +200,9 @@ impl ClusterState {
         let Some(attempts) = self.partitions.get_mut(&id).map(|partition| &mut partition.producers.attempts) else {
             return;
         };
-        attempts.position(&crc).into_iter().for_each(|at| attempts.entries[at].1.pending = None);
+        if let Some(at) = attempts.position(&crc) {
+            attempts.entries[at].1.pending = None;
+        }
     }
 
     /// A producer does not know what became of a record. That may be the first of a batch in its first attempt.
@@ -231,8 +233,8 @@ impl ClusterState {
         }
     }
 
-    /// A replica has built its state of producers again from snapshots and its log. It knows only the last batch of each
-    /// producer, and may know nothing of those whose batches lie below its log start.
+    /// A replica has built its state of producers again from snapshots and its log. It knows only the last batch of
+    /// each producer, and may know nothing of those whose batches lie below its log start.
     pub(super) fn note_producers_reloaded(&mut self, at: usize, broker: BrokerId) {
         let partition = &mut self.partitions[at];
         let (replica, log_start) =

@@ -117,8 +117,9 @@ impl ClusterState {
         self.violate(at, metadata(), Breach::ControllersBehind { log_ends });
     }
 
-    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's election
-    /// (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is not checked.
+    /// A leader resigns 1.5 fetch timeouts after a majority last fetched from it, which was before its successor's
+    /// election (`LeaderState.timeUntilCheckQuorumExpires`). A controller that was slowed down, or got fetches late, is
+    /// not checked.
     pub fn check_resignations(&mut self, variant: &Variant, trace: &[TraceEvent]) {
         // A fault of a combined node names only its broker.
         if self.quorum.leaders.len() < 2 || variant.cluster.is_combined {
@@ -140,17 +141,17 @@ impl ClusterState {
                 },
                 // Fetches that a partition has held back arrive now.
                 TraceKind::FaultEnded { .. } => {
-                    active
-                        .values_mut()
-                        .flatten()
-                        .filter(|since| at.since(**since) <= limit)
-                        .for_each(|since| *since = *at);
+                    for since in active.values_mut().flatten().filter(|since| at.since(**since) <= limit) {
+                        *since = *at;
+                    }
                 }
                 TraceKind::Observed(Observation::Quorum(QuorumEvent::Elected { leader_epoch, .. }))
                     if *leader_epoch > latest =>
                 {
                     latest = *leader_epoch;
-                    active.values_mut().for_each(|since| *since = since.or(Some(*at)));
+                    for since in active.values_mut() {
+                        *since = since.or(Some(*at));
+                    }
                     active.insert(*machine, None);
                 }
                 TraceKind::Observed(Observation::Quorum(QuorumEvent::Deposed { .. })) | TraceKind::Stopped { .. } => {

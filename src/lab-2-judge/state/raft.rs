@@ -137,7 +137,8 @@ impl Raft {
 
 impl ClusterState {
     pub(super) fn observe_raft(&mut self, controller: Name, step: &RaftStep) {
-        // A candidate that is shutting down resigns in the same step in which it wins (`KafkaRaftClient.pollCandidate`).
+        // A candidate that is shutting down resigns in the same step in which it wins
+        // (`KafkaRaftClient.pollCandidate`).
         let before = self.raft.nodes.get(&controller).and_then(|node| node.standing);
         if let RaftStep::Stands(next @ Standing { role: Role::Resigned, is_shutting_down: true, .. }) = *step
             && before.is_some_and(|before| before.role == Role::Candidate)

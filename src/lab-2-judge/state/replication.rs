@@ -114,7 +114,9 @@ impl ClusterState {
                 self.partitions[at]
                     .compactions
                     .push((from..to, Time::ZERO + (self.now.at + retention).since(Time::ZERO + behind)));
-                [too_far, invented, too_early].into_iter().for_each(|breach| self.report(id, breach));
+                for breach in [too_far, invented, too_early] {
+                    self.report(id, breach);
+                }
             }
             _ => {}
         }
@@ -272,11 +274,13 @@ impl ClusterState {
         self.report(id, second);
         self.coordinator_moved(at, broker);
         let (partition, leader) = self.view(at, broker);
-        // The winner of an unclean election may hear of it late. Its log still decides, unless another broker was elected.
+        // The winner of an unclean election may hear of it late. Its log still decides, unless another broker was
+        // elected.
         let is_replaced = partition.elections.iter().any(|later| epoch < later.epoch && later.leader != broker);
         let is_unclean = self.precedent(Subject::Partition(id), &[Cause::UncleanElection]).find().is_some();
         if epoch < partition.elected_epoch() && (is_replaced || !is_unclean) {
-            // It was deposed before it heard of its election. Nothing is lost, but clients with old metadata believe it.
+            // It was deposed before it heard of its election. Nothing is lost, but clients with old metadata believe
+            // it.
             let elected = partition.elections.iter().find(|election| election.epoch == epoch);
             let search = |event| self.ledger.search(event, Subject::Partition(id), &[Cause::UncleanElection]).find();
             if let Some(unclean) = elected.and_then(|election| search(election.event)) {
@@ -405,7 +409,9 @@ impl ClusterState {
         let (from, expected) =
             if end < offset { (from.max(before), &leader.log.batches) } else { (from, &partition.committed) };
         let weak = candidate_completeness::check_commit(partition, broker, range(expected, from, offset), from..offset);
-        weak.into_iter().for_each(|breach| self.report(id, Some(breach)));
+        for breach in weak {
+            self.report(id, Some(breach));
+        }
         if end < offset {
             let partition = &self.partitions[at];
             let successor = partition.takeovers.last().map_or(broker, |takeover| takeover.leader);

@@ -23,7 +23,8 @@ pub(crate) struct Settings {
     /// The configuration with which the brokers began.
     pub brokers: BrokerConfig,
     pub broker_count: i64,
-    /// Followers serve consumers, and `replica.socket.timeout.ms` is too short for an empty response on a new connection.
+    /// Followers serve consumers, and `replica.socket.timeout.ms` is too short for an empty response on a new
+    /// connection.
     pub do_serving_followers_time_out: bool,
     /// `broker.session.timeout.ms`
     pub session_timeout: Duration,

@@ -31,7 +31,8 @@ pub(crate) struct Transactions {
     pub calls: BTreeMap<Name, EventId>,
     /// The event at which a coordinator began to store a new epoch, if that was during the last call with each id.
     pub bumps: BTreeMap<Name, EventId>,
-    /// When a coordinator last began to store a new epoch of each id, or decided its transaction. The id was in use then.
+    /// When a coordinator last began to store a new epoch of each id, or decided its transaction. The id was in use
+    /// then.
     pub used: BTreeMap<Name, Time>,
     legacy: Legacy,
 }
@@ -121,8 +122,12 @@ impl ClusterState {
             _ => Vec::new(),
         };
         self.report(TopicPartition::new(TRANSACTION_TOPIC, 0), early.or_else(|| not_bumped::check(self, id, event)));
-        unawaited.into_iter().for_each(|(partition, breach)| self.report(partition, Some(breach)));
-        late.into_iter().for_each(|(since, partition, breach)| self.report_since(since, partition.into(), breach));
+        if let Some((partition, breach)) = unawaited {
+            self.report(partition, Some(breach));
+        }
+        for (since, partition, breach) in late {
+            self.report_since(since, partition.into(), breach);
+        }
         let now = self.now.event;
         let first = || Exposure { current: now, next: now, coordinator: now, ..Exposure::default() };
         let exposure = self.transactions.exposures.entry(id.to_owned()).or_insert_with(first);
@@ -313,10 +318,9 @@ impl ClusterState {
                 let Some(begun) = clients.get(id).and_then(|client| begun.get_mut(client)) else { return };
                 if *by == EndedBy::Producer && begun.wants_commit != Some(*is_commit) {
                     begun.is_ended_by_late_request = true;
-                    begun
-                        .records
-                        .iter()
-                        .for_each(|record| self.ledger.begin(self.now, *record, Cause::EndedByLateRequest));
+                    for record in &begun.records {
+                        self.ledger.begin(self.now, *record, Cause::EndedByLateRequest);
+                    }
                 }
             }
             TransactionEvent::AwaitsClock { .. } | TransactionEvent::Marked { .. } | TransactionEvent::Completed => {}
@@ -343,9 +347,9 @@ impl ClusterState {
         if let Some((client, began, values)) = appended.first().and_then(|batch| batches.get(&batch.crc))
             && begun.get(client).is_some_and(|begun| begun.aborted > Some(*began))
         {
-            values.iter().for_each(|value| {
+            for value in values {
                 self.ledger.begin(self.now, Subject::Record(id, *value), Cause::JoinedNextTransaction)
-            });
+            }
         }
     }
 }

@@ -34,7 +34,8 @@ stories! {
         q1 elected 1 0; q2 elected 2 0; wait {5|3}; q1 resigns 1; check resignations {! not-resigned|}";
 
     a_failed_directory_keeps_only_its_own_broker_from_leading_until_that_registers_again: "
-        healthy; b3 loses-dir; isr -/1 {3|3|32}; b3 crashes; fence 3 {|epoch=7|}; unfence 3; {||unfence 2 ! no-election=LogDirFailed}
+        healthy; b3 loses-dir; isr -/1 {3|3|32}; b3 crashes; fence 3 {|epoch=7|}; unfence 3; {||unfence 2 ! \
+        no-election=LogDirFailed}
         wait 1 ! no-election{=LogDirFailed||}";
 
     a_controller_that_removes_itself_may_be_needed_but_no_other: "

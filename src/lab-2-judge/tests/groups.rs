@@ -121,7 +121,8 @@ stories! {
         check skips ! skipped-record{=UncleanElection||}";
 
     an_application_may_pass_only_the_record_that_it_gave_up_or_postponed: "
-        healthy; c1 subscribes; c1 {skips 0|dead-letters 0|postpones 0|skips 1|retries 0}; c1 processes b@1; c1 commits 2
+        healthy; c1 subscribes; c1 {skips 0|dead-letters 0|postpones 0|skips 1|retries 0}; c1 processes b@1; c1 \
+        commits 2
         check skips {|||! skipped-record|! skipped-record}";
 
     a_commit_comes_from_the_current_generation: "group accepts-stale ! stale-commit";
@@ -142,10 +143,12 @@ stories! {
 
     a_takeover_fences_a_restarted_static_member_only_if_it_came_after_the_restart: "
         elect 1/0 12 in=offsets-0; c2 is-static; c2 subscribes; {c2 is-static|}; elect 1/1 12 in=offsets-0
-        {|c2 is-static}; c2 joins 3 as=new under=1 epoch=1; c2 fails FencedInstanceId ! fatal-error{=MemberIdForgotten|}";
+        {|c2 is-static}; c2 joins 3 as=new under=1 epoch=1; c2 fails FencedInstanceId ! \
+        fatal-error{=MemberIdForgotten|}";
 
     an_error_that_names_a_setting_needs_that_setting: "
-        set cluster {group.max.size 1|group.max.session.timeout.ms 7000|num.partitions 1|num.partitions 1|num.partitions 1}
+        set cluster {group.max.size 1|group.max.session.timeout.ms 7000|num.partitions 1|num.partitions \
+        1|num.partitions 1}
         c2 is-static; c2 fails {GroupMaxSizeReached|InvalidSessionTimeout|GroupMaxSizeReached ! fatal-error\
         |InvalidSessionTimeout ! fatal-error|UnsupportedAssignor ! fatal-error}";
 

@@ -43,7 +43,8 @@ stories! {
 
     a_follower_that_is_cut_below_its_log_start_never_gets_what_lies_below: "
         elect 1/0 13; b2 deletes {5|0|5} as-follower; p1 sends a b; b13 appends a@0 b@1; b1 hw 2; p1 acked a@0 b@1
-        b2 truncates 1; b2 appends b@1; {||b2 truncates 1}; isr 2/1 2 unclean; set orders unclean.leader.election.enable false
+        b2 truncates 1; b2 appends b@1; {||b2 truncates 1}; isr 2/1 2 unclean; set orders \
+        unclean.leader.election.enable false
         b2 leads 1 ! leader-completeness{=BegunAnew||}; lost a@0 b@1 ! lost{=BegunAnew||} lost";
 
     the_last_replica_may_lose_only_what_it_had_not_flushed_when_it_lost_power: "
@@ -139,7 +140,8 @@ stories! {
     a_leader_that_has_not_heard_of_a_loss_may_commit_only_what_was_lost: "
         healthy; p1 sends c d; b12 appends c@2; b2 flushes 2; isr 2/1 2; b2 {loses-power|crashes}; b2 loads a@0 b@1
         elect 2/2 2; b1 hw 3 ! candidate-completeness{=InSyncReplicaLostPower|}; p1 acked c@2
-        b1 appends d@3; b1 hw 4 ! candidate-completeness; p1 acked d@3; lost c@2 d@3 ! lost{=LastReplicaLostPower|} lost";
+        b1 appends d@3; b1 hw 4 ! candidate-completeness; p1 acked d@3; lost c@2 d@3 ! lost{=LastReplicaLostPower|} \
+        lost";
 
     an_offset_that_a_deposed_leader_deleted_and_passed_is_not_committed: "
         healthy; b1 deletes 2 by-size; b23 truncates 1; elect 2/1 2; b1 appends c@2; b1 hw 3 ! candidate-completeness
@@ -190,14 +192,16 @@ stories! {
     a_batch_that_was_lost_may_return_at_overlapping_offsets: "
         elect 1/0 1; p1 sends a bc; b1 appends a@0 bc@1; b1 hw 3; c3 polls b@1
         b1 loses-power; b1 loads; elect 1/1 1 ! leader-completeness=LastReplicaLostPower
-        b1 appends bc@0e1 {|bc@2e1}; b1 hw {2|4}; c3 polls b@0 {|b@2}; finds duplicate ! duplicate{=LastReplicaLostPower|}";
+        b1 appends bc@0e1 {|bc@2e1}; b1 hw {2|4}; c3 polls b@0 {|b@2}; finds duplicate ! \
+        duplicate{=LastReplicaLostPower|}";
 
     a_leader_that_nobody_replaced_may_lose_an_uncommitted_record_only_with_its_power: "
         elect 1/0 1; p2 sends a; b1 appends a@0; p2 acked a@0; b1 {loses-power|crashes}; b1 loads; elect 1/1 1
         lost a@0 ! lost{=LastReplicaLostPower|}";
 
     a_later_loss_excuses_no_early_deletion: "
-        healthy; {wait 1||}; b1 deletes {2|2|0} by-age; isr 1/0 1; b3 truncates 0; elect 3/1 3 unclean {||! leader-completeness=UncleanElection}
+        healthy; {wait 1||}; b1 deletes {2|2|0} by-age; isr 1/0 1; b3 truncates 0; elect 3/1 3 unclean {||! \
+        leader-completeness=UncleanElection}
         lost b@1 ! lost{=Expired||=UncleanElection}";
 
     a_record_is_followed_in_the_copy_of_the_newest_leader: "

@@ -2,7 +2,8 @@
 
 stories! {
     only_a_change_of_leaders_lets_a_waiting_batch_be_overtaken: "
-        elect 1/0 12; p2 sends a b; {elect 2/1 12; b1 follows 1|}; b21 appends {b@0e1|b@0}; {elect 1/2 12; b2 follows 2|}
+        elect 1/0 12; p2 sends a b; {elect 2/1 12; b1 follows 1|}; b21 appends {b@0e1|b@0}; {elect 1/2 12; b2 follows \
+        2|}
         b12 appends {a@1e2|a@1}; b1 hw 2; p2 acked a@1 b@0
         finds nonmonotonic-send ! nonmonotonic-send{=RetryOvertaken|}";
 

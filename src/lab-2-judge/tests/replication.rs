@@ -84,7 +84,8 @@ stories! {
         set orders min.insync.replicas 2; elect 1/0 {1|12}; b12 appends a@0; b1 hw 1 {! committed-under-min-isr|}";
 
     a_deposed_leader_counts_only_the_replicas_that_it_has_heard_of: "
-        set orders min.insync.replicas 2; elect 1/0 1 replicas=1; {elect 2/1 23|isr 1/0 12; b1 views 12 12; isr 1/0 1; b1 views 1 1}
+        set orders min.insync.replicas 2; elect 1/0 1 replicas=1; {elect 2/1 23|isr 1/0 12; b1 views 12 12; isr 1/0 1; \
+        b1 views 1 1}
         b1 appends a@0; b1 hw 1 {! candidate-completeness candidate-completeness|! committed-under-min-isr}";
 
     a_record_that_was_taken_for_a_duplicate_may_be_missing_only_from_an_aborted_transaction: "

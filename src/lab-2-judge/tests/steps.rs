@@ -34,7 +34,11 @@ impl Story {
     pub(super) fn perform(&mut self, step: &Step) -> Vec<Verdict> {
         let (kind, digits) = step.words[0].split_at(1);
         match (kind, digits.parse::<i64>()) {
-            ("b", Ok(_)) => brokers(digits).into_iter().for_each(|broker| self.of_broker(broker, step)),
+            ("b", Ok(_)) => {
+                for broker in brokers(digits) {
+                    self.of_broker(broker, step);
+                }
+            }
             ("p", Ok(number)) => self.of_producer(&format!("producer-{number}"), number, step),
             ("c", Ok(number)) => self.of_consumer(&format!("consumer-{number}"), 10 + number, step),
             ("q", Ok(number)) => self.of_voter(&format!("controller-{number}"), step),
@@ -66,7 +70,11 @@ impl Story {
             ["set", ..] => {}
             ["healthy"] => self.also(HEALTHY),
             ["readmit", broker] => self.also(&format!("unfence {broker}; wait 1")),
-            ["repeat", _, ..] => (0..step.at(1)).for_each(|_: u32| self.also(&step.words[2..].join(" "))),
+            ["repeat", _, ..] => {
+                for _ in 0_u32..step.at(1) {
+                    self.also(&step.words[2..].join(" "));
+                }
+            }
             ["at", _] => self.now = Time::from_millis(step.at(1)),
             ["wait", _] => {
                 self.now += Duration::from_secs(step.at(1));
@@ -231,7 +239,9 @@ impl Story {
             _ if step.has("beyond-segment") => vec![ReplicaEvent::BeyondSegment],
             _ => vec![ReplicaEvent::BeforeLogEnd],
         };
-        events.into_iter().for_each(|event| self.observe(&machine_of(broker), Observation::Replica(id, event)));
+        for event in events {
+            self.observe(&machine_of(broker), Observation::Replica(id, event));
+        }
     }
 
     fn of_voter(&mut self, machine: &str, step: &Step) {
@@ -321,16 +331,20 @@ impl Story {
                 for letters in step.words[2..].iter().filter(|word| !word.contains('=')) {
                     let (crc, values) = (crc(letters), letters.bytes().map(u64::from));
                     if verb == "sends" {
-                        values.clone().for_each(|value| self.push(client, TraceKind::Sent { partition, value }));
+                        for value in values.clone() {
+                            self.push(client, TraceKind::Sent { partition, value });
+                        }
                     }
                     let (values, broker, restated) = (values.collect(), BrokerId(1), verb == "renumbers");
                     self.push(client, TraceKind::BatchSent { partition, crc, values, attempt: 1, broker, restated });
                 }
             }
-            "acked" => records(step).for_each(|(value, offset)| {
-                self.push(client, TraceKind::Acked { partition, value, offset: Some(offset) });
-                self.record(operation(EventType::Ok, Function::Send, [send((value, offset))].into()));
-            }),
+            "acked" => {
+                for (value, offset) in records(step) {
+                    self.push(client, TraceKind::Acked { partition, value, offset: Some(offset) });
+                    self.record(operation(EventType::Ok, Function::Send, [send((value, offset))].into()));
+                }
+            }
             "requeues" => {
                 let crc = crc(step.words[2]);
                 self.push(client, TraceKind::BatchRetried { partition, crc, attempt: 1, error: String::new() });
@@ -447,10 +461,12 @@ impl Story {
             "releases" => state.released(now, who, &[id]),
             "ends" => state.member_ended(now, who),
             "begins" => state.began(now, who, step.at(2), &id, Offset(step.option("offset").expect("an offset"))),
-            "processes" => records(step).for_each(|(value, offset)| {
-                state.groups.polled(group, &id, Offset(offset + 1));
-                state.groups.processed(group, &id, Offset(offset), Some(value));
-            }),
+            "processes" => {
+                for (value, offset) in records(step) {
+                    state.groups.polled(group, &id, Offset(offset + 1));
+                    state.groups.processed(group, &id, Offset(offset), Some(value));
+                }
+            }
             verb @ ("skips" | "dead-letters" | "postpones" | "retries") => {
                 let then = match verb {
                     "skips" => Handling::Skip,

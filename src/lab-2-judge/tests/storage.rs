@@ -19,7 +19,8 @@ stories! {
         {b1|b1|b2|b2} compacts 2 a@0 tombstone=1 {! tombstone-too-early||! tombstone-too-early|}";
 
     the_first_compaction_removes_no_tombstone_whatever_the_clocks_say: "
-        healthy; fault clock broker-1; {|b1 compacts 2 a@0 b@1}; b1 compacts 2 a@0 tombstone=1 {! tombstone-too-early|}";
+        healthy; fault clock broker-1; {|b1 compacts 2 a@0 b@1}; b1 compacts 2 a@0 tombstone=1 {! \
+        tombstone-too-early|}";
 
     only_an_orderly_stop_spares_a_log_its_recovery: "
         healthy; b3 shuts-down; {||begin lie broker-3|begin lie broker-2}; b3 reloads clean; b3 registered 1
@@ -27,7 +28,8 @@ stories! {
         b3 reloads clean {! false-clean-start||! false-clean-start=UntrustedDisk|! false-clean-start}";
 
     an_orderly_stop_keeps_the_log_start: "
-        healthy; b3 deletes 1 requested; b3 shuts-down; b3 loads {a@0 b@1 clean ! log-start-went-back|b@1 start=1 clean}";
+        healthy; b3 deletes 1 requested; b3 shuts-down; b3 loads {a@0 b@1 clean ! log-start-went-back|b@1 start=1 \
+        clean}";
 
     flush_messages_bounds_what_waits_for_the_disk: "
         set orders flush.messages 2; healthy; b1 flushes {0|1}; b1 acks 1 {! unflushed|}";
@@ -69,7 +71,8 @@ stories! {
         elect 1/2 123 ! leader-completeness{=UntrustedDisk||=UntrustedDisk|}";
 
     a_replica_with_more_than_a_leader_that_could_not_read_its_log_lacks_nothing: "
-        healthy; fault rot broker-1; isr 1/0 1; b1 crashes; b1 loads b@1; elect 1/1 1 ! leader-completeness=UntrustedDisk
+        healthy; fault rot broker-1; isr 1/0 1; b1 crashes; b1 loads b@1; elect 1/1 1 ! \
+        leader-completeness=UntrustedDisk
         b1 hw 2; isr 1/1 12 ! strong-isr=UntrustedDisk; {|b2 truncates 1}; elect 2/2 2 {|! leader-completeness}";
 
     consumers_may_miss_what_a_disk_has_forgotten_but_not_what_has_rotted: "

@@ -93,7 +93,9 @@ const START: &str = r#"
 
 /// Checks every version of a story.
 pub fn check(text: &str) {
-    versions(text).iter().for_each(|version| drop(told(version)));
+    for version in versions(text).iter() {
+        drop(told(version));
+    }
 }
 
 /// Tells a story without alternatives, and checks each of its steps.
@@ -211,7 +213,9 @@ impl Story {
         let variant = scenario.unwrap_or_else(|error| panic!("{}", error.render(false, 160))).variants.remove(0);
         let state = ClusterState::new(&variant);
         let mut story = Story { variant, state, trace: Vec::new(), history: Vec::new(), now: Time::ZERO };
-        start.iter().for_each(|step| drop(story.tell(step)));
+        for step in start.iter() {
+            drop(story.tell(step));
+        }
         story
     }
 
@@ -230,7 +234,9 @@ impl Story {
 
     /// Performs steps as part of another one.
     pub fn also(&mut self, text: &str) {
-        steps(text).iter().for_each(|step| drop(self.perform(step)));
+        for step in steps(text).iter() {
+            drop(self.perform(step));
+        }
     }
 
     pub fn push(&mut self, machine: &str, what: TraceKind) {

@@ -53,7 +53,8 @@ stories! {
         b1 appends b@1 sequence=1 producer={7|8|7}; check readable ! unreadable{||=NotVerified}";
 
     a_coordinator_waits_for_its_clock_only_if_some_clock_is_wrong: "
-        healthy; job initialized; {fault clock broker-1|}; job awaits-clock; check readable ! unreadable{=BeganInFuture|}";
+        healthy; job initialized; {fault clock broker-1|}; job awaits-clock; check readable ! \
+        unreadable{=BeganInFuture|}";
 
     a_group_may_write_twice_only_if_its_offsets_have_expired_in_between: "
         elect 1/0 1; {||group expires 9 of=copiers|}; c4 sends a; b1 appends a@0; c4 succeeded a@0
@@ -61,7 +62,8 @@ stories! {
         {|||group expires 9 of=copiers}; finds duplicate ! duplicate{=OffsetsExpired|||}";
 
     a_producer_does_not_continue_in_an_epoch_whose_transaction_its_coordinator_aborted: "
-        job initialized; job begins; wait 10; job {times-out|fenced|times-out|aborts}; job begins epoch={0|0|1|0} {! not-bumped|! not-bumped||}";
+        job initialized; job begins; wait 10; job {times-out|fenced|times-out|aborts}; job begins epoch={0|0|1|0} {! \
+        not-bumped|! not-bumped||}";
 
     a_coordinator_that_lost_records_may_accept_an_old_epoch: "
         elect 1/0 1 in=transactions-0; job initialized; job begins; job fenced
@@ -78,7 +80,8 @@ stories! {
         job initialized producer=8; {||p4 begins}; p4 fenced ! fatal-error{=TransactionalIdExpired||}";
 
     only_the_next_coordinator_completes_a_late_commit_that_nobody_has_reported: "
-        set cluster transaction.version 0; elect 1/0 12 in=transactions-0; elect 1/0 1; job initialized; p4 begins; job begins
+        set cluster transaction.version 0; elect 1/0 12 in=transactions-0; elect 1/0 1; job initialized; p4 begins; \
+        job begins
         p4 aborts; {elect 2/1 2 in=transactions-0||elect 2/1 2 in=transactions-0}; b1 marks m@0 {commit|commit|}
         p4 rejected {|! fatal-error|! fatal-error}";
 
@@ -95,7 +98,8 @@ stories! {
 
     a_coordinator_must_recognize_a_retry_if_it_has_stored_the_new_epoch_itself: "
         set cluster transaction.version 0; elect 1/0 12 in=transactions-0; p4 commits; {job bumps||job bumps}
-        elect 2/1 2 in=transactions-0; {|job bumps|p4 aborts}; job rejects; p4 fenced ! fatal-error{=EpochBumpForgotten||}";
+        elect 2/1 2 in=transactions-0; {|job bumps|p4 aborts}; job rejects; p4 fenced ! \
+        fatal-error{=EpochBumpForgotten||}";
 
     a_marker_after_a_loss_does_not_change_the_outcome_that_a_consumer_saw_before: "
         elect 1/0 1; p1 sends a d; p4 sends b c; b1 appends a@0; b1 appends b@1 sequence=0; b1 appends c@2 sequence=1

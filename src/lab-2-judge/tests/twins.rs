@@ -109,7 +109,8 @@ fn story_of(cause: Cause) -> Option<&'static str> {
         // Kafka never isolates writes, so no setting forbids this. The twin has a gap between polls instead of sends.
         Cause::NotIsolated => {
             "healthy; p4 sends x y; b123 appends x@2; p1 sends c; b123 appends c@3 y@4; b1 hw 5; p1 acked c@3
-             p4 succeeded x@2 y@4; c3 polls x@2; c3 polls y@4; finds {int-send-skip ! int-send-skip|poll-skip ! poll-skip}"
+             p4 succeeded x@2 y@4; c3 polls x@2; c3 polls y@4; finds {int-send-skip ! int-send-skip|poll-skip ! \
+             poll-skip}"
         }
         Cause::OffsetsExpired => {
             "elect 1/0 1; c4 sends a; b1 appends a@0; c4 succeeded a@0; {*group expires 9 of=copiers|}
@@ -133,7 +134,8 @@ fn story_of(cause: Cause) -> Option<&'static str> {
         }
         Cause::EndedByLateRequest => {
             "set cluster transaction.version 0; elect 1/0 1; p4 begins; p4 sends a; b1 appends a@0 sequence=0
-             {*job commits|}; b1 marks m@1 commit; b1 hw 2; c3 polls a@0; p4 failed a@0; finds aborted-read ! aborted-read"
+             {*job commits|}; b1 marks m@1 commit; b1 hw 2; c3 polls a@0; p4 failed a@0; finds aborted-read ! \
+             aborted-read"
         }
         Cause::JoinedNextTransaction => {
             "set cluster transaction.version 0; elect 1/0 1; job initialized; p4 begins; job begins; p4 sends a
@@ -150,7 +152,8 @@ fn story_of(cause: Cause) -> Option<&'static str> {
              check readable ! unreadable"
         }
         Cause::TransactionalIdExpired => {
-            "set cluster transactional.id.expiration.ms 2000; healthy; c4 subscribes; job initialized of=copiers-consumer-4
+            "set cluster transactional.id.expiration.ms 2000; healthy; c4 subscribes; job initialized \
+             of=copiers-consumer-4
              wait {2|1}; *job initialized producer=8 of=copiers-consumer-4; check positions ! stuck-consumer"
         }
         Cause::BatchTooLarge => {
@@ -171,15 +174,17 @@ fn story_of(cause: Cause) -> Option<&'static str> {
              b2 appends f@5e1 sequence=5; p1 sends x; repeat 19 b2 rejects {a|x}; *b2 rejects {a|x} ! sequence-stuck"
         }
         Cause::ExpiredInFlight => {
-            "elect 1/0 1; p1 sends a; {|p1 requeues a}; *p1 abandons a; p1 sends b; repeat 19 b1 rejects b; b1 rejects b ! sequence-stuck"
+            "elect 1/0 1; p1 sends a; {|p1 requeues a}; *p1 abandons a; p1 sends b; repeat 19 b1 rejects b; b1 rejects \
+             b ! sequence-stuck"
         }
         Cause::DiskReplaced => {
-            "healthy; isr 1/0 1; b1 flushes 2; *b1 loses-power; {b1 loses-disk|}; b1 loads; elect 1/1 1; lost b@1 ! lost"
+            "healthy; isr 1/0 1; b1 flushes 2; *b1 loses-power; {b1 loses-disk|}; b1 loads; elect 1/1 1; lost b@1 ! \
+             lost"
         }
         Cause::RequestRejected => {
-"healthy; c1 is-static; *reject {consumer-1|consumer-2} unauthorized; c1 fails TopicAuthorizationFailed ! fatal-error"
-}
-Cause::Unregistered => "healthy; isr 1/0 13; {*unregister 2|}; check whole ! liveness",
+            "healthy; c1 is-static; *reject {consumer-1|consumer-2} unauthorized; c1 fails TopicAuthorizationFailed ! fatal-error"
+        }
+        Cause::Unregistered => "healthy; isr 1/0 13; {*unregister 2|}; check whole ! liveness",
         Cause::TopicDeleted => {
             "healthy; p1 sends c; b123 appends c@2; b1 hw 3; c3 polls a@0; {*delete|}; c3 polls c@2
              finds poll-skip ! poll-skip"
@@ -222,7 +227,8 @@ Cause::Unregistered => "healthy; isr 1/0 13; {*unregister 2|}; check whole ! liv
         }
         Cause::MemberIdForgotten => {
             "elect 1/0 12 in=offsets-0; c2 is-static; c2 subscribes; c2 joins 1 under=1; c2 stored 1
-             c2 joins 3 as=new under=1; {|c2 stored 3}; *elect 2/1 2 in=offsets-0; c2 fails FencedInstanceId ! fatal-error"
+             c2 joins 3 as=new under=1; {|c2 stored 3}; *elect 2/1 2 in=offsets-0; c2 fails FencedInstanceId ! \
+             fatal-error"
         }
         Cause::RemovedLeaderNeeded => {
             "healthy; isr 1/0 1; q1 elected 1 0; *q1 keeps 2; q1 stores 1 1; {|q2 stores 1 1}; q1 resigns 1
@@ -289,13 +295,17 @@ proptest! {
         noise in prop::collection::vec((any::<Index>(), select(NOISE)), 1..6),
         is_allowed_late in any::<bool>(),
     ) {
-        Cause::ALL.iter().for_each(|cause| check(*cause, &noise, is_allowed_late));
+        for cause in Cause::ALL.iter() { check(*cause, &noise, is_allowed_late); }
     }
 }
 
 #[test]
 fn each_allowance_has_a_twin() {
-    Cause::ALL.iter().for_each(|cause| [false, true].into_iter().for_each(|is_late| check(*cause, &[], is_late)));
+    for cause in Cause::ALL.iter() {
+        for is_late in [false, true] {
+            check(*cause, &[], is_late);
+        }
+    }
 }
 
 fn check(cause: Cause, noise: &[(Index, &str)], is_allowed_late: bool) {
@@ -326,7 +336,9 @@ fn check(cause: Cause, noise: &[(Index, &str)], is_allowed_late: bool) {
 fn rule_on(steps: &[Step], noise: &[(Index, String)]) -> (Ruling, bool) {
     let (mut story, mut named, mut verdicts) = (Story::new(steps), None, Vec::new());
     for (index, step) in steps.iter().enumerate() {
-        noise.iter().filter(|(place, _)| place.index(steps.len()) == index).for_each(|(_, events)| story.also(events));
+        for (_, events) in noise.iter().filter(|(place, _)| place.index(steps.len()) == index) {
+            story.also(events);
+        }
         let told = story.tell(step);
         named = step.is_named.then_some(told.events).or(named);
         verdicts = told.verdicts;

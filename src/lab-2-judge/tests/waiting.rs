@@ -53,11 +53,13 @@ stories! {
 
     a_consumer_waits_only_for_faults_of_servers_and_of_itself: "
         healthy; begin crash {broker-1|broker-1|producer-1|consumer-3}; wait {10|210|210|210}
-        end crash {broker-1|broker-1|producer-1|consumer-3}; at 280000; c3 leaves 1 {! stuck-consumer||! stuck-consumer|}";
+        end crash {broker-1|broker-1|producer-1|consumer-3}; at 280000; c3 leaves 1 {! stuck-consumer||! \
+        stuck-consumer|}";
 
     a_forgotten_rebalance_stops_only_a_partition_without_an_owner: "
         healthy; elect 1/0 12 in=offsets-0; c1 subscribes; c1 joins 3; {||c1 owns 3}; group downgraded 3
-        {elect 2/1 12 in=offsets-0||elect 2/1 12 in=offsets-0}; check positions ! stuck-consumer{=RebalanceForgotten||}";
+        {elect 2/1 12 in=offsets-0||elect 2/1 12 in=offsets-0}; check positions ! \
+        stuck-consumer{=RebalanceForgotten||}";
 
     a_group_lacks_its_offsets_topic_only_without_a_controller: "
         healthy; q1 elected 1 0; q1 keeps 2; q1 stores 1 1; {|q2 stores 1 1}; q1 resigns 1; c1 subscribes

@@ -149,7 +149,9 @@ pub fn curve(title: &str, subtitle: &str, units: [&str; 2], points: &[(u64, u64)
     let axes = (Axis::linear(0.0, right, 8, whole), Axis::linear(0.0, top, 5, whole));
     let plot = sheet.plot(LEFT + 56..RIGHT - 20, y.clone(), axes.0, axes.1);
     plot.line(points.clone(), BLUE, 2);
-    points.iter().for_each(|(x, y)| sheet.mark(plot.pixel(*x, *y), Mark::Dot(BLUE)));
+    for (x, y) in &points {
+        sheet.mark(plot.pixel(*x, *y), Mark::Dot(BLUE));
+    }
     sheet.text((RIGHT - 20, y.end + AXIS + 10), units[0], BOLD.right());
     sheet.y = y.end + AXIS + 20;
     sheet.finish()

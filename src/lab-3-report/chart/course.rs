@@ -118,7 +118,9 @@ impl Course {
             failovers: 0,
             was_leaderless: false,
         };
-        outcome.trace.iter().for_each(|event| course.apply(since_start(event.at), event, partition));
+        for event in &outcome.trace {
+            course.apply(since_start(event.at), event, partition);
+        }
         course.replicas.retain(|_, replica| replica.roles.iter().any(|(_, role)| role.is_some()));
         let ends = course.faults.iter().map(|(time, _)| time.start).chain(course.pauses.iter().map(|time| time.end));
         course.end = ends.chain(course.losses.clone().map(|time| time.end)).fold(course.end, f64::max).max(1e3) * 1.03;
@@ -188,8 +190,12 @@ impl Course {
                 self.leader = if is_new { *leader } else { self.leader };
                 self.isr.clone_from(isr);
                 let empty = || Replica { lines: vec![Steps(vec![(at, 0.0)])], ..Replica::default() };
-                replicas.iter().for_each(|broker| _ = self.replicas.entry(*broker).or_insert_with(empty));
-                self.replicas.iter_mut().for_each(|(broker, of)| of.is_assigned = replicas.contains(broker));
+                for broker in replicas {
+                    _ = self.replicas.entry(*broker).or_insert_with(empty);
+                }
+                for (broker, of) in &mut self.replicas {
+                    of.is_assigned = replicas.contains(broker);
+                }
                 self.note_roles(at);
             }
             TraceKind::Started | TraceKind::Stopped { .. } => {
@@ -287,7 +293,9 @@ impl Course {
         if !self.pauses.is_empty() {
             let plot = lane(sheet, time, "Producers");
             plot.line([(0.0, 0.5), (self.end, 0.5)], MUTED, 1);
-            self.pauses.iter().for_each(|pause| plot.fill(pause.clone(), 0.0..1.0, MUTED));
+            for pause in &self.pauses {
+                plot.fill(pause.clone(), 0.0..1.0, MUTED);
+            }
             legend.push((Mark::Box(MUTED), "sends wait, and none is acknowledged"));
         }
         sheet.legend(&legend);

@@ -66,7 +66,9 @@ impl Grid {
         for row in &self.rows {
             let height = BOLD.lines(&row.incident, NAMES - 12).len() as i32 * BOLD.leading();
             sheet.block((LEFT, sheet.y + (TILE - height) / 2), NAMES - 12, &row.incident, BOLD);
-            row.tiles.iter().enumerate().for_each(|(column, tile)| tile.draw(&sheet, self.inside(column)));
+            for (column, tile) in row.tiles.iter().enumerate() {
+                tile.draw(&sheet, self.inside(column));
+            }
             sheet.y += TILE + 4;
         }
         sheet.y += 4;

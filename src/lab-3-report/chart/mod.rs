@@ -1,8 +1,8 @@
 //! The charts that are files, drawn with plotters.
 //!
 //! Each chart is a function from plain data to a [`Picture`], whose title states the result. [`of_runs`] and
-//! [`Course`] chart the runs of a scenario, and [`Bars`], [`Grid`] and [`curve`] chart what other commands have counted.
-//! Charts know no clock and no font of the system, so the same data give the same bytes.
+//! [`Course`] chart the runs of a scenario, and [`Bars`], [`Grid`] and [`curve`] chart what other commands have
+//! counted. Charts know no clock and no font of the system, so the same data give the same bytes.
 
 mod bars;
 mod course;

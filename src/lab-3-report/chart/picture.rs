@@ -1,7 +1,8 @@
 //! A finished chart, and its two formats.
 //!
-//! plotters draws a chart once, on a [`Recorder`]. The shapes are then played to its SVG backend, or at twice the size to
-//! its bitmap backend. So both formats have one layout, and the height of a chart need not be known before it is drawn.
+//! plotters draws a chart once, on a [`Recorder`]. The shapes are then played to its SVG backend, or at twice the size
+//! to its bitmap backend. So both formats have one layout, and the height of a chart need not be known before it is
+//! drawn.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -108,7 +109,8 @@ impl Picture {
         let (height, title) = (self.height, self.escaped_title());
         format!(
             "<svg{attribute} width=\"{WIDTH}\" height=\"{height}\" viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" \
-             stroke-linejoin=\"round\" text-rendering=\"geometricPrecision\" font-family=\"{FAMILIES}\">\n<title>{title}</title>\n{body}"
+             stroke-linejoin=\"round\" text-rendering=\"geometricPrecision\" font-family=\"{FAMILIES}\">\n\
+             <title>{title}</title>\n{body}"
         )
     }
 
@@ -132,7 +134,8 @@ impl Picture {
                 Shape::Box(from, to) => backend.draw_rect(at(from), at(to), color, true)?,
                 Shape::Line(points, width) => {
                     let style = Color::stroke_width(color, width * zoom as u32);
-                    // The bitmap backend makes spikes at sharp corners, so it gets one stroke at a time, and round joints.
+                    // The bitmap backend makes spikes at sharp corners, so it gets one stroke at a time, and round
+                    // joints.
                     for stroke in points.windows(if zoom == 1 { points.len().max(2) } else { 2 }) {
                         backend.draw_path(stroke.iter().map(at).collect::<Vec<_>>(), &style)?;
                     }
@@ -199,7 +202,8 @@ impl Text {
     }
 }
 
-/// Paints the letters of a text. plotters can do that too, but it ignores their side bearings, which spaces them unevenly.
+/// Paints the letters of a text. plotters can do that too, but it ignores their side bearings, which spaces them
+/// unevenly.
 fn paint<B: DrawingBackend>(backend: &mut B, text: &Text, color: RGBAColor) -> Drawn<B::ErrorType> {
     let (font, size) = (font(text.is_bold), (text.size * ZOOM) as f32);
     let scale = PxScale::from(size * font.height_unscaled() / EM);

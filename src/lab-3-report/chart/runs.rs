@@ -1,6 +1,7 @@
 //! Charts that compare variants: the records that are gone, the time without writes, and the latency.
 
 use indexmap::IndexMap;
+use itertools::Itertools as _;
 use plotters::style::RGBColor;
 
 use super::bars::{Bar, Bars, Panel, Rows};
@@ -56,7 +57,7 @@ pub fn of_runs(name: &str, assumed: &str, runs: &[Sample]) -> OfRuns {
     let (harm, is_bad) = (harm_sentence(&variants, &harms), variants.iter().any(|of| of.loses() || of.unfinished > 0));
     let gone = Some(gone_sentence(&variants)).filter(|gone| gone != NOTHING_GONE || harm.is_none());
     let pause = pause_sentence(&variants, !is_bad && harm.is_none());
-    let title = [gone, harm, pause].into_iter().flatten().collect::<Vec<_>>().join(" ");
+    let title = [gone, harm, pause].into_iter().flatten().join(" ");
     let durability = bars(title, subtitle.clone(), &variants, &harms, "run").draw();
     OfRuns { durability, latency: latency(&subtitle, &variants) }
 }
@@ -89,7 +90,9 @@ pub fn of_scenarios(scenarios: &[&[Sample]]) -> Picture {
 
 fn variants(runs: &[Sample]) -> Vec<Variant<'_>> {
     let mut all: IndexMap<&str, Vec<&Sample>> = IndexMap::new();
-    runs.iter().for_each(|run| all.entry(&run.label).or_default().push(run));
+    for run in runs {
+        all.entry(&run.label).or_default().push(run);
+    }
     let variant = |(label, runs): (&str, Vec<_>)| {
         let (runs, unfinished): (Vec<&Sample>, Vec<_>) = runs.into_iter().partition(|run: &&Sample| run.is_finished);
         Variant { label: label.to_owned(), runs, unfinished: unfinished.len() }

@@ -103,7 +103,9 @@ impl Sheet {
         let recorder = Recorder::default();
         let mut sheet = Sheet { title: title.to_owned(), root: recorder.clone().into_drawing_area(), recorder, y: 18 };
         sheet.paragraph(title, TITLE);
-        subtitle.lines().for_each(|line| sheet.paragraph(line, PLAIN.colored(MUTED)));
+        for line in subtitle.lines() {
+            sheet.paragraph(line, PLAIN.colored(MUTED));
+        }
         sheet.y += 10;
         sheet
     }
@@ -174,7 +176,8 @@ impl Sheet {
         self.y += 24;
     }
 
-    /// A coordinate system that fills a rectangle. Axes that have numbers get grid lines, and the numbers stand outside.
+    /// A coordinate system that fills a rectangle. Axes that have numbers get grid lines, and the numbers stand
+    /// outside.
     pub fn plot(&self, x: Range<i32>, y: Range<i32>, across: Axis, up: Axis) -> Plot {
         let left = if up.ticks.is_empty() { 0 } else { x.start - LEFT };
         let below = if across.ticks.is_empty() { 0 } else { AXIS };

@@ -42,7 +42,8 @@ impl<'a> Facts<'a> {
     /// Names the event for which the judge allows some damage as its cause.
     pub(super) fn tell_allowance(&self, story: &mut Story<'_, 'a>, ruling: &Ruling) {
         match ruling.allowance().map(|allowance| allowance.event()) {
-            // The judge dates a fact that only the rules read by the event before it, which may be about something else.
+            // The judge dates a fact that only the rules read by the event before it, which may be about something
+            // else.
             Some(Some(event)) if !is_routine(&self.trace[event.0].what) => story.mark(event.0),
             Some(_) => {}
             None => story.cause_unknown(),
@@ -62,8 +63,12 @@ impl<'a> Facts<'a> {
             format!("Record {name} is in {partition} {times} at offsets {} and {}.", first.offset, second.offset);
         let mut story = Story::new(self, Anomaly::Duplicate.into(), partition, second.event.0, summary);
         story.about(Some(value), Some(second.offset));
-        sends.iter().for_each(|send| self.show_send(&mut story, send, "it"));
-        copies.iter().for_each(|copy| self.show_append(&mut story, copy, "it"));
+        for send in &sends {
+            self.show_send(&mut story, send, "it");
+        }
+        for copy in &copies {
+            self.show_append(&mut story, copy, "it");
+        }
         story.show_changes(first.event.0..second.event.0, MOMENTS_MAX);
         let [one, other] = sends.each_ref().map(|send| self.machine(send.sent));
         let although = format!("although {} had appended it", self.machine(first.event.0));

@@ -55,7 +55,9 @@ impl<'a> Facts<'a> {
     /// Names a failure as the cause, and shows the earlier attempts for its record.
     pub(super) fn tell_failures(&self, story: &mut Story<'_, 'a>, all: &[Failure], last: Failure) {
         let earlier = all.iter().filter(|it| it.offset == last.offset && it.at < last.at);
-        earlier.take(MOMENTS_MAX / 4).for_each(|it| story.show_with(it.at, 1));
+        for it in earlier.take(MOMENTS_MAX / 4) {
+            story.show_with(it.at, 1);
+        }
         let member = self.machine(last.at);
         let attempts = if last.attempt > 1 { format!(" in {} attempts", last.attempt) } else { String::new() };
         let then = match last.then {
@@ -88,7 +90,8 @@ impl<'a> Facts<'a> {
         matches!(next, Some(TraceKind::Resent { value: resent, .. }) if Some(*resent) == value)
     }
 
-    /// Whether a leader appended the record of the send that ended at event `ended`. The copy of a resend does not count.
+    /// Whether a leader appended the record of the send that ended at event `ended`. The copy of a resend does not
+    /// count.
     pub(super) fn is_appended(&self, partition: Name, ended: usize) -> bool {
         let Some(value) = ended_value(&self.trace[ended].what) else { return false };
         let copies = self.judge().copies_of(&partition, value);

@@ -1,5 +1,5 @@
-//! The course of one partition: what the controller decided, and when each replica gained and lost each batch. It is built
-//! in one pass, so a query about a record costs nearly nothing.
+//! The course of one partition: what the controller decided, and when each replica gained and lost each batch. It is
+//! built in one pass, so a query about a record costs nearly nothing.
 
 use std::collections::BTreeMap;
 

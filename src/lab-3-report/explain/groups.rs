@@ -80,8 +80,8 @@ impl<'a> Facts<'a> {
         skips.chain(dead).chain(self.tell_order(true)).chain(repeats).collect()
     }
 
-    /// The groups that read the partition's topic, and did not process the record at this offset. The trace does not show
-    /// what a user's command has processed.
+    /// The groups that read the partition's topic, and did not process the record at this offset. The trace does not
+    /// show what a user's command has processed.
     pub(super) fn groups_without(&self, partition: Name, offset: i64) -> BTreeSet<&'a str> {
         let readers = self.variant.workloads.iter().filter(|it| it.topic() == topic_of(&partition));
         let mut groups = BTreeSet::from_iter(readers.filter_map(|it| Some(it.membership()?.group.as_str())));
@@ -106,7 +106,9 @@ impl<'a> Facts<'a> {
             TraceKind::Member(_) | TraceKind::Stopped { .. } => Some((at, 1)),
             _ => Some((at, 2)),
         });
-        shown.take(MOMENTS_MAX / 2).for_each(|(at, rank)| story.show_with(at, rank));
+        for (at, rank) in shown.take(MOMENTS_MAX / 2) {
+            story.show_with(at, rank);
+        }
     }
 
     /// The last event before `until` with which a member of the group set its position from `covers` on.
@@ -346,7 +348,13 @@ impl<'a> Facts<'a> {
             self.own(partition, *first..*last).filter(|(_, what)| matches!(what, TraceKind::Acked { .. })).count();
         if written * 10 > processed.len() * 11 {
             let (time, processed) = (seconds(self.between(*first, *last)), count(processed.len() as u64, "record"));
-            story.says(*last, format!("The group was slower than the producers. In {time} it processed {processed}, and they wrote {written}."));
+            story.says(
+                *last,
+                format!(
+                    "The group was slower than the producers. In {time} it processed {processed}, \
+                and they wrote {written}."
+                ),
+            );
         }
     }
 
@@ -503,12 +511,29 @@ impl<'a> Facts<'a> {
             let is_call = |at: &usize, wanted| matches!(self.trace[*at].what, TraceKind::Transaction { call, .. } if call == wanted);
             let open = Vec::from_iter(own.take_while(|at| !is_call(at, TransactionCall::Begin)));
             match work.commits.iter().find(|(at, to)| *to > offset && open.binary_search(at).is_ok()) {
-                Some((at, _)) => story.says(*at, format!("{before} committed its transaction later, so read_committed consumers can receive both outputs.")),
-                None if !(first..self.trace.len()).take_while(|at| *at < placed || before != after).any(|at| self.machine(at) == before && matches!(self.trace[at].what, TraceKind::Sent { .. })) => {
-                    story.says(placed, "The first transaction was not begun, so the record has only one output and does not count as repeated.")
+                Some((at, _)) => story.says(
+                    *at,
+                    format!(
+                        "{before} committed its transaction later, so read_committed \
+                    consumers can receive both outputs."
+                    ),
+                ),
+                None if !(first..self.trace.len())
+                    .take_while(|at| *at < placed || before != after)
+                    .any(|at| self.machine(at) == before && matches!(self.trace[at].what, TraceKind::Sent { .. })) =>
+                {
+                    story.says(
+                        placed,
+                        "The first transaction was not begun, so the record has only one output and \
+                        does not count as repeated.",
+                    )
                 }
                 None if open.iter().any(|at| is_call(at, TransactionCall::CommitSent)) => {}
-                None => story.says(placed, "The first transaction was not committed, so read_committed consumers receive only the second output."),
+                None => story.says(
+                    placed,
+                    "The first transaction was not committed, so read_committed consumers \
+                    receive only the second output.",
+                ),
             }
         }
     }

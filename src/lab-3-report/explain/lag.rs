@@ -185,7 +185,9 @@ impl Scene {
             }
             Observation::Log(_, LogEvent::Appended { batches, sequences: Some(sequences), .. }) => {
                 let first = self.transactions.get_mut(&sequences.producer_id);
-                first.filter(|_| batches[0].base_offset <= offset).into_iter().for_each(|it| *it = it.or(Some(at)));
+                if let Some(it) = first.filter(|_| batches[0].base_offset <= offset) {
+                    *it = it.or(Some(at));
+                }
             }
             Observation::Log(_, LogEvent::TransactionEnded { producer_id, .. }) => {
                 self.transactions.remove(producer_id);
@@ -380,7 +382,9 @@ impl<'a> Facts<'a> {
                         * u32::from(scene.members.values().any(|it| it.is_busy() && it.frozen.is_none()));
                 }
                 let Some(poll) = poll else { break };
-                scene.members.get_mut(&self.client(poll.process)).into_iter().for_each(|it| it.polled += polled(poll));
+                if let Some(it) = scene.members.get_mut(&self.client(poll.process)) {
+                    it.polled += polled(poll);
+                }
                 since = until;
             }
             if let (TraceKind::Processed { partition: of, .. }, Some(part)) = (&next.what, parts.get_mut(&State::Busy))
@@ -404,7 +408,10 @@ impl<'a> Facts<'a> {
                 story.says(at, format!("For {time} the record was not yet acknowledged."));
                 let marked = story.marked();
                 self.tell_wait(story, partition, who, part.events.clone());
-                return marked.filter(|marked| *marked != at).into_iter().for_each(|marked| story.mark(marked));
+                if let Some(marked) = marked.filter(|marked| *marked != at) {
+                    story.mark(marked);
+                }
+                return;
             }
             State::RetryTopic => "the record waited in the retry topic.".to_owned(),
             State::NoMember => "no member of the group was running.".to_owned(),
@@ -498,7 +505,13 @@ impl<'a> Facts<'a> {
         };
         let late = seconds(self.between(grew, part.events.end));
         story.cause(grew, format!("the topic got more partitions, and the group did not rebalance for {late}"));
-        story.says(grew, format!("The members look for new partitions every metadata.max.age.ms={age}. The trace does not show their refreshes."));
+        story.says(
+            grew,
+            format!(
+                "The members look for new partitions every metadata.max.age.ms={age}. The trace does \
+            not show their refreshes."
+            ),
+        );
     }
 
     fn tell_no_coordinator(&self, story: &mut Story<'_, 'a>, part: &Part) {

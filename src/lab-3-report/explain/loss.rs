@@ -163,10 +163,9 @@ impl<'a> Facts<'a> {
         if let Some(ruling) = ruling {
             let is_deleted = matches!(ruling.cause(), Some(Cause::Expired | Cause::Compacted | Cause::TopicDeleted));
             story.ruled(ruling, &rule);
-            promise
-                .into_iter()
-                .filter(|_| fate != Fate::Kept && !is_deleted)
-                .for_each(|(at, text)| story.says(at, text));
+            for (at, text) in promise.into_iter().filter(|_| fate != Fate::Kept && !is_deleted) {
+                story.says(at, text);
+            }
         }
         Some(story)
     }
@@ -193,7 +192,13 @@ impl<'a> Facts<'a> {
         {
             let (age, offset) =
                 (seconds(self.between(send.sent, at)), format_duration(Duration::from_millis(backdated_ms)));
-            story.says(at, format!("The record was sent {age} before, with a timestamp {offset} in the past. Retention goes by timestamps."));
+            story.says(
+                at,
+                format!(
+                    "The record was sent {age} before, with a timestamp {offset} in the past. Retention \
+                goes by timestamps."
+                ),
+            );
         }
     }
 
@@ -497,9 +502,9 @@ impl<'a> Facts<'a> {
             (None, _) => self.tell_wait(&mut story, partition, producer, send.sent..send.outcome.unwrap_or(send.sent)),
         }
         self.tell_reaction(&mut story, send);
-        ruling
-            .into_iter()
-            .for_each(|ruling| story.ruled(ruling, "a leader acknowledges only records that it has appended"));
+        if let Some(ruling) = ruling {
+            story.ruled(ruling, "a leader acknowledges only records that it has appended");
+        }
         story
     }
 

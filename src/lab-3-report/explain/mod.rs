@@ -1,10 +1,11 @@
 //! The stories of a run: how a record was lost, repeated, skipped or delayed, and how a rule was broken.
 //!
-//! A story says only what the trace shows. Each of its sentences has an event, and where no event shows a cause, the story
-//! says that the cause is not known. It gives no advice, because remedies come from experiments.
+//! A story says only what the trace shows. Each of its sentences has an event, and where no event shows a cause, the
+//! story says that the cause is not known. It gives no advice, because remedies come from experiments.
 //!
-//! `cases` chooses what is told. `loss`, `anomalies`, `groups`, `applications`, `waits`, `transactions` and `violations` each tell one
-//! family with a `Story`. They query the judge's index of the records, and the `Course` of a partition.
+//! `cases` chooses what is told. `loss`, `anomalies`, `groups`, `applications`, `waits`, `transactions` and
+//! `violations` each tell one family with a `Story`. They query the judge's index of the records, and the `Course` of a
+//! partition.
 
 mod anomalies;
 mod applications;

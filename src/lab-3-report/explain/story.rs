@@ -145,7 +145,8 @@ impl<'f, 'a> Story<'f, 'a> {
         self.told
     }
 
-    /// A fault is linked if it hit a machine of the story, and was in force during the story or had left its mark by then.
+    /// A fault is linked if it hit a machine of the story, and was in force during the story or had left its mark by
+    /// then.
     fn link_faults(&mut self) {
         let (facts, course) = (self.facts, self.facts.course(self.partition));
         let events = || self.moments.iter().map(|moment| moment.event - 1).chain([self.told.event - 1]);
@@ -242,8 +243,8 @@ impl Facts<'_> {
         }
     }
 
-    /// Tells of the requests that faults rejected within a range, and returns the event of the first. `is_meant` chooses
-    /// them by their client and the name of their error.
+    /// Tells of the requests that faults rejected within a range, and returns the event of the first. `is_meant`
+    /// chooses them by their client and the name of their error.
     pub(super) fn tell_rejections(
         &self,
         story: &mut Story<'_, '_>,

@@ -42,13 +42,15 @@ impl Transaction {
         match event {
             TransactionEvent::Initialized { .. } | TransactionEvent::AwaitsClock { .. } => {}
             TransactionEvent::Added { partitions, .. } => {
-                partitions.iter().for_each(|partition| _ = self.partitions.entry(partition.name).or_default());
+                for partition in partitions {
+                    _ = self.partitions.entry(partition.name).or_default();
+                }
             }
             TransactionEvent::Decided { is_commit, by } => self.decided = Some((at, *is_commit, *by)),
             TransactionEvent::Marked { partitions } => {
-                partitions
-                    .iter()
-                    .for_each(|it| _ = self.partitions.entry(it.name).or_default().marked.get_or_insert(at));
+                for it in partitions {
+                    _ = self.partitions.entry(it.name).or_default().marked.get_or_insert(at);
+                }
             }
             TransactionEvent::Completed => self.completed = Some(at),
         }
@@ -92,7 +94,9 @@ impl<'a> Facts<'a> {
                         }
                         // An abort without a transaction belongs to none.
                         let open = by_id.get(&id).map(|nth| &mut all[*nth]).filter(|one| one.completed.is_none());
-                        open.into_iter().for_each(|one| one.apply(at, event));
+                        if let Some(one) = open {
+                            one.apply(at, event);
+                        }
                     }
                     TraceKind::Observed(Observation::Log(partition, event)) => {
                         let (producer_id, offset, is_marker) = match event {
@@ -145,8 +149,12 @@ impl<'a> Facts<'a> {
             Story::new(self, Kind::Transaction, Name::of(""), one.decided.map_or(one.began, |(at, ..)| at), summary);
         story.told.transaction = Some(format!("{id}@{}", one.producer_epoch));
         self.show_transaction(&mut story, one, end);
-        one.decided.into_iter().for_each(|(at, ..)| story.mark(at));
-        one.partitions.keys().for_each(|partition| self.tell_waiters(&mut story, one, *partition, end));
+        if let Some((at, ..)) = one.decided {
+            story.mark(at);
+        }
+        for partition in one.partitions.keys() {
+            self.tell_waiters(&mut story, one, *partition, end);
+        }
         let successor = self.of_groups(one.began..end).find(|(at, what)| {
             let own_id = self.workload(self.machine(*at)).and_then(|workload| workload.transactional_id());
             matches!(what, TraceKind::Process { .. }) && own_id.is_some_and(|own| own == id)
@@ -292,7 +300,13 @@ impl<'a> Facts<'a> {
             appended,
             format!("{} appended a batch of {} outside of its transactions", self.machine(appended), one.id),
         );
-        story.says(appended, format!("No marker follows it. So the last stable offset stays at {offset}, and read_committed consumers stop there."));
+        story.says(
+            appended,
+            format!(
+                "No marker follows it. So the last stable offset stays at {offset}, and \
+            read_committed consumers stop there."
+            ),
+        );
         Some(())
     }
 

@@ -40,7 +40,8 @@ impl Facts<'_> {
             if ruling.allowance().is_some() {
                 self.tell_allowance(&mut story, ruling);
             } else {
-                // The event before a violation may only reveal it. For example, batches are checked once they are committed.
+                // The event before a violation may only reveal it. For example, batches are checked once they are
+                // committed.
                 story.mark(at);
                 story.says(at, "The trace shows the breach, and not the decision that led to it.");
             }

@@ -1,5 +1,5 @@
-//! The account of a producer's wait, for a pause and for a send that ended with an error. The wait is split by the state
-//! of the partition and of the producer's oldest request, and the longest parts are told.
+//! The account of a producer's wait, for a pause and for a send that ended with an error. The wait is split by the
+//! state of the partition and of the producer's oldest request, and the longest parts are told.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -87,7 +87,9 @@ impl<'a> Requests<'a> {
             }
             TraceKind::Observed(Observation::Response(_, ResponseEvent::Acknowledged { last_offset, .. })) => {
                 let is_it = |it: &&mut Request| it.appended.is_some_and(|(_, batch)| batch.last_offset == *last_offset);
-                at_broker.find(is_it).into_iter().for_each(|request| request.appended = None);
+                if let Some(request) = at_broker.find(is_it) {
+                    request.appended = None;
+                }
             }
             _ if machine != producer => {}
             TraceKind::BatchSent { crc, broker, values, .. } => {
@@ -132,10 +134,12 @@ impl<'a> Facts<'a> {
         let (time, began, ended) = (seconds(longest.tried), self.time(from), self.time(to));
         let mut summary = match longest.tried * 11 / 10 < self.between(from, to) {
             true => format!(
-                "From {began} to {ended} no send to {partition} was acknowledged. Sends were waiting for {time} of that."
+                "From {began} to {ended} no send to {partition} was acknowledged. Sends were waiting for {time} of \
+                 that."
             ),
             false => format!(
-                "For {time}, from {began} to {ended}, no send to {partition} was acknowledged although some were waiting."
+                "For {time}, from {began} to {ended}, no send to {partition} was acknowledged although some were \
+                 waiting."
             ),
         };
         if pauses.len() > 1 {
@@ -186,14 +190,15 @@ impl<'a> Facts<'a> {
             (_, 0) => (
                 Kind::Unconfirmed,
                 format!(
-                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). No leader appended their records."
+                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). No leader appended \
+                     their records."
                 ),
             ),
             (_, appended) => (
                 Kind::Unconfirmed,
                 format!(
-                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). Leaders appended {appended} \
-                     of these records, so sending them again can repeat them."
+                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). Leaders appended \
+                     {appended} of these records, so sending them again can repeat them."
                 ),
             ),
         };
@@ -232,7 +237,9 @@ impl<'a> Facts<'a> {
         // After a fatal error, the sends fail that follow the rejection.
         let since = if self.between(send.sent, ended).is_zero() { 0 } else { send.sent };
         let rejected = self.tell_rejections(&mut story, since..last, |client, of| client == producer && of == error);
-        rejected.into_iter().for_each(|at| story.mark(at));
+        if let Some(at) = rejected {
+            story.mark(at);
+        }
         match (meaning(error).filter(|_| rejected.is_none()), is_expired) {
             (Some(meaning), _) => story.says(ended, meaning),
             (None, Some(ms)) => {
@@ -408,7 +415,13 @@ impl<'a> Facts<'a> {
                 let min = self.settings.topics.get(topic_of(&partition)).map_or(1, |topic| topic.min_insync_replicas);
                 let (isr, replicas) = (brokers(&decided.isr), decided.replicas.len());
                 let min = self.setting("min.insync.replicas", min);
-                story.says(decided.at, format!("For {time} the ISR was {isr} of {replicas} replicas, which is below {min}. acks=all is not possible then."));
+                story.says(
+                    decided.at,
+                    format!(
+                        "For {time} the ISR was {isr} of {replicas} replicas, which is below \
+                    {min}. acks=all is not possible then."
+                    ),
+                );
             }
             Wait::Replication(leader, _) => self.tell_replication(story, partition, leader, part),
             Wait::Unanswered(broker) => {
@@ -462,11 +475,19 @@ impl<'a> Facts<'a> {
         };
         let (time, ahead) = (seconds(part.time), own(0..part.events.start).map(balance).sum::<i64>());
         if let Some((at, _)) = acks.last() {
-            story.says(*at, format!("For {time} it queued in {producer} behind {ahead} earlier records. Meanwhile the leader acknowledged {}.", acks.len()));
+            story.says(
+                *at,
+                format!(
+                    "For {time} it queued in {producer} behind {ahead} earlier records. Meanwhile the \
+                leader acknowledged {}.",
+                    acks.len()
+                ),
+            );
         }
     }
 
-    /// Tells of a network that forgets idle connections, if the producer had been silent for that long before event `sent`.
+    /// Tells of a network that forgets idle connections, if the producer had been silent for that long before event
+    /// `sent`.
     fn tell_idle_connection(&self, story: &mut Story<'_, 'a>, partition: Name, sent: usize) {
         let is_ack = |(at, what): &(usize, &TraceKind)| {
             self.machine(*at) == self.machine(sent) && matches!(what, TraceKind::Acked { .. })
@@ -607,7 +628,13 @@ impl<'a> Facts<'a> {
             _ => None,
         });
         if let Some((at, follower)) = moved.filter(|_| late.is_empty()) {
-            return story.says(at, format!("For {time} broker-{leader} had the batch, and waited for the ISR. The last to confirm it was broker-{follower}."));
+            return story.says(
+                at,
+                format!(
+                    "For {time} broker-{leader} had the batch, and waited for the ISR. The last \
+                to confirm it was broker-{follower}."
+                ),
+            );
         }
         if late.is_empty() {
             story.says(
@@ -683,7 +710,8 @@ fn meaning(error: &str) -> Option<&'static str> {
         "MESSAGE_TOO_LARGE" => "The batch is larger than max.message.bytes (message.max.bytes of the broker).",
         "RECORD_LIST_TOO_LARGE" => "The batch is larger than segment.bytes.",
         "INVALID_TIMESTAMP" => {
-            "The record's timestamp is too far from the leader's clock (message.timestamp.after.max.ms, .before.max.ms)."
+            "The record's timestamp is too far from the leader's clock (message.timestamp.after.max.ms, \
+             .before.max.ms)."
         }
         "INVALID_RECORD" => "The leader's validation rejected the record. For example, a compacted topic needs a key.",
         "NOT_ENOUGH_REPLICAS" => "The leader had fewer in-sync replicas than min.insync.replicas.",

@@ -111,7 +111,9 @@ impl Story {
             };
             let mut text = format!("{who} {}.", moment.text);
             if moment.decisive {
-                explanation.reasons.iter().for_each(|reason| text.extend([" ", &reason.text]));
+                for reason in &explanation.reasons {
+                    text.extend([" ", &reason.text]);
+                }
             }
             match story.stops.last_mut().filter(|stop| stop.at == at) {
                 Some(stop) => stop.say.entry("en").or_default().extend([" ", &text]),
@@ -163,7 +165,8 @@ fn page(tabs: &[Tab], opens: usize, lesson: Option<&Texts>, languages: &[&'stati
     let style: String = script::code_lines(include_str!("player.css")).flat_map(|line| [line.trim(), "\n"]).collect();
     let script = script::link(MODULES);
     format!(
-        "<style>\n{style}</style>\n<div class=\"player\"><noscript>This picture of the run needs JavaScript.</noscript></div>\n<script type=\"application/json\" id=\"player-data\">{data}</script>\n\
+        "<style>\n{style}</style>\n<div class=\"player\"><noscript>This picture of the run needs \
+         JavaScript.</noscript></div>\n<script type=\"application/json\" id=\"player-data\">{data}</script>\n\
          <script>\n{script}\n</script>\n"
     )
 }

@@ -92,7 +92,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The first that the machine of event `at` says of its log after it: that it loaded it, or that it begins another one.
+    /// The first that the machine of event `at` says of its log after it: that it loaded it, or that it begins another
+    /// one.
     fn comes_back_with(&self, at: usize) -> Option<&'a LogEvent> {
         const ANOTHER_LOG: &LogEvent = &LogEvent::Flushed { offset: Offset::ZERO };
         let machine = &self.trace[at].machine;

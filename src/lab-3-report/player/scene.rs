@@ -150,7 +150,8 @@ pub enum Change {
     Commit(usize, Offset),
     /// These records were written in a transaction that is open.
     Open(Vec<u64>),
-    /// The marker at this offset, written in this epoch, committed (`true`) or aborted the transaction of these records.
+    /// The marker at this offset, written in this epoch, committed (`true`) or aborted the transaction of these
+    /// records.
     Ended(Offset, LeaderEpoch, bool, Vec<u64>),
     /// The leader's last stable offset: `isolation.level=read_committed` reads up to there.
     Stable(Offset),
@@ -253,7 +254,9 @@ fn values(trace: &[TraceEvent], wanted: &TopicPartition) -> Values {
             }
             TraceKind::Sent { partition, value } if *partition == wanted.name => {
                 let own = unwritten.values_mut().find(|(machine, _)| *machine == event.machine);
-                own.into_iter().for_each(|(_, values)| values.push_back(*value));
+                if let Some((_, values)) = own {
+                    values.push_back(*value);
+                }
             }
             TraceKind::Observed(Observation::Transaction(
                 id,
@@ -542,9 +545,13 @@ impl<'a> SceneBuilder<'a> {
         match event {
             LogEvent::Appended { as_leader, batches, sequences, .. } => {
                 if *as_leader {
-                    batches.iter().for_each(|batch| self.leader_appended(at, batch));
+                    for batch in batches {
+                        self.leader_appended(at, batch);
+                    }
                     if let Some(sequences) = sequences {
-                        batches.iter().for_each(|batch| self.add_to_transaction(at, sequences.producer_id, batch));
+                        for batch in batches {
+                            self.add_to_transaction(at, sequences.producer_id, batch);
+                        }
                     }
                 } else {
                     self.follower_appended(batches);
@@ -716,7 +723,9 @@ impl<'a> SceneBuilder<'a> {
             index += run;
         }
         new.extend(is_flushed.then_some(Change::Disk(broker, flushed)));
-        new.into_iter().for_each(|change| self.record(at, change));
+        for change in new {
+            self.record(at, change);
+        }
     }
 
     /// Adds the reads of consumers without a group, which only the history has.
@@ -805,10 +814,12 @@ mod tests {
 
     fn scenario(acks: &str) -> Scenario {
         let text = format!(
-            "# A claim.\n[cluster.config]\n\"broker.session.timeout.ms\" = 2000\n\"broker.heartbeat.interval.ms\" = 300\n\n\
+            "# A claim.\n[cluster.config]\n\"broker.session.timeout.ms\" = 2000\n\
+             \"broker.heartbeat.interval.ms\" = 300\n\n\
              [[topic]]\nname = \"orders\"\nreplication-factor = 3\n\n\
              [[workload]]\nkind = \"produce\"\ntopic = \"orders\"\nrecords = 60\nrate = 30\nacks = \"{acks}\"\n\n\
-             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"500ms\"\nfor = \"2s\"\n\n\
+             [[fault]]\nat = \"500ms\"\ndo = \"delay\"\nfrom = \"broker(1)\"\nto = \"brokers\"\nby = \"500ms\"\n\
+             for = \"2s\"\n\n\
              [[fault]]\nat = \"1s\"\ndo = \"power-loss\"\ntarget = \"leader(orders-0)\"\nfor = \"4s\"\n"
         );
         faultline_scenario::parse("a", "a", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 100)))

@@ -1,7 +1,8 @@
 //! Links JavaScript modules into one inline script, because a page that is opened from a disk cannot import files.
 //!
 //! Each module becomes a function with a scope of its own. It may use only `import { a, b } from './file.js';` and
-//! `export` before a `const`, `function` or `class`, both at the start of a line. Other forms panic or are syntax errors.
+//! `export` before a `const`, `function` or `class`, both at the start of a line. Other forms panic or are syntax
+//! errors.
 
 /// Lists modules for [`link`]: a folder beside the calling file, and the names of the files without `.js`.
 #[macro_export]
@@ -62,12 +63,15 @@ mod tests {
 
     #[test]
     fn each_module_has_its_own_scope_and_returns_its_exports() {
-        let first = "// A note.\n/**\n * More.\n */\nexport const a = 1;\n\nexport async function b(x) {\n  /** @type {T} */ (x).c();\n}\n";
-        let second = "import {\n  a,\n  b,\n} from '../js/first.js';\nimport { make } from './dom.js';\n/** One line. */\nb(a);\n";
+        let first = "// A note.\n/**\n * More.\n */\nexport const a = 1;\n\n\
+            export async function b(x) {\n  /** @type {T} */ (x).c();\n}\n";
+        let second = "import {\n  a,\n  b,\n} from '../js/first.js';\nimport { make } from './dom.js';\n\
+            /** One line. */\nb(a);\n";
         let script = link(&[("first", first), ("second", second)]);
         let expected = "modules.first = (() => {\nconst a = 1;\nasync function b(x) {\n/** @type {T} */ (x).c();\n}\n\
                         return { a, b };\n})();\n\
-                        modules.second = (() => {\nconst {\na,\nb,\n} = modules.first;\nconst { make } = modules.dom;\nb(a);\n\
+                        modules.second = (() => {\nconst {\na,\nb,\n} = modules.first;\nconst { make } = modules.dom;\n\
+                        b(a);\n\
                         return {  };\n})();\n}";
         assert!(script.starts_with("'use strict';") && script.ends_with(expected), "{script}");
     }

@@ -125,7 +125,8 @@ impl MemberProcess {
     /// partitions, so the member stays in its group however slow the workers are.
     pub(super) fn fill_queue(&mut self, now: Time, net: &mut Endpoint) -> bool {
         let Some(capacity) = self.spec.membership.queue else {
-            // An application with transactions blocks rebalances while it works, as franz-go's `GroupTransactSession` does.
+            // An application with transactions blocks rebalances while it works, as franz-go's `GroupTransactSession`
+            // does.
             if self.writer.is_none() {
                 self.consumer.rejoin_in_background(now, net);
                 self.record_consumer_events(now);
@@ -144,7 +145,9 @@ impl MemberProcess {
     pub(super) fn disown(&mut self, partitions: &[TopicPartition]) {
         let lost = self.batch.iter_mut().filter(|work| partitions.contains(&work.partition.plain()));
         let continues = self.spec.membership.queue.is_some() || self.spec.config.client.is(Trait::RejoinsInBackground);
-        lost.filter(|_| continues).for_each(|work| work.is_owned = false);
+        for work in lost.filter(|_| continues) {
+            work.is_owned = false;
+        }
     }
 
     fn is_stopping(&self, now: Time) -> bool {

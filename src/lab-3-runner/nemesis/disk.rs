@@ -33,7 +33,9 @@ impl Nemesis {
                 machines.iter().flat_map(|machine| rot_bits(&self.cluster, machine, rot, on)).collect()
             }
             DiskAction::DropCache => {
-                machines.iter().for_each(|machine| self.cluster.simulation().drop_page_cache(machine));
+                for machine in machines {
+                    self.cluster.simulation().drop_page_cache(machine);
+                }
                 machines.to_vec()
             }
             DiskAction::Replace => {

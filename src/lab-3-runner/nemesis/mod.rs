@@ -144,11 +144,15 @@ impl Nemesis {
         }
         self.heal_links();
         self.heal_machines();
-        self.resolve(&Target::Machines).iter().for_each(|machine| self.cluster.testbed.resume(machine));
+        for machine in &self.resolve(&Target::Machines) {
+            self.cluster.testbed.resume(machine);
+        }
         // A process that still shuts down in an orderly way is booted when that is done.
         self.restarts.append(&mut self.shutting_down);
         let with_failed_dirs = self.cluster.recorder.state().cluster.with_failed_dirs();
-        with_failed_dirs.iter().for_each(|machine| self.stop(machine, None, now));
+        for machine in &with_failed_dirs {
+            self.stop(machine, None, now);
+        }
         for machine in self.cluster.server_machines() {
             if !self.restarts.contains(&machine) && !self.is_in_broker(&machine) {
                 self.boot(&machine);
@@ -198,7 +202,9 @@ impl Nemesis {
         });
         self.restarts = waiting;
         let ready: Vec<String> = ready;
-        ready.iter().for_each(|machine| self.boot(machine));
+        for machine in &ready {
+            self.boot(machine);
+        }
     }
 
     /// Kills the process, or cuts the machine's power. `power_loss` says which unsynced writes survive.
@@ -265,7 +271,9 @@ impl Injector for Nemesis {
             self.cluster.testbed.end_disk_fault(&machine, fault);
         }
         if *what == DiskAction::Replace {
-            machines.iter().for_each(|machine| self.boot(machine));
+            for machine in machines {
+                self.boot(machine);
+            }
         }
     }
 

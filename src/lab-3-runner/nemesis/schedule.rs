@@ -1,4 +1,5 @@
-//! Decides when each fault of a schedule begins, switches and ends. Runs of scenarios and `faultline serve` share this code.
+//! Decides when each fault of a schedule begins, switches and ends. Runs of scenarios and `faultline serve` share this
+//! code.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Sorts partitions into classes for each incident, and simulates one partition of each class. So the cost grows with the
-//! number of classes, and not with that of partitions or brokers.
+//! Sorts partitions into classes for each incident, and simulates one partition of each class. So the cost grows with
+//! the number of classes, and not with that of partitions or brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -45,7 +45,9 @@ impl Settings {
     pub fn of(cluster: &Inventory, topic: &Topic) -> Settings {
         const CHECKED: &str = "an inventory has only valid settings";
         let mut brokers = BrokerConfig::default();
-        cluster.config.iter().for_each(|(key, value)| brokers.set(key, value).expect(CHECKED));
+        for (key, value) in cluster.config.iter() {
+            brokers.set(key, value).expect(CHECKED);
+        }
         let config = TopicConfig::from_map(&topic.config).expect(CHECKED).effective(&brokers);
         let flush_ms = topic.config.get("flush.ms").and_then(|ms| ms.parse().ok());
         Settings {
@@ -122,8 +124,9 @@ pub fn probe(cluster: &Inventory, topic: &Topic, index: usize) -> Probe {
 }
 
 /// The answer for a topic in an incident.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Verdict {
     #[default]
     Safe,
@@ -135,7 +138,7 @@ pub enum Verdict {
 
 impl Verdict {
     pub fn name(self) -> &'static str {
-        ["safe", "stops", "loses"][self as usize]
+        self.into()
     }
 }
 

@@ -61,12 +61,9 @@ impl Proposal {
             producer.insert("acks".to_owned(), "all".to_owned());
         }
         let mut load: BTreeMap<i32, usize> = cluster.brokers.iter().map(|broker| (broker.id, 0)).collect();
-        cluster
-            .topics
-            .iter()
-            .flat_map(|it| &it.partitions)
-            .flat_map(|it| &it.replicas)
-            .for_each(|id| *load.entry(*id).or_default() += 1);
+        for id in cluster.topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.replicas) {
+            *load.entry(*id).or_default() += 1;
+        }
         let mut topics = std::mem::take(&mut cluster.topics);
         let fix = |(nth, topic): (usize, &mut Topic)| {
             let is_lax = Settings::of(before, topic).acks != "all";
@@ -169,8 +166,8 @@ fn place(cluster: &Inventory, replicas: &[i32], factor: usize, load: &mut BTreeM
     if placed.iter().all(|id| replicas.contains(id)) { replicas.to_vec() } else { placed }
 }
 
-/// The files `fixes.sh` and `reassignment.json`, for the topics at the indexes `kept`. Topics that no input names get no
-/// commands. Nor do those whose places are assumed, because a setting without its move can do harm.
+/// The files `fixes.sh` and `reassignment.json`, for the topics at the indexes `kept`. Topics that no input names get
+/// no commands. Nor do those whose places are assumed, because a setting without its move can do harm.
 pub fn files(before: &Inventory, proposal: &Proposal, kept: &[usize]) -> Vec<(String, String)> {
     let (mut moves, mut commands) = (Vec::new(), [String::new(), String::new()]);
     for nth in kept.iter().copied().filter(|nth| !before.topics[*nth].is_assumed && !before.topics[*nth].is_unplaced) {

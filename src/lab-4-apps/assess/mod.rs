@@ -1,8 +1,8 @@
 //! Says which topics of a user's cluster lose records or stop in which incident, and tries the fixes.
 //!
 //! `incidents` lists what can happen to an [`Inventory`]. `classes` simulates one partition of each class, in scenarios
-//! that `scenario` writes. `fixes` proposes changes, which are simulated in the same way. [`Assessment`] holds the result,
-//! `text` and `page` show it, and a [`Rule`] checks it.
+//! that `scenario` writes. `fixes` proposes changes, which are simulated in the same way. [`Assessment`] holds the
+//! result, `text` and `page` show it, and a [`Rule`] checks it.
 
 mod classes;
 mod fixes;
@@ -216,7 +216,8 @@ fn is_avoidable((kind, verdict): (&Kind, &Verdict)) -> bool {
     *verdict > if kind.is_single() { Verdict::Safe } else { Verdict::Stops } && *kind != Kind::AllPower
 }
 
-/// Orders topics by their avoidable losses, and then by their avoidable stops. The least that must go wrong counts most.
+/// Orders topics by their avoidable losses, and then by their avoidable stops. The least that must go wrong counts
+/// most.
 fn badness(verdicts: &BTreeMap<Kind, Verdict>) -> [[bool; Kind::ALL.len()]; 2] {
     let has =
         |wanted| Kind::ALL.map(|kind| verdicts.get(&kind).is_some_and(|it| *it >= wanted && is_avoidable((&kind, it))));
@@ -314,9 +315,11 @@ impl Assessment {
 impl Shape {
     fn of(cluster: &Inventory) -> Shape {
         let mut zones = BTreeMap::<String, Vec<i32>>::new();
-        cluster.brokers.iter().for_each(|broker| {
-            broker.rack.iter().for_each(|rack| zones.entry(rack.clone()).or_default().push(broker.id))
-        });
+        for broker in cluster.brokers.iter() {
+            for rack in broker.rack.iter() {
+                zones.entry(rack.clone()).or_default().push(broker.id);
+            }
+        }
         let own = cluster.topics.iter().filter(|topic| !is_internal(&topic.name));
         let (brokers, controllers, partitions) =
             (cluster.brokers.len(), cluster.controllers.len(), own.map(|it| it.partitions.len()).sum());

@@ -71,7 +71,8 @@ impl Assessment {
         page::render(include_str!("assess.html"), origin, values)
     }
 
-    /// A test case for each rule of the policy. Without a policy, each topic is one, and must survive every single failure.
+    /// A test case for each rule of the policy. Without a policy, each topic is one, and must survive every single
+    /// failure.
     ///
     /// # Errors
     /// Only if the XML cannot be written.

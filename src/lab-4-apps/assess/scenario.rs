@@ -57,7 +57,9 @@ fn rack(name: &str) -> String {
 fn machines(cluster: &Inventory, claim: &str, spare: usize, is_combined: bool, config: &Config) -> String {
     let mut text = format!("# {claim}\n");
     let renamed = (1..).zip(in_order(cluster)).filter(|(number, broker)| *number != broker.id);
-    renamed.for_each(|(number, broker)| text += &format!("# Broker {number} is your broker {}.\n", broker.id));
+    for (number, broker) in renamed {
+        text += &format!("# Broker {number} is your broker {}.\n", broker.id);
+    }
     let (brokers, controllers) = (cluster.brokers.len() + spare, cluster.controllers.len());
     let _ = writeln!(
         text,
@@ -114,7 +116,8 @@ fn settings(config: &Config) -> String {
 fn producer(topic: &str, config: &Config, start_ms: u64, records: u64, rate: f64) -> String {
     let (topic, config) = (quoted(topic), settings(config));
     format!(
-        "\n[[workload]]\nkind = \"produce\"\ntopic = {topic}\nstart = \"{start_ms}ms\"\nrecords = {records}\nrate = {rate}\n{config}"
+        "\n[[workload]]\nkind = \"produce\"\ntopic = {topic}\nstart = \"{start_ms}ms\"\nrecords = {records}\n\
+         rate = {rate}\n{config}"
     )
 }
 
@@ -163,7 +166,8 @@ impl<'a> Play<'a> {
         self.ends().last().map_or(0, |last| last.end) + 25
     }
 
-    /// The first lines of a scenario. Controllers have machines of their own, and the faults hit them with their brokers.
+    /// The first lines of a scenario. Controllers have machines of their own, and the faults hit them with their
+    /// brokers.
     fn begin(&self, subject: &str, spare: usize) -> String {
         let mut config = self.cluster.config.clone();
         // Few partitions of offsets keep a run short. The internal topics are assessed on their own.
@@ -194,21 +198,24 @@ impl<'a> Play<'a> {
             );
             text += &producer(&probe.name, &probe.producer, 0, 2 * (self.length_s() - 5), 2.0);
             text += &producer(&probe.name, &probe.producer, START_S * 1_000 - 700, 50, 50.0);
-            // Java's producer opens no new connection while it waits for one to a dead machine, and with two dead machines
-            // that can go on for minutes. A producer that starts late shows whether the partition itself takes writes.
+            // Java's producer opens no new connection while it waits for one to a dead machine, and with two dead
+            // machines that can go on for minutes. A producer that starts late shows whether the partition itself takes
+            // writes.
             if self.incident.kind != Kind::Restart {
                 text += &producer(&probe.name, &probe.producer, (START_S + 30) * 1_000, (self.outage_s - 30) / 2, 0.5);
             }
         }
         for broker in brokers + 1..=brokers + spare {
             text += &format!(
-                "\n[[fault]] # The replicas on this broker are not in sync.\nat = \"0s\"\ndo = \"crash\"\ntarget = \"broker({broker})\"\n"
+                "\n[[fault]] # The replicas on this broker are not in sync.\nat = \"0s\"\ndo = \"crash\"\n\
+                 target = \"broker({broker})\"\n"
             );
         }
         if brokers > 1 {
             let (at, by) = (START_S - 1, LAG_MS / 2);
             text += &format!(
-                "\n[[fault]] # The followers are {LAG_MS} ms behind.\nat = \"{at}s\"\ndo = \"delay\"\nfrom = \"brokers\"\nto = \"brokers\"\nby = \"{by}ms\"\nfor = \"1100ms\"\n"
+                "\n[[fault]] # The followers are {LAG_MS} ms behind.\nat = \"{at}s\"\ndo = \"delay\"\n\
+                 from = \"brokers\"\nto = \"brokers\"\nby = \"{by}ms\"\nfor = \"1100ms\"\n"
             );
         }
         text + &self.faults()
@@ -236,7 +243,8 @@ impl<'a> Play<'a> {
             let is_manual = self.cluster.consumer.get("enable.auto.commit").is_some_and(|value| value == "false");
             let commit = if is_manual { "after" } else { "automatic" };
             text += &format!(
-                "\n[[workload]]\nkind = \"consume\"\ntopic = \"events\"\ngroup = \"app\"\ncommit = \"{commit}\"\nprocessing = \"5ms\"\n{place}{config}"
+                "\n[[workload]]\nkind = \"consume\"\ntopic = \"events\"\ngroup = \"app\"\ncommit = \"{commit}\"\n\
+                 processing = \"5ms\"\n{place}{config}"
             );
         }
         match self.incident.kind {
@@ -270,7 +278,8 @@ impl<'a> Play<'a> {
                 self.roles[..2].iter().map(|broker| self.hit(*broker, START_S, "power-loss", lasts)).collect()
             }
             (Kind::LastReplica, None) => {
-                // The followers leave one after another. The one with the fewest records returns first, and the leader last.
+                // The followers leave one after another. The one with the fewest records returns first, and the leader
+                // last.
                 let back = |role: usize| START_S + self.outage_s - if role == 1 { 20 } else { 10 };
                 let away =
                     |(role, at): (usize, u64)| self.hit(self.roles[role], at, "controlled-shutdown", back(role) - at);

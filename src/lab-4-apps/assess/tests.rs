@@ -27,7 +27,9 @@ fn three_zones(topics: Vec<Topic>) -> Inventory {
 }
 
 fn in_turn(jobs: usize, work: &(dyn Fn(usize) + Sync)) {
-    (0..jobs).for_each(work);
+    for job in 0..jobs {
+        work(job);
+    }
 }
 
 /// The verdict of each topic in one incident.
@@ -228,7 +230,9 @@ fn nothing_is_called_safe_on_zones_that_are_unknown_or_assumed() {
 #[test]
 fn a_partition_without_a_leader_stops_everywhere_and_still_has_records_to_lose() {
     let mut cluster = small(vec![topic("offline", "1", &[&[3]]), topic("no-isr", "1", &[&[3, 2]])]);
-    cluster.topics.iter_mut().for_each(|topic| topic.partitions[0].leader = None);
+    for topic in cluster.topics.iter_mut() {
+        topic.partitions[0].leader = None;
+    }
     cluster.topics[1].partitions[0].isr.clear();
     assert_eq!(verdicts(&cluster, "disk-3"), [Verdict::Loses; 2]);
     assert_eq!(verdicts(&cluster, "disk-1"), [Verdict::Stops; 2]);

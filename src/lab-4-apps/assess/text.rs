@@ -58,8 +58,8 @@ pub fn stopped<'a>(mut topics: impl Iterator<Item = &'a TopicResult>) -> Option<
 
 /// Says how to tell Kafka the zones, if it does not know them.
 pub fn rackless(cluster: &Inventory) -> Option<String> {
-    let how = "An input shows brokers without broker.rack. Set it to each broker's zone, or set spec.kafka.rack in Strimzi. \
-        Kafka then spreads new partitions over the zones, but it moves no existing replica.";
+    let how = "An input shows brokers without broker.rack. Set it to each broker's zone, or set spec.kafka.rack in \
+        Strimzi. Kafka then spreads new partitions over the zones, but it moves no existing replica.";
     (cluster.lacks_racks && cluster.zones().len() > 1).then(|| how.to_owned())
 }
 
@@ -333,7 +333,8 @@ impl Assessment {
         let drifted = Vec::from_iter(chosen().filter(|topic| topic.has_drifted).map(|topic| topic.name.clone()));
         let drift = (!drifted.is_empty()).then(|| {
             format!(
-                "The cluster differs from the KafkaTopic of {}, whose values are assessed. The listing alone shows today's state.",
+                "The cluster differs from the KafkaTopic of {}, whose values are assessed. The listing alone shows \
+                 today's state.",
                 some(&drifted, 3)
             )
         });
@@ -557,7 +558,9 @@ impl Assessment {
         let mut text = String::new();
         let write = |text: &mut String, section: &Section| {
             let _ = writeln!(text, "{}", look.bold(&section.heading));
-            section.lines.iter().for_each(|line| wrap(text, line, "  ", look));
+            for line in section.lines.iter() {
+                wrap(text, line, "  ", look);
+            }
             text.push('\n');
         };
         write(&mut text, &self.understood());
@@ -568,7 +571,9 @@ impl Assessment {
         text += &self.grid(look);
         wrap(&mut text, &format!("{LEGEND} {NORMAL}"), "", look);
         text.push('\n');
-        self.sections(view).iter().for_each(|section| write(&mut text, section));
+        for section in self.sections(view).iter() {
+            write(&mut text, section);
+        }
         text.truncate(text.trim_end().len() + 1);
         text
     }
@@ -603,8 +608,8 @@ impl Assessment {
 
 pub(super) const NO_RACK: &str = "Set broker.rack, because Kafka ignores the zones without it when it places replicas.";
 
-pub(super) const NORMAL: &str = "A loss when all machines lose power is normal. Kafka's recommended settings have it too, \
-    because they rely on replicas and do not flush each write.";
+pub(super) const NORMAL: &str = "A loss when all machines lose power is normal. Kafka's recommended settings have it \
+    too, because they rely on replicas and do not flush each write.";
 
 const LEGEND: &str = "A cell is the worst incident of its kind. stops = writes wait until the incident ends; \
     loses = acknowledged records are gone. unclean = unclean elections are on.";

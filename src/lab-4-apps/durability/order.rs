@@ -12,8 +12,8 @@ pub struct Inversion {
 }
 
 /// Explains the differences in the wrong direction that are too small for an [`Inversion`].
-pub const CHANCE: &str = "Chance can give a stricter setting or a milder incident the higher figure. In those cases the \
-    intervals overlap, and the median loss is at most a quarter and 5 records higher.";
+pub const CHANCE: &str = "Chance can give a stricter setting or a milder incident the higher figure. In those cases \
+    the intervals overlap, and the median loss is at most a quarter and 5 records higher.";
 
 impl Inversion {
     pub fn all(cells: &[Cell]) -> Vec<Inversion> {

@@ -16,8 +16,8 @@ use super::figures::Figures;
 use super::order::CHANCE;
 use super::{CLASSES, Cell, Inversion, Plan, Results, SETTINGS, Timing, class, label, search};
 
-const METHOD: &str = "Faults last up to 30 s, and pauses are medians. A run puts the fault at a random moment, the same \
-    one for every setting. A schedule of the search aims it at a dangerous moment. \"No loss found\" is no proof.";
+const METHOD: &str = "Faults last up to 30 s, and pauses are medians. A run puts the fault at a random moment, the \
+    same one for every setting. A schedule of the search aims it at a dangerous moment. \"No loss found\" is no proof.";
 const OTHER_PARTITIONS: &str = "Leader and followers are those of the first producer's partition 0. The same brokers \
     can lead other partitions, and their losses count too.";
 /// The most cells in the wrong order that a report names.
@@ -117,8 +117,8 @@ impl Durability<'_> {
                 count => count.to_string(),
             });
         format!(
-            "Records were lost in {zero} of {} incidents with acks=0, in {one} with acks=1, and in {all} with acks=all. \
-             Adding min.insync.replicas=2 leaves {min_isr}, and adding flush.messages=1 leaves {flush}.",
+            "Records were lost in {zero} of {} incidents with acks=0, in {one} with acks=1, and in {all} with \
+             acks=all. Adding min.insync.replicas=2 leaves {min_isr}, and adding flush.messages=1 leaves {flush}.",
             CLASSES.len()
         )
     }
@@ -205,7 +205,8 @@ impl Durability<'_> {
         })
     }
 
-    /// Explains one loss of each setting between acks=1 and the strictest. It prefers a loss that the next setting avoids.
+    /// Explains one loss of each setting between acks=1 and the strictest. It prefers a loss that the next setting
+    /// avoids.
     fn losses(&self) -> Vec<Loss> {
         let cells = &self.results.cells;
         let chosen = |setting: usize| {

@@ -51,8 +51,8 @@ const LEADER_RESTART: Incident = Incident {
     faults: |p, _| fault_table("at = \"1s..3s\"", "controlled-shutdown", &format!("leader({p})"), "12s..13s"),
 };
 
-/// The power fails at a time, because the moment at which the ISR shrinks differs between settings. With Kafka's default
-/// session of 9 s, the leader is alone by then.
+/// The power fails at a time, because the moment at which the ISR shrinks differs between settings. With Kafka's
+/// default session of 9 s, the leader is alone by then.
 const LAST_REPLICA: Incident = Incident {
     faults: |p, brokers| {
         incident("two-away").faults(p, brokers)

@@ -1,5 +1,5 @@
-//! The one table of changes that may be remedies. A row says only when a change is worth a run, and takes its value from
-//! the run. Whether it helps is for the trials.
+//! The one table of changes that may be remedies. A row says only when a change is worth a run, and takes its value
+//! from the run. Whether it helps is for the trials.
 
 use std::time::Duration;
 
@@ -178,7 +178,8 @@ const ROWS: &[Row] = {
         row(&[Reordered], Producer, "keys", |it| when(it.load()?.keys.is_none() && it.topic.partitions > 1, 1))
             .but("Records with the same key go to one partition, and so to one member."),
         row(&[Late, Skipped, Unprocessed], Consumer, "workers", |it| when(it.processing().is_some() && it.member()?.workers == 1, 8)).last()
-            .but("Workers change the order of records, and a commit can pass one that is not finished. A crash then skips it."),
+            .but("Workers change the order of records, and a commit can pass one that is not finished. A crash then \
+                skips it."),
         row(&[Gone], Topic, "flush.messages", |it| when(it.config.log.flush_messages > 1, 1)).last()
             .but("Every append then waits for an fsync, which limits the throughput."),
         row(&[Paused, Failed, Late], Topic, "min.insync.replicas", |it| when(it.config.min_insync_replicas > 1 && it.run.under_replicated_ms > 0, 1)).last()
@@ -191,8 +192,8 @@ const ROWS: &[Row] = {
 /// The settings that make up the usual advice for durability.
 const PACKAGE: [&str; 4] = ["acks", "replication-factor", "min.insync.replicas", "unclean.leader.election.enable"];
 
-/// Keys with one of these parts are not returned to their defaults. They choose what the scenario is about, or only make
-/// some housekeeping happen within a short run.
+/// Keys with one of these parts are not returned to their defaults. They choose what the scenario is about, or only
+/// make some housekeeping happen within a short run.
 const NO_DEFAULT: &[&str] = &[
     "acks",
     "auto.offset.reset",

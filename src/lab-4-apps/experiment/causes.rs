@@ -53,7 +53,8 @@ pub fn find(
             }
         }
         if search.does_damage(&rest)? {
-            // A part of a known set may do the damage now and then by a race, which any further fault would seem to cause.
+            // A part of a known set may do the damage now and then by a race, which any further fault would seem to
+            // cause.
             let other = search.smallest(rest, &Factors::new())?;
             if sets.iter().all(|known| known.is_disjoint(&other)) || search.does_damage_on(&other, 0.9)? {
                 sets.push(other);
@@ -83,7 +84,8 @@ impl Search<'_, '_> {
         Ok(Vec::from_iter(&self.smallest(suspects.clone(), causes)? - causes))
     }
 
-    /// Leaves out every member that the damage does not need, except those that are `fixed`. Halves go first, so that many members cost few runs.
+    /// Leaves out every member that the damage does not need, except those that are `fixed`. Halves go first, so that
+    /// many members cost few runs.
     fn smallest(&mut self, mut set: Factors, fixed: &Factors) -> Result<Factors, Spent> {
         let mut size = set.len().div_ceil(2).max(1);
         loop {
@@ -132,7 +134,9 @@ impl Search<'_, '_> {
         let is_left_out = |factor: Factor| self.all.contains(&factor) && !kept.contains(&factor);
         let defects = variant.cluster.defects.iter().filter(|defect| !is_left_out(Factor::Defect(defect.name())));
         variant.cluster.defects = defects.collect();
-        before.pinned.iter().for_each(|(index, fault)| variant.faults[*index] = fault.clone());
+        for (index, fault) in before.pinned.iter() {
+            variant.faults[*index] = fault.clone();
+        }
         let is_kept = |index: &usize| kept.contains(&Factor::Fault(index + 1)) && before.pinned.contains_key(index);
         let (stay, gone): (Vec<usize>, Vec<usize>) = (0..variant.faults.len()).partition(is_kept);
         variant.faults = without(&variant.faults, &gone, &before.fired);

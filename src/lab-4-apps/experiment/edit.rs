@@ -3,6 +3,7 @@
 
 use faultline_config::{ClientProfile, Scope, canonical_name};
 use faultline_scenario::{Scenario, Variant, Workload};
+use itertools::Itertools as _;
 use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, TableLike, Value, value};
 
 /// The table that a key belongs to.
@@ -56,7 +57,7 @@ impl Change {
                 false => names.join(" and "),
             }
         };
-        self.edits.iter().map(name).collect::<Vec<_>>().join(" and ")
+        self.edits.iter().map(name).join(" and ")
     }
 
     pub fn caveats(&self, variant: &Variant) -> Vec<&'static str> {
@@ -81,7 +82,8 @@ impl Change {
         for (axis, point) in &original.variants[0].point {
             matrix.insert(axis, value(Array::from_iter([point.as_str()])));
         }
-        // The implicit axis `acks` concerns only the producers without their own value, and a written axis may not do that.
+        // The implicit axis `acks` concerns only the producers without their own value, and a written axis may not do
+        // that.
         if tables(&mut document, "workload").iter().any(|workload| workload.contains_key("acks"))
             && let Some(acks) = matrix.remove("acks")
         {
@@ -173,7 +175,9 @@ impl Edit {
     fn set(&self, table: &mut dyn TableLike, is_same: impl Fn(&str) -> bool) -> Option<()> {
         if self.key == "replication-factor" {
             let partitions = table.remove("replicas").and_then(|replicas| Some(replicas.as_array()?.len() as i64));
-            partitions.into_iter().for_each(|partitions| drop(table.insert("partitions", value(partitions))));
+            for partitions in partitions {
+                table.insert("partitions", value(partitions));
+            }
         }
         if self.value == "never" {
             table.remove(&self.key);
@@ -185,7 +189,9 @@ impl Edit {
             is_same(key) || (self.key == "commit" && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
         };
         let spellings = Vec::from_iter(config.iter().map(|(key, _)| key.to_owned()).filter(|key| is_same(key)));
-        spellings.iter().for_each(|key| drop(config.remove(key)));
+        for key in spellings.iter() {
+            config.remove(key);
+        }
         let typed = match self.value.parse::<Value>() {
             _ if self.key == "defects" => Value::Array(Array::new()),
             Ok(number @ (Value::Integer(_) | Value::Boolean(_))) => number,

@@ -187,7 +187,8 @@ impl Survey {
     }
 }
 
-/// The kinds of damage of a run that experiments can look into, the worst first. The damage that refutes the claim leads.
+/// The kinds of damage of a run that experiments can look into, the worst first. The damage that refutes the claim
+/// leads.
 fn gauges(variant: &Variant, report: &RunReport) -> Vec<Gauge> {
     let gauge = |harm| Gauge { harm, counts_overtaken: false };
     // All other damage may follow from a bug, so it has an experiment only if the claim is about it.
@@ -223,8 +224,8 @@ pub fn has_damage(scenario: &Scenario, variant: usize, report: &RunReport) -> bo
     report.verdict < Verdict::Unfinished && !gauges(&scenario.variants[variant], report).is_empty()
 }
 
-/// Experiments on each kind of damage of a run, and adds the causes and remedies to its `report`. `text` is the file from
-/// which `scenario` was read.
+/// Experiments on each kind of damage of a run, and adds the causes and remedies to its `report`. `text` is the file
+/// from which `scenario` was read.
 pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut RunReport, budget: Budget) {
     if !has_damage(scenario, variant, report) {
         return;

@@ -65,7 +65,9 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
         && survey.damaged[0].report.metric("reprocessed") > 0
         && members.any(|member| member.output.is_none() && member.commit != CommitStyle::Before)
     {
-        found.iter_mut().for_each(|remedy| remedy.caveats.push(AT_LEAST_ONCE));
+        for remedy in found.iter_mut() {
+            remedy.caveats.push(AT_LEAST_ONCE);
+        }
     }
     found
 }
@@ -75,7 +77,8 @@ fn is_enough(remedy: &Remedy) -> bool {
     (remedy.effect.after == 0 || remedy.effect.damage.is_time()) && is_fair(remedy)
 }
 
-/// Whether a remedy harms no other records. A send that fails or is repeated is a fair price for one that would be missed.
+/// Whether a remedy harms no other records. A send that fails or is repeated is a fair price for one that would be
+/// missed.
 fn is_fair(remedy: &Remedy) -> bool {
     let saves_records = matches!(remedy.effect.damage, Harm::Gone | Harm::Skipped | Harm::Unprocessed);
     remedy.costs.iter().all(|cost| cost.damage.is_time() || (saves_records && cost.damage >= Harm::Repeated))

@@ -50,20 +50,26 @@ fn spans(files: &LogFiles, zero_ms: i64) -> Spans {
                     let header = batch.header();
                     let codec = CODECS.get((header.attributes & 7) as usize).unwrap_or(&"");
                     add("batches", header.base_offset, header.last_offset(), format!("{} B{codec}", header.size_bytes));
-                    timestamps(batch).for_each(|(offset, at)| add("timestamps", offset, offset, seconds(at)));
+                    for (offset, at) in timestamps(batch) {
+                        add("timestamps", offset, offset, seconds(at));
+                    }
                 }
                 if let Some(last) = batches.last() {
                     add("segments", Offset(base), last.info().last_offset, format!("{base}.log · {} B", content.len()));
                 }
             }
-            "index" => content.chunks_exact(8).for_each(|entry| {
-                let offset = Offset(base + number(&entry[..4]));
-                add("index", offset, offset, number(&entry[4..]).to_string());
-            }),
-            "timeindex" => content.chunks_exact(12).for_each(|entry| {
-                let offset = Offset(base + number(&entry[8..]));
-                add("time-index", offset, offset, seconds(number(&entry[..8])));
-            }),
+            "index" => {
+                for entry in content.chunks_exact(8) {
+                    let offset = Offset(base + number(&entry[..4]));
+                    add("index", offset, offset, number(&entry[4..]).to_string());
+                }
+            }
+            "timeindex" => {
+                for entry in content.chunks_exact(12) {
+                    let offset = Offset(base + number(&entry[8..]));
+                    add("time-index", offset, offset, seconds(number(&entry[..8])));
+                }
+            }
             _ => {}
         }
     }

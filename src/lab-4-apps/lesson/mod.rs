@@ -190,13 +190,17 @@ impl Lesson {
                 of_moment.or_else(|| report.number(name))
             });
             if !found.is_empty() || (is_refuted && stop.expect.is_empty()) {
-                told.say.values_mut().zip(DOUBT).for_each(|(text, doubt)| text.insert_str(0, doubt));
+                for (text, doubt) in told.say.values_mut().zip(DOUBT) {
+                    text.insert_str(0, doubt);
+                }
             }
             differences.extend(found.iter().map(|what| format!("step {}: {what}", index + 1)));
             stops.push(told);
         }
         // A later step shows the answer to a question, so any difference can make that answer wrong.
-        stops.iter_mut().filter(|_| !differences.is_empty()).for_each(|stop| stop.ask = None);
+        for stop in stops.iter_mut().filter(|_| !differences.is_empty()) {
+            stop.ask = None;
+        }
         let mut scene = self.scene(&report, &outcome)?;
         scene.changes.extend(files.into_iter().map(|(at, spans)| (at, Change::Files(spans))));
         scene.changes.sort_by_key(|(at, _)| *at);

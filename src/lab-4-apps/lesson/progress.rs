@@ -9,6 +9,7 @@ use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_scenario::{CONTROLLERS, Condition, Counter, When};
 use faultline_trace::{MemberEvent, TraceEvent, TraceKind};
 use faultline_world::Time;
+use itertools::Itertools as _;
 
 /// One partition so far.
 #[derive(Clone, Default, Debug)]
@@ -157,7 +158,7 @@ impl<'a> Progress<'a> {
         match name {
             "leader" => Some(of.leader.to_string()),
             "epoch" => Some(of.epoch.to_string()),
-            "isr" => Some(of.isr.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")),
+            "isr" => Some(of.isr.iter().map(u32::to_string).join(", ")),
             "sent" => Some(of.sent.to_string()),
             "acked" => Some(of.acked.to_string()),
             "committed" => Some(of.committed.to_string()),

@@ -249,7 +249,9 @@ pub fn page(name: &str, mut first: PlayResponse, site: Option<&Site>) -> Result<
         is_default,
         site => site.map(Serde),
         worker => script::link(modules!("js": wasm worker)),
-        script => script::link(modules!("js": data server module packing consequence scenario link faults map settings result main)),
+        script => script::link(modules!(
+            "js": data server module packing consequence scenario link faults map settings result main
+        )),
         player => player::html(&tabs, 0),
         // Nothing in the data may end the script that holds them.
         first => first.replace("</", "<\\/"),

@@ -49,8 +49,10 @@ fn a_click_adds_a_fault_that_a_second_one_ends() {
 
 #[test]
 fn a_setting_replaces_every_other_value_of_it() {
-    const TEXT: &str = "# The claim.\n[matrix]\nacks = [\"0\", \"1\"]\n\n[[topic]]\nname = \"t\"\nreplication-factor = 3\n\n\
-                        [[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 3\n\n[expect]\n\"acks=0\" = { lost = 0 }\n";
+    const TEXT: &str = "# The claim.\n[matrix]\nacks = [\"0\", \"1\"]\n\n[[topic]]\nname = \"t\"\n\
+        replication-factor = 3\n\n\
+                        [[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 3\n\n[expect]\n\
+                        \"acks=0\" = { lost = 0 }\n";
     assert_eq!(played(&asked(TEXT, Value::Null)).runs.len(), 2);
     let set = |text: &str, key: &str, value: Value| asked(text, json!({ "set": { "key": key, "value": value } }));
     let all = set(TEXT, "acks", json!("all"));

@@ -23,12 +23,12 @@ const DECISION: &str = "decision";
 /// Seeds that a store keeps for each point. With fewer, variations resemble each other too much.
 const SEEDS_KEPT: usize = 128;
 
-/// The points of one run: a situation and a fault, or `decision` and a defect. The higher the score of a point, the more its
-/// run is worth varying.
+/// The points of one run: a situation and a fault, or `decision` and a defect. The higher the score of a point, the
+/// more its run is worth varying.
 pub type Points = BTreeMap<(&'static str, &'static str), usize>;
 
-/// A decision scores how often the run reached it, because each time is a chance to go wrong. A fault scores how many different
-/// decisions the run reached.
+/// A decision scores how often the run reached it, because each time is a chance to go wrong. A fault scores how many
+/// different decisions the run reached.
 pub fn points(variant: &Variant, outcome: &RunOutcome) -> Points {
     let decisions = outcome.asked.iter().count();
     let hits = situations::of(&outcome.trace).into_iter();
@@ -158,7 +158,9 @@ impl Store {
     pub fn parse(text: &str) -> serde_json::Result<Store> {
         let Store { profile, generator, mut coverage } = serde_json::from_str(text)?;
         if generator != generate::fingerprint(profile) {
-            coverage.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|reached| reached.best.clear());
+            for reached in coverage.0.values_mut().flat_map(BTreeMap::values_mut) {
+                reached.best.clear();
+            }
         }
         Ok(Store { coverage, ..Store::new(profile) })
     }

@@ -316,7 +316,11 @@ fn latency() -> BoxedStrategy<Latency> {
         2 => Just(uniform(1_000, 30_000)),
         2 => Just(uniform(20_000, 25_000)),
         1 => Just(uniform(50_000, 100_000)),
-        1 => Just(Latency::Bimodal { fast: (us(200), us(500)), slow: (us(20_000), us(200_000)), slow_share: Ppm(20_000) }),
+        1 => Just(Latency::Bimodal {
+            fast: (us(200), us(500)),
+            slow: (us(20_000), us(200_000)),
+            slow_share: Ppm(20_000)
+        }),
     ]
     .boxed()
 }

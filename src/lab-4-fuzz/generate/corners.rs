@@ -1,5 +1,5 @@
-//! Settings and coincidences that the other parts never draw, and in which careless code goes wrong. They are drawn with the
-//! operations, so a seed keeps the rest of its scenario.
+//! Settings and coincidences that the other parts never draw, and in which careless code goes wrong. They are drawn
+//! with the operations, so a seed keeps the rest of its scenario.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use super::{Pace, at_time, request_of};
 
 #[derive(Clone, Debug)]
 pub(super) struct Corners {
-    /// The first topic's own `min.insync.replicas`, `unclean.leader.election.enable` and `flush.messages`. They are drawn apart
-    /// from those of the brokers, so code that reads the wrong one often gets another value.
+    /// The first topic's own `min.insync.replicas`, `unclean.leader.election.enable` and `flush.messages`. They are
+    /// drawn apart from those of the brokers, so code that reads the wrong one often gets another value.
     overrides: Option<(i16, bool, u32)>,
     /// `producer.id.block.size`
     id_block: Option<i32>,
@@ -63,7 +63,8 @@ impl Corners {
     }
 }
 
-/// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes late.
+/// The response to a leader's next AlterPartition request is lost, and the metadata that has the same change comes
+/// late.
 fn hide_isr_change(variant: &mut Variant, at: Duration, lasts: Duration) {
     let responses = |key: ApiKey, count| Messages {
         request: request_of(key),

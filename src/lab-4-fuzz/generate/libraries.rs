@@ -34,7 +34,9 @@ impl Libraries {
             match workload {
                 Workload::Produce { config, .. } => {
                     let mut own = client.producer();
-                    kept.iter().for_each(|(key, value)| own.set(key, value).expect("it was drawn for Java"));
+                    for (key, value) in kept.iter() {
+                        own.set(key, value).expect("it was drawn for Java");
+                    }
                     (own.client_id, own.defects) = (config.client_id.clone(), config.defects);
                     if own.settle(is_set).is_ok() {
                         *config = own;
@@ -44,7 +46,9 @@ impl Libraries {
                     if config.group_instance_id.is_none() || client.has("group.instance.id") =>
                 {
                     let mut own = client.consumer();
-                    kept.iter().for_each(|(key, value)| own.set(key, value).expect("it was drawn for Java"));
+                    for (key, value) in kept.iter() {
+                        own.set(key, value).expect("it was drawn for Java");
+                    }
                     // The members of a group need a common assignor, and the fetch has to end before its request does.
                     if client
                         .allows("partition.assignment.strategy", &config.entries()["partition.assignment.strategy"])

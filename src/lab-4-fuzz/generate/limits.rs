@@ -56,10 +56,17 @@ impl Limit {
                 // The 200 bytes are for the headers, so that one record always fits.
                 topics[0].config.insert("max.message.bytes".to_owned(), (2 * largest + 200).to_string());
             }
-            Limit::SmallBuffer(max_block) => producers.for_each(|(value_bytes, config)| {
-                (config.buffer_memory, config.max_block) = (2 * config.batch_size.max(value_bytes + 200), max_block);
-            }),
-            Limit::RoundRobin => producers.for_each(|(_, config)| config.partitioner = Partitioner::RoundRobin),
+            Limit::SmallBuffer(max_block) => {
+                for (value_bytes, config) in producers {
+                    (config.buffer_memory, config.max_block) =
+                        (2 * config.batch_size.max(value_bytes + 200), max_block);
+                }
+            }
+            Limit::RoundRobin => {
+                for (_, config) in producers {
+                    config.partitioner = Partitioner::RoundRobin;
+                }
+            }
             Limit::NoOffsetReset => {
                 if let Some(Workload::Consume { config, .. }) = workloads.last_mut() {
                     config.auto_offset_reset = OffsetReset::None;

@@ -134,7 +134,8 @@ pub fn scenario(profile: Profile, seed: u64) -> Scenario {
     Scenario { seed, ..drawn.scenario(additions) }
 }
 
-/// The parts of a scenario that have their own random stream. A new part goes last, so that the others keep their values.
+/// The parts of a scenario that have their own random stream. A new part goes last, so that the others keep their
+/// values.
 #[derive(Clone, Debug)]
 struct Additions {
     operations: operations::Operations,
@@ -211,11 +212,15 @@ impl Additions {
         if let Some(limit) = self.limit {
             limit.apply(variant, pace);
         }
-        self.rejections.into_iter().for_each(|rejected| rejected.apply(variant, pace));
+        for rejected in self.rejections {
+            rejected.apply(variant, pace);
+        }
         applications::apply(self.applications, variant, pace);
         let duration = self.quiet.map_or(Duration::from_secs(pace.seconds()), |quiet| quiet.apply(variant, pace));
         variant.workloads.extend(self.past.and_then(|records| workloads::past(&variant.workloads, records)));
-        self.libraries.into_iter().for_each(|libraries| libraries.apply(variant));
+        for libraries in self.libraries {
+            libraries.apply(variant);
+        }
         duration
     }
 }
@@ -278,7 +283,9 @@ pub fn schedules(own: &Scenario, profile: Profile) -> BoxedStrategy<Scenario> {
         // A transactional producer waits as long as a fault lasts, so without a duration nothing would end the run.
         if own.duration.is_none() && own.variants[0].has_transactions() {
             let endless = faults.iter_mut().filter(|fault| fault.duration.is_none() && fault.action.lasts());
-            endless.for_each(|fault| fault.duration = Some(Duration::from_secs(shape.pace.seconds())));
+            for fault in endless {
+                fault.duration = Some(Duration::from_secs(shape.pace.seconds()));
+            }
         }
         faults.extend(of_commands);
         own.variants[0].faults = faults;

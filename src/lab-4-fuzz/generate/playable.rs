@@ -59,9 +59,13 @@ fn fitted(mut scenario: Scenario, defects: Defects, can_play: &impl Fn(&Scenario
     let Variant { cluster, workloads, faults, .. } = &mut scenario.variants[0];
     cluster.defects = defects;
     fit_cluster(cluster);
-    workloads.iter_mut().for_each(fit_client);
+    for workload in workloads.iter_mut() {
+        fit_client(workload);
+    }
     let mut faults = std::mem::take(faults);
-    faults.iter_mut().for_each(fit_fault);
+    for fault in faults.iter_mut() {
+        fit_fault(fault);
+    }
     let with = |faults: Vec<Fault>| {
         let mut scenario = scenario.clone();
         scenario.variants[0].faults = faults;

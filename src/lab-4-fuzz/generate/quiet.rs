@@ -61,7 +61,9 @@ impl Quiet {
         variant.faults.push(Fault::generated(at_time(usual), action, target, Some(LONG_FAULT)));
         let duration = usual + LONG_FAULT + CALM;
         slow_down_servers(&mut variant.cluster.config);
-        variant.workloads.iter_mut().for_each(|workload| slow_down_client(workload, duration));
+        for workload in variant.workloads.iter_mut() {
+            slow_down_client(workload, duration);
+        }
         duration
     }
 }

@@ -48,8 +48,8 @@ impl Snapshots {
     }
 }
 
-/// The active controller fails while an administrator changes the voters. Late fetches keep each change uncommitted for a
-/// while, and also the first record of the next leader, which must reject changes until then.
+/// The active controller fails while an administrator changes the voters. Late fetches keep each change uncommitted for
+/// a while, and also the first record of the next leader, which must reject changes until then.
 #[derive(Clone, Debug)]
 pub(super) struct VoterChanges {
     /// The start of the late fetches and the duration of the failure, in milliseconds of a brisk cluster.

@@ -16,8 +16,10 @@ const ERRORS: &[(&[ApiKey], &[ErrorCode])] = &[
     (&[Fetch, ListOffsets, OffsetForLeaderEpoch], &[NotLeaderOrFollower, UnknownLeaderEpoch, TopicAuthorizationFailed]),
     (&[Metadata], &[LeaderNotAvailable, TopicAuthorizationFailed]),
     (&[FindCoordinator], &[CoordinatorNotAvailable]),
-    (&[JoinGroup, SyncGroup, Heartbeat, ConsumerGroupHeartbeat, OffsetCommit, OffsetFetch], &[NotCoordinator, GroupAuthorizationFailed]),
-    (&[InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn], &[NotCoordinator, CoordinatorLoadInProgress, TransactionalIdAuthorizationFailed]),
+    (&[JoinGroup, SyncGroup, Heartbeat, ConsumerGroupHeartbeat, OffsetCommit, OffsetFetch],
+        &[NotCoordinator, GroupAuthorizationFailed]),
+    (&[InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn],
+        &[NotCoordinator, CoordinatorLoadInProgress, TransactionalIdAuthorizationFailed]),
 ];
 
 #[derive(Clone, Debug)]

@@ -113,7 +113,8 @@ pub(super) fn faults(pace: Pace, id: String) -> BoxedStrategy<Vec<Fault>> {
     // Longer than many of the clients' timeouts, which do not depend on the pace.
     let by = (200..12_000_u64).prop_map(Duration::from_millis);
     let action = prop_oneof![
-        5 => (messages.clone(), by).prop_map(|(messages, by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
+        5 => (messages.clone(), by)
+            .prop_map(|(messages, by)| Action::Network(NetworkAction::DelayMessage { messages, by })),
         1 => messages.prop_map(|messages| Action::Network(NetworkAction::DropMessage { messages })),
         2 => select(vec![ProcessAction::Crash, ProcessAction::Pause]).prop_map(Action::Process),
     ];

@@ -149,7 +149,8 @@ fn run_only(scenario: &Scenario, seed: u64) -> RunOutcome {
     run_one(scenario, 0, seed)
 }
 
-/// Removes the faults that a failure does not need, and keeps the cluster as it is. The result does not depend on the clock.
+/// Removes the faults that a failure does not need, and keeps the cluster as it is. The result does not depend on the
+/// clock.
 pub fn fewest_faults(run: Runner<'_>, scenario: Scenario, failure: Failure, oracle: Oracle<'_>) -> (Scenario, Failure) {
     let mut search = Search::new(run, scenario, failure, oracle, Budget { runs: 400, time: Duration::MAX });
     search.begin();
@@ -477,7 +478,9 @@ mod tests {
         let set = |search: &Search<'_>, keys: [&str; 2]| {
             let defaults = BrokerConfig::default().entries();
             let set = |variant: &mut Variant| {
-                keys.iter().for_each(|key| variant.cluster.config.set(key, &defaults[key]).expect("a default"));
+                for key in keys.iter() {
+                    variant.cluster.config.set(key, &defaults[key]).expect("a default");
+                }
             };
             search.with(set)
         };

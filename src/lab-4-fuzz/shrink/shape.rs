@@ -188,7 +188,11 @@ type Entries = BTreeMap<&'static str, String>;
 fn reset(search: &mut Search<'_>, defaults: &Entries, now: &Entries, set: impl Fn(&mut Variant, &str, &str)) {
     let differing: Vec<&'static str> =
         now.iter().filter(|(key, value)| defaults.get(*key) != Some(*value)).map(|(key, _)| *key).collect();
-    let reset_all = |variant: &mut Variant| differing.iter().for_each(|key| set(variant, key, &defaults[key]));
+    let reset_all = |variant: &mut Variant| {
+        for key in differing.iter() {
+            set(variant, key, &defaults[key]);
+        }
+    };
     if differing.len() > 1 && search.offer_with(reset_all) {
         return;
     }

@@ -1,7 +1,7 @@
 //! Lets proptest shrink a scenario by removing its faults.
 //!
-//! proptest's own shrinking would simplify each drawn number in turn. It uses up its budget on them, and passes over the
-//! schedule only once, so faults remain that the failure does not need.
+//! proptest's own shrinking would simplify each drawn number in turn. It uses up its budget on them, and passes over
+//! the schedule only once, so faults remain that the failure does not need.
 
 use faultline_runner::run::run_one;
 use faultline_scenario::Scenario;

@@ -43,7 +43,8 @@ pub struct Gauge {
 }
 
 impl Gauge {
-    /// `since` is the time since the last call, which also shows a machine that was suspended. `servers` are process ids.
+    /// `since` is the time since the last call, which also shows a machine that was suspended. `servers` are process
+    /// ids.
     pub fn look(&mut self, now: Time, since: Duration, is_starting: bool, servers: impl Iterator<Item = u32>) {
         let Conditions { longest_wait, longest_start } = &mut self.conditions;
         self.starting_for = if is_starting { self.starting_for + since } else { Duration::ZERO };

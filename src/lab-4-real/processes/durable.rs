@@ -136,7 +136,9 @@ impl PageCache {
     pub fn age(&mut self, directory: &Path, now: Time, rng: &mut Rng) -> io::Result<()> {
         self.look(directory, now);
         if let Some(flusher) = &self.flusher {
-            self.files.values_mut().for_each(|seen| seen.dirty.draw_age(flusher, now, rng));
+            for seen in self.files.values_mut() {
+                seen.dirty.draw_age(flusher, now, rng);
+            }
         }
         note_all(directory)
     }

@@ -170,7 +170,12 @@ impl Bridge {
         let mut replies = self.replies.borrow_mut();
         while let Some((client, _)) = replies.front() {
             match self.alive.borrow().get(client) {
-                Some(machine) => return self.wakers.borrow().get(machine).into_iter().for_each(Waker::wake_by_ref),
+                Some(machine) => {
+                    for waker in self.wakers.borrow().get(machine) {
+                        waker.wake_by_ref();
+                    }
+                    return;
+                }
                 None => drop(replies.pop_front()),
             }
         }
@@ -561,7 +566,8 @@ impl Consumer {
         }));
     }
 
-    /// Makes a call that uses or changes the positions. They must not be past records that the application has not seen.
+    /// Makes a call that uses or changes the positions. They must not be past records that the application has not
+    /// seen.
     fn call_between_polls(&mut self, name: &str, arguments: Json) {
         if matches!(self.polling, Polling::Waiting | Polling::Returned(..)) {
             self.remote.call("take-back", Json::Null);
@@ -581,7 +587,9 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Threw(thrown, positions) => self.note_thrown(&thrown, positions),
             Reply::Member(generation, id) => {
-                self.group.iter_mut().for_each(|of| (of.generation_id, of.member_id) = (generation, id.clone()));
+                for of in self.group.iter_mut() {
+                    (of.generation_id, of.member_id) = (generation, id.clone());
+                }
             }
             Reply::Assigned(partitions) => {
                 let (partitions, generation) = (self.forget(partitions), self.generation());
@@ -594,7 +602,9 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Lost(partitions) => {
                 let partitions = self.forget(partitions);
-                self.group.iter_mut().for_each(|group| group.generation_id = -1);
+                for group in self.group.iter_mut() {
+                    group.generation_id = -1;
+                }
                 self.news.rebalances.push(RebalanceEvent::Lost(partitions));
             }
             Reply::Committed(offsets) => self.note_commit(offsets, Ok(())),
@@ -814,7 +824,9 @@ mod tests {
                  retrying (0 attempts left). Error: {retried}"
             ));
             bridge.receive(r#"["p.0", {"ended": [[0, "orders-0", -1, ["", 19]]]}]"#).unwrap();
-            (0..2).for_each(|_| producer.on_timer(&mut net));
+            for _ in 0..2 {
+                producer.on_timer(&mut net);
+            }
             producer.reports[0].outcome
         };
         let error = ClientError::Broker(ErrorCode::NotEnoughReplicas);
@@ -831,7 +843,9 @@ mod tests {
             producer.begin_transaction();
             producer.end_transaction(Time::ZERO, is_commit, &mut net);
             bridge.note_request("p.0", &(request as i16).to_be_bytes());
-            (0..steps).for_each(|_| producer.on_timer(&mut net));
+            for _ in 0..steps {
+                producer.on_timer(&mut net);
+            }
             producer.kill();
             assert_eq!(bridge.machine_of("p.0"), None, "it cannot commit later");
             producer.may_have_committed()
@@ -846,8 +860,9 @@ mod tests {
     #[test]
     fn a_truncation_is_read_from_the_log() {
         let line = format!(
-            "[Consumer clientId=c.3, groupId=g] Truncation detected for partition orders-0 at offset FetchPosition{{offset=9, \
-             {POSITION}, resetting offset to the first offset known to diverge FetchPosition{{offset=4, {POSITION}"
+            "[Consumer clientId=c.3, groupId=g] Truncation detected for partition orders-0 at offset \
+             FetchPosition{{offset=9, {POSITION}, resetting offset to the first offset known to diverge \
+             FetchPosition{{offset=4, {POSITION}"
         );
         let orders = TopicPartition::new("orders", 0);
         let facts = vec![Logged::Invalid(orders, Offset(9), ResetReason::Truncation), Logged::Reset(orders, Offset(4))];

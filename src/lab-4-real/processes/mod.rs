@@ -44,9 +44,8 @@ use faultline_protocol::{BrokerId, TopicPartition, coordinators};
 use faultline_runner::clients::ExternalClients;
 use faultline_runner::cluster::{Cluster, Configs};
 use faultline_runner::environment::sim_config;
-use faultline_runner::programs::Programs;
 use faultline_runner::recorder::{Prelude, Recorder};
-use faultline_runner::run::{RunFigures, blank_state, run_in_thread, simulate, supervise};
+use faultline_runner::run::{Programs, RunFigures, blank_state, run_in_thread, simulate, supervise};
 use faultline_runner::testbed::{Boot, Testbed};
 use faultline_scenario::{Scenario, Topic, Variant};
 use faultline_trace::outcome::End;
@@ -109,7 +108,9 @@ pub fn play(
                 Either::Left((done, _)) => done,
                 Either::Right((never, _)) => match never {},
             };
-            processes.jvm.iter().for_each(|jvm| jvm.borrow_mut().kill());
+            for jvm in processes.jvm.iter() {
+                jvm.borrow_mut().kill();
+            }
             processes.servers.borrow_mut().kill_all();
             figures.digest = processes.network.digest();
             let _ = measured.send(processes.gauge.borrow().conditions);
@@ -122,8 +123,8 @@ pub fn play(
     (outcome, conditions.try_recv().unwrap_or_default())
 }
 
-/// Simulates a variant with the start that [`play`] gives it. A real cluster has run for some seconds when its workloads
-/// begin, so here that is `uptime`.
+/// Simulates a variant with the start that [`play`] gives it. A real cluster has run for some seconds when its
+/// workloads begin, so here that is `uptime`.
 pub fn imitate(
     (scenario, variant): (&Scenario, usize),
     simulated: &RunOutcome,
@@ -320,7 +321,9 @@ impl Processes {
         let mut watch = self.watch.borrow_mut();
         let active = watch.active_controller().map(Name::of);
         let (observer, machine) = (self.recorder.observer(), active.unwrap_or_else(|| Name::of("controller")));
-        watch.changes().into_iter().for_each(|event| observer(now, machine, Observation::Controller(event)));
+        for event in watch.changes() {
+            observer(now, machine, Observation::Controller(event));
+        }
         let mut state = self.recorder.state();
         state.cluster.quorum.leader = active;
         let is_watched =
@@ -352,7 +355,9 @@ impl Processes {
         }
         if let Some(Client { pause, .. }) = self.clients.borrow().get(name) {
             pause.is_on.set(is_paused);
-            pause.waker.take().into_iter().for_each(Waker::wake);
+            for waker in pause.waker.take() {
+                waker.wake();
+            }
         }
     }
 }

@@ -184,7 +184,8 @@ impl Network {
         })
     }
 
-    /// Begins to listen for Java clients. Returns the addresses at which they reach all servers, as [`Network::hosts`] does.
+    /// Begins to listen for Java clients. Returns the addresses at which they reach all servers, as [`Network::hosts`]
+    /// does.
     pub async fn admit(self: &Rc<Network>, bridge: &Rc<Bridge>) -> io::Result<String> {
         let mut hosts = String::new();
         for (to, name) in self.servers.iter().enumerate() {
@@ -246,8 +247,12 @@ impl Network {
             while let Ok(Some(frame)) = read_frame(&mut reader, None).await {
                 let at = self.world.now().as_nanos().to_le_bytes();
                 let parts = [&at[..], leg.from.as_bytes(), leg.to.as_bytes(), &frame];
-                parts.into_iter().for_each(|part| self.digest.borrow_mut().update(part));
-                leg.sender.iter().for_each(|(client, bridge)| bridge.note_request(client, &frame));
+                for part in parts {
+                    self.digest.borrow_mut().update(part);
+                }
+                for (client, bridge) in leg.sender.iter() {
+                    bridge.note_request(client, &frame);
+                }
                 let mut frame = BytesList::from(frame);
                 let Some(due) = self.arrival(leg, &mut frame) else { return };
                 if queue.send((due, frame.into_bytes())).await.is_err() {

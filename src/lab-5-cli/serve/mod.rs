@@ -24,22 +24,25 @@ use super::{Exit, complain, print};
 /// Serve real Kafka clients on this machine: the brokers that are simulated elsewhere, on real sockets and files.
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve --brokers 3 --listen 127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\nCtrl-C ends the server. It then prints what the brokers saw: how many records they acknowledged, wrote and sent,\nand how far groups have committed."
+    after_help = "Examples:\n  faultline serve\n  kcat -b 127.0.0.1:9092 -L\n  faultline serve --brokers 3 --listen \
+        127.0.0.1:19092 --data-dir /tmp/three --racks a,b,c\n\nCtrl-C ends the server. It then prints what the brokers \
+        saw: how many records they acknowledged, wrote and sent,\nand how far groups have committed."
 )]
 pub struct ServeArgs {
     /// How many brokers to run, at most 64; they listen on consecutive ports [default: those of the directory, or 1]
     #[arg(long)]
     brokers: Option<u16>,
-    /// How many controllers to run, at most 5. The cluster needs a majority of them. A directory keeps the number that it
-    /// began with, unless it has kraft.version=1: then further ones start as observers
-    /// [default: those of the directory, or 1]
+    /// How many controllers to run, at most 5. The cluster needs a majority of them. A directory keeps the number that
+    /// it began with, unless it has kraft.version=1: then further ones start as observers [default: those of the
+    /// directory, or 1]
     #[arg(long, value_name = "N")]
     controllers: Option<u16>,
-    /// Run each controller in a broker (process.roles=broker,controller). They share a node id and a directory, and fail together.
+    /// Run each controller in a broker (process.roles=broker,controller). They share a node id and a directory, and
+    /// fail together.
     #[arg(long)]
     combined: bool,
-    /// Where the first controller listens; the others have the next ports. With kraft.version=1 the metadata log gets these
-    /// addresses [default: free ports]
+    /// Where the first controller listens; the others have the next ports. With kraft.version=1 the metadata log gets
+    /// these addresses [default: free ports]
     #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
     controller_listen: Option<HostPort>,
     /// Where the first broker listens. Port 0 is any free one, for each broker.
@@ -48,8 +51,8 @@ pub struct ServeArgs {
         default_value = "127.0.0.1:9092", default_value_if("temporary", "true", "127.0.0.1:0"),
     )]
     listen: HostPort,
-    /// Where clients reach the first broker, for example through a mapped port (advertised.listeners). The others have the
-    /// next ports. With port 0, each has the port on which it listens [default: the address of --listen]
+    /// Where clients reach the first broker, for example through a mapped port (advertised.listeners). The others have
+    /// the next ports. With port 0, each has the port on which it listens [default: the address of --listen]
     #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
     advertise: Option<HostPort>,
     /// Where logs are kept, in Kafka's file layout. Made if it does not exist; what is there is served again.
@@ -60,31 +63,32 @@ pub struct ServeArgs {
     /// [default: those of the directory, or 1]
     #[arg(long, value_name = "N")]
     log_dirs: Option<u16>,
-    /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are spread
-    /// over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector consumers
-    /// read in the rack of their client.rack.
+    /// The racks of the brokers (broker.rack), in turn: `a,b` puts the first and the third into rack a. Replicas are
+    /// spread over them; with --config replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
+    /// consumers read in the rack of their client.rack.
     #[arg(long, value_name = "RACK,…", value_delimiter = ',')]
     racks: Vec<String>,
     /// Sets one of Kafka's broker properties, such as auto.create.topics.enable=false; may be given several times.
     /// Unless set here, default.replication.factor, offsets.topic.replication.factor and
-    /// transaction.state.log.replication.factor are the number of brokers, at most 3, transaction.state.log.min.isr is 1 with fewer than 3 brokers, and
-    /// group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka comes with.
+    /// transaction.state.log.replication.factor are the number of brokers, at most 3, transaction.state.log.min.isr is
+    /// 1 with fewer than 3 brokers, and group.initial.rebalance.delay.ms is 0, as in the server.properties that Kafka
+    /// comes with.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     config: Vec<(String, String)>,
-    /// Break brokers and controllers as the `[[fault]]` entries of this file say; `at` counts from the start of the server.
-    /// Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume. Network: all
-    /// faults, such as partition, delay, drop-message and reject-client. Disks: disk-full, disk-throttle,
+    /// Break brokers and controllers as the `[[fault]]` entries of this file say; `at` counts from the start of the
+    /// server. Processes: crash, crash-loop, power-loss, controlled-shutdown, restart, pause, pause-loop, resume.
+    /// Network: all faults, such as partition, delay, drop-message and reject-client. Disks: disk-full, disk-throttle,
     /// write-slow, write-fail, read-slow, read-fail, fsync-slow, fsync-fail, fsync-lie. If a fault never fires, the
     /// exit code is 1.
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
-    /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the cluster [default: a free
-    /// one; no page with --temporary]
+    /// Port on 127.0.0.1 of a page that shows leaders, ISR and groups, and has buttons to break the cluster [default: a
+    /// free one; no page with --temporary]
     #[arg(long, value_name = "PORT")]
     page: Option<u16>,
-    /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and end when standard input
-    /// closes, as it does when the program ends that started this one. Then the directory is deleted. Each line of
-    /// standard input is a request, such as `crash 2` or `leader orders-0`, and gets one line on stdout.
+    /// For tests: use free ports and a new directory, print the brokers' addresses on stdout, and end when standard
+    /// input closes, as it does when the program ends that started this one. Then the directory is deleted. Each line
+    /// of standard input is a request, such as `crash 2` or `leader orders-0`, and gets one line on stdout.
     #[arg(long, conflicts_with = "data_dir")]
     temporary: bool,
     #[command(flatten)]
@@ -218,7 +222,9 @@ fn report(ending: Ending) -> anyhow::Result<Exit> {
     match ending {
         Ending::Stopped { summary, unfired } => {
             print(&summary)?;
-            unfired.iter().for_each(|fault| complain(fault));
+            for fault in unfired.iter() {
+                complain(fault);
+            }
             Ok(if unfired.is_empty() { Exit::AsExpected } else { Exit::Unexpected })
         }
         Ending::Aborted { reason } => {
@@ -228,8 +234,8 @@ fn report(ending: Ending) -> anyhow::Result<Exit> {
     }
 }
 
-/// Passes each line of standard input to the server once it is ready, and prints the response. The result resolves at the
-/// end of the input, even while a request waits.
+/// Passes each line of standard input to the server once it is ready, and prints the response. The result resolves at
+/// the end of the input, even while a request waits.
 fn serve_input(data_dir: PathBuf, is_ready: mpsc::Receiver<()>) -> oneshot::Receiver<()> {
     let ((closed, input), (sender, lines)) = (oneshot::channel(), mpsc::channel::<String>());
     std::thread::spawn(move || {

@@ -116,7 +116,8 @@ impl Baseline {
         }
         if self.outputs.is_empty() && args.processed.is_none() {
             bail!(
-                "{name} writes nothing, so say what it prints for a record: --processed 'billed {{value}}'{lines}{input}"
+                "{name} writes nothing, so say what it prints for a record: --processed 'billed \
+                 {{value}}'{lines}{input}"
             );
         }
         if self.input.is_none() && args.processed.is_some() {

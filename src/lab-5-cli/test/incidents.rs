@@ -116,7 +116,8 @@ pub(super) const INCIDENTS: [Incident; 14] = [
         lasts: 0,
         faults: &[(
             Start::BeforeOutput,
-            "do = 'reject-client'\ntarget = 'SELF'\nrequest = 'Produce'\nerror = 'TOPIC_AUTHORIZATION_FAILED'\ncount = 1",
+            "do = 'reject-client'\ntarget = 'SELF'\nrequest = 'Produce'\nerror = 'TOPIC_AUTHORIZATION_FAILED'\n\
+             count = 1",
         )],
     },
     Incident {

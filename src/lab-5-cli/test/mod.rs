@@ -109,7 +109,9 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     }
     let mut text = String::new();
     wrap(&mut text, &format!("{summary} The scenarios are in {}.", args.out.display()), "", stdout_look());
-    limits(args, &baseline, &runs).iter().for_each(|limit| wrap(&mut text, limit, "- ", stdout_look()));
+    for limit in limits(args, &baseline, &runs).iter() {
+        wrap(&mut text, limit, "- ", stdout_look());
+    }
     print(&text)?;
     Ok(Exit::of_runs(&runs))
 }

@@ -83,7 +83,9 @@ impl Consumer for StreamConsumer {
             return Err(KafkaError::Subscription("it needs a group.id, and patterns are not simulated".to_owned()));
         }
         driver.consumer.subscribe(topics.iter().copied().map(topic_name).collect());
-        driver.readers.drain(..).for_each(Waker::wake);
+        for waker in driver.readers.drain(..) {
+            waker.wake();
+        }
         Ok(())
     }
 
@@ -101,7 +103,8 @@ impl Consumer for StreamConsumer {
         driver.borrow_mut().has_blocked = true;
         driver.borrow_mut().collect();
         host.block_until(|| matches!(driver.borrow().awaited, Some((_, Some(_)))));
-        // There is no result if the program was killed. An error would then make it panic, instead of ending at its next wait.
+        // There is no result if the program was killed. An error would then make it panic, instead of ending at its
+        // next wait.
         driver.borrow_mut().awaited.take().and_then(|(_, result)| result).unwrap_or(Ok(()))
     }
 
@@ -226,14 +229,18 @@ impl Process for Driver {
     fn on_event(&mut self, mut event: Event, net: &mut Endpoint) {
         if self.consumer.on_event(&mut event, net) {
             self.collect();
-            self.readers.drain(..).for_each(Waker::wake);
+            for waker in self.readers.drain(..) {
+                waker.wake();
+            }
         }
     }
 
     fn on_timer(&mut self, net: &mut Endpoint) {
         self.consumer.on_timer(net);
         self.collect();
-        self.readers.drain(..).for_each(Waker::wake);
+        for waker in self.readers.drain(..) {
+            waker.wake();
+        }
     }
 
     fn deadline(&self) -> Option<Time> {

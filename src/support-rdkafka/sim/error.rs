@@ -48,7 +48,8 @@ macro_rules! codes {
 }
 
 codes! {
-    Unknown AutoOffsetReset BadMessage Fatal MessageTimedOut NoOffset OperationTimedOut PurgeQueue QueueFull State UnknownGroup;
+    Unknown AutoOffsetReset BadMessage Fatal MessageTimedOut NoOffset OperationTimedOut
+    PurgeQueue QueueFull State UnknownGroup;
     BrokerTransportFailure = NetworkException
     CoordinatorNotAvailable = CoordinatorNotAvailable
     IllegalGeneration = IllegalGeneration

@@ -1,5 +1,5 @@
-//! Runs the shipped scenarios on our own loop and on madsim's runtime. madsim replaces the host's clock and entropy, so a
-//! different digest shows that a run depends on them. `FAULTLINE_LONG` takes all runs instead of a sample.
+//! Runs the shipped scenarios on our own loop and on madsim's runtime. madsim replaces the host's clock and entropy, so
+//! a different digest shows that a run depends on them. `FAULTLINE_LONG` takes all runs instead of a sample.
 
 #![cfg(madsim)]
 

@@ -175,7 +175,9 @@ fn read_log(log: &Log) {
     while at < log.log_end() {
         let read = log.read(at, log.log_end(), READ_BYTES, true).expect("the disk has no faults");
         at = at + (read.len() / BATCH_BYTES) as i64;
-        read.pieces().for_each(|piece| _ = black_box(batch::crc32c(piece)));
+        for piece in read.pieces() {
+            _ = black_box(batch::crc32c(piece));
+        }
     }
 }
 

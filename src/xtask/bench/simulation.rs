@@ -86,8 +86,10 @@ config = {{ "batch.size" = 0, "linger.ms" = 0 }}
 
 /// Builds a group of a hundred members that read one topic of 300 partitions, with Kafka's defaults.
 fn group_scenario() -> Scenario {
-    let mut text = "# Benchmark: 100 members over 300 partitions.\nduration = \"60s\"\n[cluster]\nbrokers = 3\n[[topic]]\n\
-        name = \"orders\"\npartitions = 300\nreplication-factor = 3\n[[workload]]\nkind = \"produce\"\ntopic = \"orders\"\n\
+    let mut text = "# Benchmark: 100 members over 300 partitions.\nduration = \"60s\"\n[cluster]\nbrokers = 3\n\
+        [[topic]]\n\
+        name = \"orders\"\npartitions = 300\nreplication-factor = 3\n[[workload]]\nkind = \"produce\"\n\
+        topic = \"orders\"\n\
         records = 6000\nrate = 100\nacks = \"all\"\n"
         .to_owned();
     for _ in 0..100 {
@@ -129,7 +131,8 @@ fn per_frame(name: &'static str, measured: &Measured) -> Row {
 fn smallest_scenario() -> Row {
     const RUNS: u32 = 200;
     let text = "# Benchmark: the smallest run.\n[cluster]\nbrokers = 1\n[[topic]]\nname = \"t\"\npartitions = 1\n\
-        replication-factor = 1\n[[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 10\nrate = 100\nacks = \"1\"\n";
+        replication-factor = 1\n[[workload]]\nkind = \"produce\"\ntopic = \"t\"\nrecords = 10\nrate = 100\n\
+        acks = \"1\"\n";
     let scenario = parse("bench", "", text).expect("the benchmark's scenario is valid");
     let clock = stopwatch();
     for seed in 0..RUNS {

@@ -18,8 +18,8 @@ use self::table::{Kept, Search};
 
 /// Measure how long the fuzzer takes to find each known defect. This takes hours.
 ///
-/// Each defect is searched for in several campaigns. The table and the progress (a .jsonl file beside the table) are saved
-/// all the time, so the same command continues a search that was stopped. Delete the .jsonl file to start again.
+/// Each defect is searched for in several campaigns. The table and the progress (a .jsonl file beside the table) are
+/// saved all the time, so the same command continues a search that was stopped. Delete the .jsonl file to start again.
 #[derive(Args, Debug)]
 pub struct DefectsArgs {
     /// Search only for this defect; may be given several times.
@@ -33,7 +33,8 @@ pub struct DefectsArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// The most seeds that a campaign tries.
-    #[arg(long, value_name = "N", default_value_t = table::SEEDS_MAX, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = table::SEEDS_MAX)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// The campaigns for each defect.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]

@@ -227,8 +227,10 @@ enum Line {
 impl Line {
     /// Returns whether the generator still generates the scenarios that this line is about.
     fn is_current(&self) -> bool {
-        let (Line::Campaign(CampaignResult { profile, generator, .. }) | Line::Sweep(Sweep { profile, generator, .. })) =
-            self;
+        let (profile, generator) = match self {
+            Line::Campaign(campaign) => (&campaign.profile, &campaign.generator),
+            Line::Sweep(sweep) => (&sweep.profile, &sweep.generator),
+        };
         Profile::named(profile).is_some_and(|profile| *generator == fingerprint(profile))
     }
 }
@@ -287,7 +289,9 @@ pub fn search(
     stop: &AtomicBool,
     done: impl Fn(&Kept, &[CampaignResult]) + Sync,
 ) -> Kept {
-    kept.sweeps.iter_mut().for_each(Sweep::try_failing_again);
+    for sweep in kept.sweeps.iter_mut() {
+        sweep.try_failing_again();
+    }
     done(&kept, &[]);
     let mut sweeps = VecDeque::new();
     for campaign in 0..search.campaigns {
@@ -502,14 +506,16 @@ pub fn markdown(defects: &[Defect], kept: &Kept, search: &Search, cores: usize) 
     let wall_ms: u64 = sweeps.iter().map(|sweep| sweep.wall_ms).sum();
     let _ = writeln!(
         text,
-        "`cargo xtask defects{profile} --campaigns {campaigns} --seed {} --jobs {}`, on {cores} cores; one core alone would \
-         have taken {:.0} minutes. {basis} of at most {} seeds each. A campaign that \
+        "`cargo xtask defects{profile} --campaigns {campaigns} --seed {} --jobs {}`, on {cores} cores; one core alone \
+         would have taken {:.0} minutes. {basis} of at most {} seeds each. A campaign that \
          found nothing counts as the longest.\n\n\
          - Each defect is searched for in the profile of its subject.\n\
          - After {} seeds, variations of the seeds that reached the defect are tried too. They count as seeds.\n\
-         - \"Reached\" counts the seeds in which the code made the defective decision. The others were run once for all defects.\n\
+         - \"Reached\" counts the seeds in which the code made the defective decision. The others were run once for \
+         all defects.\n\
          - CPU time is that of the search. Shrinking is wall time.\n\
-         - \"Faults\" are those left after shrinking. A certificate is complete if the run passes without any one of them.\n\
+         - \"Faults\" are those left after shrinking. A certificate is complete if the run passes without any one of \
+         them.\n\
          - A run that also fails without the defect does not count. The broken rule is that of the first campaign.\n",
         search.first_seed,
         search.jobs,
@@ -598,7 +604,8 @@ fn line(defect: Defect, records: &[CampaignResult], search: &Search) -> String {
     let shrinking = seconds(median(found.iter().map(|hit| hit.shrinking_ms)).unwrap_or(0));
     let certified = found.iter().filter(|hit| hit.is_certified).count();
     format!(
-        "| `{name}` | {profile} | {} of {all} | {seeds} | {asked} | {cpu} | {} | {faults} | {shrinking:.1} | {certified} of {} |\n",
+        "| `{name}` | {profile} | {} of {all} | {seeds} | {asked} | {cpu} | {} | {faults} | {shrinking:.1} | \
+         {certified} of {} |\n",
         found.len(),
         first.signature,
         found.len()

@@ -20,9 +20,9 @@ rustup target add wasm32-unknown-unknown
 
 /// Write a web site: the playground, the lessons, and the documents with navigation and search.
 ///
-/// The site consists of files only, so any web server can host it, under any path. Its pages load nothing from elsewhere.
-/// The playground runs the simulator in the visitor's browser. For that it needs a WebAssembly module, which is built
-/// separately. The first run installs mdBook into target/mdbook, unless the right version is on the path.
+/// The site consists of files only, so any web server can host it, under any path. Its pages load nothing from
+/// elsewhere. The playground runs the simulator in the visitor's browser. For that it needs a WebAssembly module, which
+/// is built separately. The first run installs mdBook into target/mdbook, unless the right version is on the path.
 #[derive(Args, Debug)]
 #[command(after_help = format!("\
 Examples:

@@ -78,7 +78,9 @@ impl Content {
         if let [one, _, ..] = &self.pieces[first..] {
             let start = one.start;
             let mut joined = Vec::with_capacity((self.tail_start - start) as usize);
-            self.pieces.drain(first..).for_each(|piece| joined.extend_from_slice(&piece.bytes));
+            for piece in self.pieces.drain(first..) {
+                joined.extend_from_slice(&piece.bytes);
+            }
             assert!(start + joined.len() as u64 == self.tail_start, "pieces are adjacent");
             self.pieces.push(Piece { start, bytes: joined.into() });
         }

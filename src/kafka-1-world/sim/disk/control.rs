@@ -29,7 +29,9 @@ impl Simulation {
     /// Ends every fault of every disk.
     pub fn heal_disks(&self) {
         let machines = self.core.network().machine_ids();
-        machines.for_each(|machine| self.end_disk_faults(machine, None));
+        for machine in machines {
+            self.end_disk_faults(machine, None);
+        }
     }
 
     fn end_disk_faults(&self, machine: MachineId, only: Option<u64>) {
@@ -49,8 +51,8 @@ impl Simulation {
         self.disk(machine).disk.fence_after(calls);
     }
 
-    /// Makes all files of a machine durable, as if they were old. Their writeback timers are then at points that the seed
-    /// decides, like those of files that have been written to for long.
+    /// Makes all files of a machine durable, as if they were old. Their writeback timers are then at points that the
+    /// seed decides, like those of files that have been written to for long.
     pub fn age_disk(&self, machine: &str) {
         self.disk(machine).disk.age(&mut self.rng(&format!("age-{machine}")));
     }

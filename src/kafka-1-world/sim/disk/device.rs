@@ -1,8 +1,8 @@
 //! The time that a healthy disk takes, and its writeback.
 //!
 //! A write only reaches the page cache, so it takes no time until too much is dirty. An fsync takes the disk's latency
-//! and the transfer of the dirty bytes. Transfers share the bandwidth. The latencies of different files overlap, because
-//! the journal commits them together.
+//! and the transfer of the dirty bytes. Transfers share the bandwidth. The latencies of different files overlap,
+//! because the journal commits them together.
 
 use std::cell::Cell;
 use std::time::Duration;

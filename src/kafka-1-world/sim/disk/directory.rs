@@ -76,7 +76,9 @@ impl Directory {
     /// Makes the changes durable that the journal has committed by `now`.
     fn commit(&mut self, now: Time) {
         let committed = self.pending.partition_point(|(_, commit)| commit.is_some_and(|at| at <= now));
-        self.pending.drain(..committed).for_each(|(entry, _)| entry.apply(&mut self.durable));
+        for (entry, _) in self.pending.drain(..committed) {
+            entry.apply(&mut self.durable);
+        }
     }
 
     /// Calls `act` for every file below this directory, with the file's path from the root.

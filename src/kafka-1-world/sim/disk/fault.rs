@@ -223,8 +223,8 @@ impl Faults {
         self.wait = wait;
     }
 
-    /// Adds work of a healthy disk to the wait. It begins after the earlier work of the wait, and not before `earliest`.
-    /// Returns the time at which it is done.
+    /// Adds work of a healthy disk to the wait. It begins after the earlier work of the wait, and not before
+    /// `earliest`. Returns the time at which it is done.
     pub(crate) fn add_work(&mut self, earliest: Time, took: Duration) -> Time {
         let wait = self.wait.get_or_insert(IoWait { until: earliest, healthy_until: earliest, is_stalled: false });
         wait.healthy_until = wait.healthy_until.max(earliest) + took;
@@ -235,10 +235,13 @@ impl Faults {
     /// Forgets the I/O of a process that has ended.
     pub(crate) fn forget_process(&mut self) {
         (self.wait, self.changes_left) = (None, None);
-        self.active.iter_mut().for_each(|active| active.busy_until = Time::ZERO);
+        for active in &mut self.active {
+            active.busy_until = Time::ZERO;
+        }
     }
 
-    /// Whether a fault keeps the kernel's writeback from the medium. A disk that lies about fsync also lies to the journal.
+    /// Whether a fault keeps the kernel's writeback from the medium. A disk that lies about fsync also lies to the
+    /// journal.
     pub(crate) fn blocks_writeback(&self) -> bool {
         let blocks = |fault: &DiskFault| matches!(fault, DiskFault::Stall | DiskFault::WriteFail | DiskFault::SyncLie);
         self.active.iter().any(|active| blocks(&active.fault))

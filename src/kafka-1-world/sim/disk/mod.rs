@@ -2,9 +2,10 @@
 //!
 //! [`File::sync`](super::super::File::sync) makes a file's content durable, [`Disk::sync_dir`](super::super::Disk)
 //! a directory's entries, and neither implies the other: a synced file whose entry is not durable is gone after a power
-//! loss. The kernel also writes back by itself, unless the machine is set not to ([`device`]). A power loss returns every directory to its durable entries and every file to its durable content, plus what
-//! [`power`] lets survive of the pending changes; a process kill loses nothing. A handle belongs to one process
-//! incarnation: once that is dead, it changes nothing any more.
+//! loss. The kernel also writes back by itself, unless the machine is set not to ([`device`]). A power loss returns
+//! every directory to its durable entries and every file to its durable content, plus what [`power`] lets survive of
+//! the pending changes; a process kill loses nothing. A handle belongs to one process incarnation: once that is dead,
+//! it changes nothing any more.
 
 mod content;
 mod control;
@@ -400,8 +401,9 @@ impl SimDisk {
         Ok(())
     }
 
-    /// See [`Disk::rename`](super::super::Disk::rename). Between two directories a file's new entry becomes durable with
-    /// the new parent and its removal with the old one; a directory stays within its parent (`Unsupported` otherwise).
+    /// See [`Disk::rename`](super::super::Disk::rename). Between two directories a file's new entry becomes durable
+    /// with the new parent and its removal with the old one; a directory stays within its parent (`Unsupported`
+    /// otherwise).
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         check_writer(&self.disk, self.incarnation)?;
         let node = self.node(from)?;

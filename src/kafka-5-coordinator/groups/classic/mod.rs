@@ -20,7 +20,7 @@ use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// `ClassicGroupState`. Kafka's fifth state, Dead, marks the groups of an unloaded coordinator. We drop those.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 pub(super) enum ClassicGroupState {
     /// The group has no members, but may have offsets.
     Empty,
@@ -33,12 +33,7 @@ pub(super) enum ClassicGroupState {
 
 impl ClassicGroupState {
     pub fn name(self) -> &'static str {
-        match self {
-            ClassicGroupState::Empty => "Empty",
-            ClassicGroupState::PreparingRebalance => "PreparingRebalance",
-            ClassicGroupState::CompletingRebalance => "CompletingRebalance",
-            ClassicGroupState::Stable => "Stable",
-        }
+        self.into()
     }
 }
 

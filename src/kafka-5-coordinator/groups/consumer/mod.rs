@@ -34,7 +34,7 @@ pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// `ConsumerGroupState`. A group in memory is never in Kafka's fifth state, Dead.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, strum::IntoStaticStr)]
 pub(super) enum GroupState {
     Empty,
     /// The target assignment is of an older epoch than the group.
@@ -46,12 +46,7 @@ pub(super) enum GroupState {
 
 impl GroupState {
     pub fn name(self) -> &'static str {
-        match self {
-            GroupState::Empty => "Empty",
-            GroupState::Assigning => "Assigning",
-            GroupState::Reconciling => "Reconciling",
-            GroupState::Stable => "Stable",
-        }
+        self.into()
     }
 }
 

@@ -357,7 +357,9 @@ impl<T: Field> Field<Option<T>> for NullableStruct {
 
     fn write(value: &Option<T>, writer: &mut Writer<'_>) {
         writer.put(&value.is_some());
-        value.iter().for_each(|value| writer.put(value));
+        for value in value {
+            writer.put(value);
+        }
     }
 }
 

@@ -19,8 +19,8 @@ pub fn check(state: &ClusterState, (group, member): (&str, &str), offset: Offset
     (!has_expired).then_some(Breach::Rewound { group, member, offset, committed: rewind.committed })
 }
 
-/// Whether the group may have been without a subscriber when its coordinator let a commit expire. A member that owns the
-/// partition, and that no fault has kept from its heartbeats for a while, proves the opposite.
+/// Whether the group may have been without a subscriber when its coordinator let a commit expire. A member that owns
+/// the partition, and that no fault has kept from its heartbeats for a while, proves the opposite.
 pub fn may_expire(state: &ClusterState, group: &str, partition: TopicPartition) -> bool {
     let now = state.now.at;
     let is_calm = state.faults.calm(Time::ZERO + now.since(Time::ZERO + SLACK), now, Disturbers::All) >= SLACK;

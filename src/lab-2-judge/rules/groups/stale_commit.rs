@@ -1,4 +1,5 @@
-//! A commit from an earlier generation would overwrite the offset of the partition's new owner. The coordinator reports it.
+//! A commit from an earlier generation would overwrite the offset of the partition's new owner. The coordinator reports
+//! it.
 
 use crate::rules::prelude::*;
 

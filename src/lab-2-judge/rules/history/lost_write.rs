@@ -123,7 +123,8 @@ pub fn in_different_logs(judge: &Judge, log: &Log, one: (u64, Offset), other: (u
         .or_else(deletion)
 }
 
-/// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go when another broker leads.
+/// Why a new leader may lack a copy. Without acks=all, a record that was never committed may go when another broker
+/// leads.
 fn loss(judge: &Judge, log: &Log, value: u64, offset: Offset, copy: &Append, takeover: &Takeover) -> Option<Allowance> {
     let (partition, record) = (log.partition?, log.records.get(&value)?);
     let search = |causes| judge.state.ledger.search(takeover.event, Subject::Records(log.id), causes).covering(offset);
@@ -203,15 +204,16 @@ fn successors(judge: &Judge, log: &Log) -> FxHashMap<Name, Vec<(Offset, EventId)
     };
     let mut by_key: FxHashMap<Name, Vec<(Offset, EventId)>> = FxHashMap::default();
     for (value, offset, append) in log.all_copies().into_iter().filter(|(.., append)| counts(append)) {
-        log.records[&value]
-            .key
-            .into_iter()
-            .for_each(|key| by_key.entry(Name::of(key)).or_default().push((offset, append.event)));
+        if let Some(key) = log.records[&value].key {
+            by_key.entry(Name::of(key)).or_default().push((offset, append.event));
+        }
     }
     #[allow(clippy::iter_over_hash_type, reason = "each key is sorted by itself")]
     for copies in by_key.values_mut() {
         copies.sort_unstable();
-        (1..copies.len()).rev().for_each(|at| copies[at - 1].1 = copies[at - 1].1.min(copies[at].1));
+        for at in (1..copies.len()).rev() {
+            copies[at - 1].1 = copies[at - 1].1.min(copies[at].1);
+        }
     }
     by_key
 }

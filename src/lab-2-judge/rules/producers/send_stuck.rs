@@ -25,7 +25,8 @@ fn allowance(case: &Case) -> Option<Allowance> {
 }
 
 /// Why clients may treat the metadata of a partition as stale. It was added to a recreated topic, with a lower leader
-/// epoch than its namesake had. Clients forget an epoch only when the topic id changes (`Metadata.updateLatestMetadata`).
+/// epoch than its namesake had. Clients forget an epoch only when the topic id changes
+/// (`Metadata.updateLatestMetadata`).
 pub fn why_stale(case: &Case, partition: &Partition) -> Option<Allowance> {
     let (state, id) = (case.state, partition.id);
     let first = state.known(TopicPartition::new(&id.topic, 0).of_nth(id.nth))?;

@@ -54,7 +54,8 @@ fn missed_sequences(state: &ClusterState, partition: &Partition, producer: Name,
         return None;
     }
     let recreated = state.precedent(Subject::Offsets(id), &[Cause::TopicRecreated]).since(since).find();
-    // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have got.
+    // No leader can lose or forget anything of a producer before its first batch, which a deleted namesake may have
+    // got.
     let since = partition.producers.attempts_of(producer).next().map_or(since, |first| first.event.max(since));
     let search = |subject, causes| state.precedent(subject, causes).since(since).find();
     let of_leader = |leader| {

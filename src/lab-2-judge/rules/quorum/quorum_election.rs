@@ -8,7 +8,8 @@ use crate::state::raft::{Ballot, Node, Raft};
 
 pub const RULE: Definition = Definition::new(
     "quorum-election",
-    "a controller votes once in an epoch and only for a log as up to date as its own, and a majority elects the leader (KIP-595, KIP-996)",
+    "a controller votes once in an epoch and only for a log as up to date as its own, and a majority elects the leader \
+     (KIP-595, KIP-996)",
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]

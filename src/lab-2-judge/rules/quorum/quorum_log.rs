@@ -9,7 +9,8 @@ use crate::state::raft::{Node, OPEN_END, Raft};
 
 pub const RULE: Definition = Definition::new(
     "quorum-log",
-    "a controller commits only records that a majority has in its own epoch, keeps them, and changes one voter at a time (KIP-595, KIP-853)",
+    "a controller commits only records that a majority has in its own epoch, keeps them, and changes one voter at a \
+     time (KIP-595, KIP-853)",
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]

@@ -46,7 +46,8 @@ pub fn loss(
     let offsets = from..lost.end.max(end);
     // It may be fenced again before it hears of its election, which empties the ISR.
     let is_last = partition.isr.iter().all(|member| *member == broker);
-    // Nothing is read after an orderly stop, and never below the recovery point. So a hole does not keep it out of the ISR.
+    // Nothing is read after an orderly stop, and never below the recovery point. So a hole does not keep it out of the
+    // ISR.
     let is_unread = gone == Gone::Restart || (gone == Gone::FlushedAndLost && from < leader.log.log_end());
     let by_its_disk = || match lost_copy(state, partition, broker, from)? {
         lost if lost.cause() == Cause::InSyncReplicaLostPower => {

@@ -166,9 +166,12 @@ proptest! {
     /// The journal commits a truncation before the flusher has written what follows it. So an old content can be left
     /// with the length of a later one.
     #[test]
-    fn a_power_loss_leaves_the_file_as_it_was_within_the_last_40_s(seed: u64, steps in prop::collection::vec(step(), 1..60)) {
+    fn a_power_loss_leaves_the_file_as_it_was_within_the_last_40_s(
+        seed: u64, steps in prop::collection::vec(step(), 1..60)
+    ) {
         let (left, recent) = left_and_recent(seed, &steps);
-        let is_left = |at: usize| recent[at].starts_with(&left) && recent[at..].iter().any(|later| later.len() == left.len());
+        let is_left =
+            |at: usize| recent[at].starts_with(&left) && recent[at..].iter().any(|later| later.len() == left.len());
         prop_assert!((0..recent.len()).any(is_left));
     }
 }
