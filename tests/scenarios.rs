@@ -15,7 +15,7 @@ use faultline_testkit::sweep;
 const NAME_LENGTH_MAX: usize = 32;
 const CLAIM_WORDS_MAX: usize = 25;
 
-/// Every scenario in a folder of its own subject. `found/` has what the fuzzer wrote, under the names that it gave.
+/// Every scenario with the folder of its subject.
 fn shipped() -> Vec<ShippedScenario> {
     let root = Path::new(env!("FAULTLINE_ROOT")).join("scenarios");
     let leaked = |part: &std::ffi::OsStr| -> &'static str { part.to_string_lossy().into_owned().leak() };
@@ -26,7 +26,7 @@ fn shipped() -> Vec<ShippedScenario> {
         ShippedScenario { folder: leaked(folder), name: leaked(file.file_stem().expect("it has a name")), text }
     };
     let files = find_files(std::slice::from_ref(&root)).expect("scenarios/ holds scenarios");
-    files.into_iter().map(read).filter(|scenario| scenario.folder != "found").collect()
+    files.into_iter().map(read).collect()
 }
 
 #[test]
@@ -42,13 +42,6 @@ fn a_scenario_has_a_short_name_and_a_claim_of_one_sentence() {
         let words = claim.split_whitespace().count();
         assert!(words <= CLAIM_WORDS_MAX, "{name}: {words} words: {claim}");
     }
-}
-
-#[test]
-fn what_the_fuzzer_found_has_a_short_name_too() {
-    let found = find_files(&[Path::new(env!("FAULTLINE_ROOT")).join("scenarios/found")]).expect("it found something");
-    let is_long = |file: &&PathBuf| file.file_stem().is_some_and(|name| name.len() > NAME_LENGTH_MAX);
-    assert_eq!(found.iter().filter(is_long).collect::<Vec<_>>(), Vec::<&PathBuf>::new());
 }
 
 /// `# Checked: …` says how we know that the real Kafka does the same.

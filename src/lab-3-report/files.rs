@@ -14,8 +14,8 @@ use super::index::{self, Row};
 use super::model::{Report, RunReport};
 use crate::Sample;
 use crate::chart::{self, Course, OfRuns};
-use crate::page::{Neighbours, Origin};
-use crate::player::Tab;
+use crate::page::{Neighbours, Origin, Packing};
+use crate::player::{self, Tab};
 
 /// The neighbours of a report that no other page lists.
 pub const UNLISTED: Neighbours = Neighbours::beside("durability.svg");
@@ -71,6 +71,7 @@ pub fn write(
     runs: &mut [RunReport],
     kept: Vec<(usize, Kept)>,
     neighbours: Neighbours,
+    packing: Packing,
 ) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     for (run, of_run) in &kept {
@@ -84,7 +85,7 @@ pub fn write(
         report.history = save("history", &of_run.history)?;
         report.trace = save("trace", &of_run.trace)?;
     }
-    fs::write(directory.join("report.json"), Report::of(runs).to_json())?;
+    fs::write(directory.join("report.json"), packing.json(&Report::of(runs))?)?;
     let detailed: Vec<&RunReport> = kept.iter().map(|(run, _)| &runs[*run]).collect();
     if detailed.is_empty() {
         return Ok(());
@@ -99,13 +100,23 @@ pub fn write(
     let mut charts = BTreeMap::new();
     for (name, picture) in [("durability", durability), ("latency", latency)].into_iter().chain(timeline).chain(lag) {
         picture.save(directory, name, kept[0].1.png)?;
-        charts.insert(name, picture.html());
+        let element = match packing {
+            Packing::Standalone => picture.html(),
+            Packing::Compact => picture.linked_html(name),
+        };
+        charts.insert(name, element);
     }
     let tabs: Vec<Tab> = kept.into_iter().filter_map(|(_, kept)| kept.tab).collect();
     fs::write(
         directory.join("report.html"),
-        html(&detailed, &tabs, runs, charts, neighbours).map_err(io::Error::other)?,
+        html(&detailed, &tabs, runs, charts, neighbours, packing).map_err(io::Error::other)?,
     )
+}
+
+/// Writes the player that the [compact](Packing::Compact) reports below `directory` load.
+pub fn write_shared(directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    fs::write(directory.join(player::SHARED_FILE), player::shared_script())
 }
 
 /// Writes `report.json`, `index.html` and the chart of several scenarios. `directory` is the parent of their own

@@ -1,4 +1,4 @@
-//! The report as one HTML page per scenario. The page is complete without any other file.
+//! The report as one HTML page per scenario.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use super::model::{ExpectationReport, FaultReport, RunReport, Verdict};
 use super::service::rates;
 use super::share::Outcome;
 use super::table::Line;
-use crate::page::{self, Neighbours, Origin};
+use crate::page::{self, Neighbours, Origin, Packing};
 use crate::player::{self, About, Change, Focus, Scene, Story, Tab, Texts};
 
 /// The number of intervals in the player's charts of rates.
@@ -72,6 +72,7 @@ pub fn html(
     all: &[RunReport],
     charts: BTreeMap<&str, String>,
     neighbours: Neighbours,
+    packing: Packing,
 ) -> Result<String, minijinja::Error> {
     let first = runs[0];
     // A report leads with what needs attention.
@@ -80,6 +81,10 @@ pub fn html(
     let lines: Vec<Line> = runs.iter().flat_map(|run| Line::of(run, TOPICS_MAX)).collect();
     let pages: Vec<RunPage<'_>> = runs.iter().map(|run| page(run)).collect();
     let opens = tabs.iter().position(|tab| tab.label == told(runs).label).unwrap_or(0);
+    let render_player = match packing {
+        Packing::Standalone => player::html,
+        Packing::Compact => player::html_with_shared_script,
+    };
     let values = context! {
         scenario => first.scenario.as_str(),
         title => title(all),
@@ -95,7 +100,7 @@ pub fn html(
         lines => Value::from(Serde(lines)),
         legend => LEGEND,
         outcomes => Value::from(Serde(outcomes)),
-        player => (!tabs.is_empty()).then(|| player::html(tabs, opens)),
+        player => (!tabs.is_empty()).then(|| render_player(tabs, opens)),
         runs => Value::from(Serde(pages)),
     };
     page::render(include_str!("templates/report.html"), &origin(all, neighbours), values)

@@ -39,6 +39,32 @@ impl Neighbours {
     }
 }
 
+/// Whether the reports of some scenarios repeat what they have in common.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Packing {
+    /// Each page contains its player and its charts, so that it can be sent on alone.
+    Standalone,
+    /// The pages share one player and link to their charts, and JSON has no indentation.
+    Compact,
+}
+
+impl Packing {
+    /// Chooses by the number of scenarios. A standalone report takes about 230 kB, and a compact one 90 kB.
+    pub fn of(scenarios: usize) -> Packing {
+        const STANDALONE_MAX: usize = 20;
+        if scenarios <= STANDALONE_MAX { Packing::Standalone } else { Packing::Compact }
+    }
+
+    /// Formats a `report.json`.
+    pub fn json(self, report: &impl Serialize) -> serde_json::Result<String> {
+        let text = match self {
+            Packing::Standalone => serde_json::to_string_pretty(report)?,
+            Packing::Compact => serde_json::to_string(report)?,
+        };
+        Ok(text + "\n")
+    }
+}
+
 /// Describes `count` seeds from `first` on.
 pub fn seeds(first: u64, count: u64) -> String {
     match count {

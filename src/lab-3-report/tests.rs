@@ -494,7 +494,8 @@ fn a_report_directory_holds_page_history_and_trace() {
     let keep = Keep { trace: true, history: true, png: false };
     let kept = |variant: usize| (variant, Kept::of(&reports[variant], &outcomes[variant], keep).expect("memory"));
     let kept: Vec<(usize, Kept)> = (0..3).map(kept).collect();
-    files::write(directory.path(), &mut reports, kept, files::LISTED).expect("the directory is writable");
+    files::write(directory.path(), &mut reports, kept, files::LISTED, crate::page::Packing::Standalone)
+        .expect("the directory is writable");
     let mut names: Vec<String> = std::fs::read_dir(directory.path())
         .expect("it was just written")
         .map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned())

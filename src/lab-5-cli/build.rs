@@ -4,16 +4,13 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// The fuzzer's regression tests. They run by path only.
-const NOT_SHIPPED: &str = "found";
-
 fn main() -> io::Result<()> {
     let root = Path::new("../../scenarios");
     println!("cargo::rerun-if-changed={}", root.display());
     // The tests of the program are at the top level, and read scenarios and documents from there.
     println!("cargo::rustc-env=FAULTLINE_ROOT={}", Path::new("../..").canonicalize()?.display());
     let mut list = String::from("&[\n");
-    for folder in sorted(&root.canonicalize()?)?.iter().filter(|path| path.is_dir() && !path.ends_with(NOT_SHIPPED)) {
+    for folder in sorted(&root.canonicalize()?)?.iter().filter(|path| path.is_dir()) {
         for file in sorted(folder)?.iter().filter(|path| path.extension().is_some_and(|ending| ending == "toml")) {
             let (folder, name) = (stem(folder), stem(file));
             writeln!(list, "ShippedScenario {{ folder: {folder:?}, name: {name:?}, text: include_str!({file:?}) }},")

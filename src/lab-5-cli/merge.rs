@@ -13,7 +13,7 @@ use faultline_fuzz::report::{FailureReport, Report};
 use faultline_fuzz::shard::{Joined, Kept, Plan, join};
 use faultline_real::campaign::RealCampaign;
 use faultline_report::files::{self, Keep};
-use faultline_report::page::Neighbours;
+use faultline_report::page::{Neighbours, Packing};
 use faultline_report::{RunReport, SCHEMA, Summary, Verdict};
 use faultline_runner::run::run_one;
 use serde::{Deserialize, Serialize};
@@ -267,7 +267,7 @@ fn write_failure(failure: &mut FailureReport, out: &Path, name: &str, file: &fou
         reports.push(report);
     }
     let campaign = Neighbours { home: Some("../../report.html"), picture: "../../campaign.svg" };
-    files::write(&directory, &mut reports, kept, campaign)?;
+    files::write(&directory, &mut reports, kept, campaign, Packing::Standalone)?;
     // The last variant has the defects.
     let account = reports.last().and_then(|report| report.accounts.first());
     failure.explanation = account.map_or_else(Vec::new, |account| account.lines.clone());

@@ -11,7 +11,7 @@ use faultline_apps::experiment::{Budget, has_damage, investigate};
 use faultline_fuzz::shard::{Block, Plan};
 use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
-use faultline_report::page::{self, Origin};
+use faultline_report::page::{self, Origin, Packing};
 use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, junit, run_name};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, render};
@@ -103,6 +103,10 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         }
         _ => None,
     };
+    if Packing::of(scenarios.len()) == Packing::Compact {
+        let base = base(args.out.as_deref());
+        files::write_shared(&base).with_context(|| format!("cannot write the report to {}", base.display()))?;
+    }
     let writer = Writer::new(&args, &scenarios, &tasks, log.as_ref(), text.is_some());
     pool::run_until(&tasks, args.jobs, stop, |index, task| {
         let scenario = &scenarios[task.scenario];
@@ -274,7 +278,7 @@ impl<'a> Writer<'a> {
         let mut reports: Vec<RunReport> = std::mem::take(&mut collected.reports).into_values().collect();
         let directory = self.directory(scenario);
         let neighbours = if self.scenarios.len() == 1 && self.log.is_none() { files::UNLISTED } else { files::LISTED };
-        let written = files::write(&directory, &mut reports, kept, neighbours)
+        let written = files::write(&directory, &mut reports, kept, neighbours, Packing::of(self.scenarios.len()))
             .with_context(|| format!("cannot write the report to {}", directory.display()));
         match written {
             Err(error) => drop(lock(&self.failed).get_or_insert(error)),
@@ -324,7 +328,8 @@ impl<'a> Writer<'a> {
             rows.push(Row::of(&reports[range], below(&base, &directory.join("report.html"))));
         }
         let origin = Scenarios::of(self.args, self.scenarios).origin();
-        files::write_combined(&base, &Report::of(&located).to_json(), &rows, origin, self.args.png)
+        let json = Packing::of(self.scenarios.len()).json(&Report::of(&located))?;
+        files::write_combined(&base, &json, &rows, origin, self.args.png)
             .with_context(|| format!("cannot write the report to {}", base.display()))?;
         Ok((reports, Some(base.join("index.html"))))
     }

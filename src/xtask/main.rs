@@ -57,7 +57,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is src/xtask")
 }
 
-/// Reads the scenarios that the program contains: all of `scenarios/`, except the fuzzer's regression tests.
+/// Reads the scenarios that the program contains, which are all of `scenarios/`.
 fn shipped() -> anyhow::Result<Shipped> {
     let leak =
         |part: Option<&OsStr>| -> &'static str { part.unwrap_or_default().to_string_lossy().into_owned().leak() };
@@ -70,8 +70,7 @@ fn shipped() -> anyhow::Result<Shipped> {
         })
     };
     let files = find_files(&[root().join("scenarios")])?;
-    let mut scenarios = files.into_iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
-    scenarios.retain(|scenario| scenario.folder != "found");
+    let scenarios = files.into_iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
     Ok(Shipped { scenarios: scenarios.leak(), former_names: "" })
 }
 

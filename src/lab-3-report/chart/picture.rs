@@ -70,9 +70,18 @@ impl Picture {
 
     /// The chart as an element of a page. `page.css` shows the caption only on a narrow screen.
     pub fn html(&self) -> String {
+        self.figure(&self.svg_with(""))
+    }
+
+    /// As [`Picture::html`], but the element loads the file that [`Picture::save`] wrote with this name.
+    pub fn linked_html(&self, name: &str) -> String {
+        let (title, height) = (self.escaped_title().replace('"', "&quot;"), self.height);
+        self.figure(&format!("<img src=\"{name}.svg\" alt=\"{title}\" width=\"{WIDTH}\" height=\"{height}\">"))
+    }
+
+    fn figure(&self, image: &str) -> String {
         let caption = format!("<span>{}</span> <small>Tap the chart to enlarge it.</small>", self.escaped_title());
-        let svg = self.svg_with("");
-        format!("<figure class=\"chart\"><figcaption>{caption}</figcaption><div tabindex=\"0\">{svg}</div></figure>")
+        format!("<figure class=\"chart\"><figcaption>{caption}</figcaption><div tabindex=\"0\">{image}</div></figure>")
     }
 
     fn escaped_title(&self) -> String {

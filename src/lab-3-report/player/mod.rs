@@ -1,6 +1,6 @@
 //! The player shows a run moment by moment, in a report, a lesson or the playground.
 //!
-//! Rust makes the data ([`Scene`]), and the modules in `js/` play it. Both are inlined, so the page needs no network
+//! Rust makes the data ([`Scene`]), and the modules in `js/` play it. The page needs no network,
 //! and opens from a disk. `js/data.js` has the JavaScript types of this data.
 
 mod replay;
@@ -133,7 +133,7 @@ impl Story {
     }
 }
 
-/// Everything that the page's script gets.
+/// The runs that the page's script shows.
 #[derive(Serialize)]
 struct Data<'a> {
     tabs: &'a [Tab],
@@ -141,6 +141,11 @@ struct Data<'a> {
     opens: usize,
     /// The summary, if this is a lesson. The tabs of a lesson have corresponding steps.
     lesson: Option<&'a Texts>,
+}
+
+/// The texts that are the same for all runs.
+#[derive(Serialize)]
+struct Vocabulary {
     /// The page's own texts, by language. The first language is the default.
     words: serde_json::Map<String, serde_json::Value>,
     terms: BTreeMap<&'static str, Vec<terms::Term>>,
@@ -156,19 +161,48 @@ pub fn lesson_html(tabs: &[Tab], summary: &Texts) -> String {
     page(tabs, 0, Some(summary), &LANGUAGES)
 }
 
-fn page(tabs: &[Tab], opens: usize, lesson: Option<&Texts>, languages: &[&'static str]) -> String {
-    let words = languages.iter().map(|language| ((*language).to_owned(), words(language))).collect();
-    let data = Data { tabs, opens, lesson, words, terms: terms::terms(languages) };
-    let data = serde_json::to_string(&data).expect("the data have string keys and finite numbers");
-    // Nothing in the data may end the script that holds them.
-    let data = data.replace("</", "<\\/");
-    let style: String = script::code_lines(include_str!("player.css")).flat_map(|line| [line.trim(), "\n"]).collect();
+/// The file that has the [`shared_script`]. It lies one directory above the pages that use it.
+pub const SHARED_FILE: &str = "player.js";
+
+/// Renders only the data of the player, and loads the rest from [`SHARED_FILE`].
+pub fn html_with_shared_script(tabs: &[Tab], opens: usize) -> String {
+    let missing = format!(
+        "This page belongs to a collection, and its player is in ../{SHARED_FILE}. The command at the end of this page \
+         writes a page that needs no other file."
+    );
+    let on_error = format!("document.querySelector('.player').textContent = '{missing}'");
+    format!("{}<script src=\"../{SHARED_FILE}\" onerror=\"{on_error}\"></script>\n", runs(tabs, opens, None))
+}
+
+/// The player's styles, English texts and script, as one script that many pages can load.
+pub fn shared_script() -> String {
+    let html = serde_json::Value::from(style_and_texts(&["en"]));
     let script = script::link(MODULES);
-    format!(
-        "<style>\n{style}</style>\n<div class=\"player\"><noscript>This picture of the run needs \
-         JavaScript.</noscript></div>\n<script type=\"application/json\" id=\"player-data\">{data}</script>\n\
-         <script>\n{script}\n</script>\n"
-    )
+    format!("'use strict';\ndocument.currentScript.insertAdjacentHTML('beforebegin', {html});\n{script}\n")
+}
+
+fn page(tabs: &[Tab], opens: usize, lesson: Option<&Texts>, languages: &[&'static str]) -> String {
+    let script = script::link(MODULES);
+    format!("{}{}<script>\n{script}\n</script>\n", style_and_texts(languages), runs(tabs, opens, lesson))
+}
+
+fn runs(tabs: &[Tab], opens: usize, lesson: Option<&Texts>) -> String {
+    let data = embedded("player-data", &Data { tabs, opens, lesson });
+    format!("<div class=\"player\"><noscript>This picture of the run needs JavaScript.</noscript></div>\n{data}")
+}
+
+fn style_and_texts(languages: &[&'static str]) -> String {
+    let style: String = script::code_lines(include_str!("player.css")).flat_map(|line| [line.trim(), "\n"]).collect();
+    let words = languages.iter().map(|language| ((*language).to_owned(), words(language))).collect();
+    let texts = embedded("player-words", &Vocabulary { words, terms: terms::terms(languages) });
+    format!("<style>\n{style}</style>\n{texts}")
+}
+
+/// Renders data as an element that a script can read.
+fn embedded(id: &str, data: &impl Serialize) -> String {
+    let json = serde_json::to_string(data).expect("the data have string keys and finite numbers");
+    // Nothing in the data may end the element that holds them.
+    format!("<script type=\"application/json\" id=\"{id}\">{}</script>\n", json.replace("</", "<\\/"))
 }
 
 fn words(language: &str) -> serde_json::Value {

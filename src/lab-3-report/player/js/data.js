@@ -75,7 +75,7 @@ import { embedded } from '../../script/dom.js';
  */
 
 /** @type {Data} */
-export const data = embedded('#player-data');
+export const data = { ...embedded('#player-words'), ...embedded('#player-data') };
 
 /**
  * A page has thousands of changes, so Rust sends their fields by position. Only this table knows the positions.
