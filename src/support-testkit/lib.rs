@@ -29,7 +29,12 @@ pub fn partition_changed(
 }
 
 /// The size of a sweep over seeds or scenarios. Without optimisation a run takes ten times as long, so `cargo test`
-/// takes only a `sample`. `cargo xtask test sweeps` takes `all`, and `.ci/run` calls it.
+/// takes only a `sample`. `cargo xtask test sweeps` takes `all`, and so does `unit-sweeps`.
 pub const fn sweep<T: Copy>(sample: T, all: T) -> T {
     if cfg!(debug_assertions) { sample } else { all }
+}
+
+/// Whether a long suite runs the test. Its sweeps then take all scenarios and more seeds, and many minutes.
+pub fn is_long() -> bool {
+    std::env::var_os("FAULTLINE_LONG").is_some()
 }

@@ -241,7 +241,7 @@ fn a_voter_that_forgets_its_vote_is_noticed() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test unit-sweeps` runs")]
 fn the_removal_of_any_voter_breaks_no_promise() {
     let bounds = Bounds { removes: true, ..ELECTION };
     let without = Bounds { removes: false, ..bounds };

@@ -123,7 +123,7 @@ fn a_restart_on_ephemeral_storage_empties_the_disk() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test unit-sweeps` runs")]
 fn the_fixes_were_tried_and_come_in_a_safe_order() {
     let mut cluster = mixed();
     cluster.topics.push(topic("strict", "3", &[&[1, 2, 3]]));
@@ -171,7 +171,7 @@ fn two_sites_get_two_replicas_each() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test unit-sweeps` runs")]
 fn a_plan_that_crowds_a_zone_is_not_safe() {
     let mut cluster = three_zones(vec![topic("good", "2", &[&[1, 2, 3]])]);
     let mut assess = |replicas: [i32; 3]| {

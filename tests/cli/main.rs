@@ -1,0 +1,11 @@
+//! Tests that start the program `faultline`. They are one program, because each program has to be linked.
+
+mod agreement;
+mod clients;
+mod commands;
+mod determinism;
+mod documents;
+mod durability;
+mod scenarios;
+mod serve;
+mod usage;

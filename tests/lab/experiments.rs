@@ -1,0 +1,142 @@
+//! Checks the experiments with runs that they did not see: a printed remedy helps on other seeds, and a fault that has
+//! nothing to do with the damage is not named as its cause.
+
+use std::path::Path;
+use std::sync::Mutex;
+
+use faultline_apps::experiment::{Budget, investigate};
+use faultline_fuzz::{Profile, campaign};
+use faultline_protocol::defect::Defects;
+use faultline_report::{Causes, Factor, Harm, RunReport};
+use faultline_runner::pool::{cores, for_each, lock};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, find_files, parse, render};
+use faultline_testkit::{is_long, sweep};
+
+/// The file and the text of each shipped scenario.
+fn shipped() -> Vec<(String, String)> {
+    let files = find_files(&[Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")]).expect("there are scenarios");
+    let read = |file: &Path| (file.display().to_string(), std::fs::read_to_string(file).expect("it is shipped"));
+    files.iter().map(|file| read(file)).collect()
+}
+
+fn read(file: &str, text: &str) -> Scenario {
+    parse("test", file, text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
+}
+
+fn investigated(scenario: &Scenario, variant: usize, text: &str) -> RunReport {
+    let mut report = RunReport::of(scenario, variant, &run_one(scenario, variant, scenario.seed));
+    investigate(scenario, variant, text, &mut report, Budget::RUN);
+    report
+}
+
+fn in_parallel<T: Send>(work: Vec<T>, check: impl Fn(T) + Sync) {
+    let waiting = Mutex::new(work.into_iter());
+    for_each(cores(), || lock(&waiting).next(), check);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+fn a_printed_remedy_helps_on_seeds_that_the_search_did_not_use() {
+    let drawn = (1..=if is_long() { 100 } else { 4 }).map(|seed| {
+        let scenario = Scenario { seed, ..campaign::scenario(Profile::All, Defects::NONE, seed) };
+        (format!("seed {seed}"), render(&scenario, &[]))
+    });
+    let work = shipped().into_iter().step_by(if is_long() { 1 } else { 25 }).chain(drawn).collect();
+    let (cases, in_vain) = (Mutex::new(0_usize), Mutex::new(Vec::new()));
+    in_parallel(work, |(file, text)| {
+        let scenario = read(&file, &text);
+        for variant in 0..scenario.variants.len() {
+            let remedies = investigated(&scenario, variant, &text).remedies;
+            for seed in (1..=if remedies.is_empty() { 0 } else { 2 }).map(|nth| scenario.seed + 1_000 + nth) {
+                let before = RunReport::figures(&scenario, variant, &run_one(&scenario, variant, seed));
+                for remedy in remedies.iter().filter(|remedy| remedy.effect.damage.amount(&before) > 0) {
+                    let (changed, harm) = (read(&file, &remedy.scenario), remedy.effect.damage);
+                    let after = RunReport::figures(&changed, 0, &run_one(&changed, 0, seed));
+                    *lock(&cases) += 1;
+                    if harm.amount(&after) >= harm.amount(&before) {
+                        lock(&in_vain).push(format!("{file} {}, seed {seed}: {}", before.label, remedy.sentence()));
+                    }
+                }
+            }
+        }
+    });
+    let (cases, in_vain) = (*lock(&cases), lock(&in_vain));
+    println!("{} of {cases} cases fell. The others: {in_vain:#?}", cases - in_vain.len());
+    assert!(cases >= 20 && in_vain.len() * 10 <= cases, "{cases} cases, in vain: {in_vain:#?}");
+}
+
+/// Faults that shift the timing of a run and do no damage. Each hits the machines of the story while it lasts.
+const IRRELEVANT: &str = r#"
+[[fault]]
+at = "1100ms"
+do = "pause"
+target = "broker(1)"
+for = "100ms"
+
+[[fault]]
+at = "200ms"
+do = "delay"
+from = "brokers"
+to = "controllers"
+by = "1ms"
+"#;
+
+#[test]
+fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
+    let some = ["one-replica-crash", "leader-power-loss", "min-isr-1", "unclean-election", "isolated-leader"];
+    let is_wanted = |(file, text): &(String, String)| match is_long() {
+        true => text.contains("[[fault]]") && !text.contains("[lesson]"),
+        false => some[..sweep(1, some.len())].iter().any(|name| file.ends_with(&format!("/{name}.toml"))),
+    };
+    let (known, named) = (Mutex::new(0), Mutex::new(Vec::new()));
+    in_parallel(shipped().into_iter().filter(is_wanted).collect(), |(file, text)| {
+        let text = format!("{text}{IRRELEVANT}");
+        let scenario = read(&file, &text);
+        let own = scenario.variants[0].faults.len() - IRRELEVANT.matches("[[fault]]").count();
+        for report in (0..scenario.variants.len()).map(|variant| investigated(&scenario, variant, &text)) {
+            for experiment in &report.experiments {
+                let Causes::Sets(sets) = &experiment.causes else { continue };
+                *lock(&known) += 1;
+                if sets.iter().flatten().any(|factor| matches!(factor, Factor::Fault(number) if *number > own)) {
+                    lock(&named).push(format!("{file} {}: {}", report.label, report.tried(experiment, 0)[0]));
+                }
+            }
+        }
+    });
+    println!("The causes were found in {} experiments.", lock(&known));
+    assert!(*lock(&known) > 0 && lock(&named).is_empty(), "{:#?}", lock(&named));
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "a sweep, which `cargo xtask test sweeps` runs")]
+fn situations_from_public_reports_get_their_cause_and_their_remedy() {
+    let cases = vec![
+        ("one-replica-crash", Harm::Paused, "Its only replica is on", "replication.factor=3"),
+        ("pool-reorders-keys", Harm::Reordered, "workers = 8", "workers=1"),
+        ("lag-beyond-retention", Harm::Skipped, "slower than the producers", "retention.ms=600000"),
+        (
+            "one-broker-no-group",
+            Harm::Unprocessed,
+            "offsets.topic.replication.factor",
+            "offsets.topic.replication.factor=1",
+        ),
+        ("hot-partition", Harm::Late, "had the key big-0", "keys=1000"),
+        ("no-key-no-order", Harm::Reordered, "have no key", "keys=1"),
+        ("slow-log-recovery", Harm::Paused, "to recover its logs", "replication.factor=3"),
+    ];
+    in_parallel(cases, |(name, harm, cause, remedy)| {
+        let (file, text) =
+            shipped().into_iter().find(|(file, _)| file.ends_with(&format!("/{name}.toml"))).expect("it is shipped");
+        let report = investigated(&read(&file, &text), 0, &text);
+        let account = report.accounts.iter().find(|account| Harm::of(account.told.kind) == Some(harm));
+        let told = account.map(|account| account.lines.join("\n")).unwrap_or_default();
+        assert!(told.contains(cause), "{name}: {told}");
+        let changes = Vec::from_iter(report.remedies.iter().filter(|it| it.effect.damage == harm).map(|it| &it.change));
+        assert!(changes.first().is_some_and(|first| first.contains(remedy)), "{name}: {changes:?}");
+        assert!(
+            !changes.iter().any(|it| it.contains("unclean") || it.contains("auto.offset.reset")),
+            "{name}: {changes:?}"
+        );
+    });
+}

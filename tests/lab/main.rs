@@ -1,0 +1,13 @@
+//! Tests of the whole laboratory, through its crates. They are one program, because each program has to be linked.
+
+mod experiments;
+mod explanations;
+mod faults;
+mod fuzz;
+mod harmless_faults;
+mod lessons;
+mod library;
+mod own_scenarios;
+mod scenario_errors;
+mod schema;
+mod style;
