@@ -501,7 +501,7 @@ impl Transactions {
     fn on_offsets_added(&mut self, reply: &Reply) -> Result<(), ErrorCode> {
         check(decode::<AddOffsetsToTxnRequest>(reply)?.error_code)?;
         self.is_started = true;
-        for offsets in &mut self.offsets {
+        if let Some(offsets) = &mut self.offsets {
             offsets.is_added = true;
         }
         Ok(())

@@ -768,7 +768,7 @@ impl Fault {
 
     /// Calls `change` for the fault's target, and for each one that its action names.
     pub fn each_target(&mut self, change: &mut dyn FnMut(&mut Target)) {
-        for target in &mut self.target {
+        if let Some(target) = &mut self.target {
             change(target);
         }
         self.action.each_target(change);

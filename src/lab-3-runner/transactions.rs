@@ -284,7 +284,7 @@ impl Writer {
 
     pub fn on_timer(&mut self, net: &mut Endpoint) {
         self.producer.on_timer(net);
-        for reader in &mut self.reader {
+        if let Some(reader) = &mut self.reader {
             reader.consumer.on_timer(net);
         }
     }

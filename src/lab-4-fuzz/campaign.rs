@@ -401,7 +401,7 @@ fn run_with(
         let block = work.done(task, attempt);
         work.tally.wall = clock.elapsed();
         progress(&work.tally);
-        for block in block {
+        if let Some(block) = block {
             complete(block);
         }
     });

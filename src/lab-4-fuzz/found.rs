@@ -152,12 +152,12 @@ fn explanation(shrunk: &Shrunk, origin: Origin<'_>, report: &RunReport) -> Vec<S
     if let Some(account) = report.refuting_account() {
         let place = if account.partition.is_empty() { String::new() } else { format!("{}, ", account.partition) };
         text += &format!("\n{place}{}:\n", account.title);
-        for line in account.lines.iter() {
+        for line in &account.lines {
             wrap(&mut text, line, "", LOOK);
         }
     } else if let Some(program) = report.applications.iter().find(|program| !program.story.is_empty()) {
         text += &format!("\n{}:\n", program.name);
-        for line in program.story.iter() {
+        for line in &program.story {
             wrap(&mut text, line, "", LOOK);
         }
     }

@@ -275,7 +275,7 @@ impl Cluster {
     /// Ends all faults of the network and the disks.
     pub fn heal(&self) {
         self.network.faults(|faults| *faults = NetworkFaults::default());
-        for member in self.members.iter() {
+        for member in &self.members {
             member.disk.end_all();
         }
     }
@@ -327,7 +327,7 @@ impl Cluster {
             }
         }
         let mut brokers: Vec<&mut Node> = brokers.iter_mut().filter_map(|broker| broker.node.as_mut()).collect();
-        for node in brokers.iter_mut() {
+        for node in &mut brokers {
             node.terminate();
         }
         for node in brokers {

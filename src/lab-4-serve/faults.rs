@@ -172,7 +172,7 @@ fn qualify_clients(fault: &mut Fault) -> Vec<String> {
         }
     };
     fault.action.each_target(&mut qualify);
-    for target in fault.target.iter_mut() {
+    for target in &mut fault.target {
         qualify(target);
     }
     names

@@ -129,7 +129,7 @@ impl Page {
             }
             NodeAction::Slow => {
                 let slow = LinkConditions { delay: SLOW, ..LinkConditions::default() };
-                for link in links.iter() {
+                for link in &links {
                     faults.impair(link, MANUAL_FAULT, Some(slow));
                 }
                 Ok("is slow")

@@ -177,7 +177,7 @@ impl Ledger {
         // Partitions without traffic are left out.
         traffic.retain(|_, traffic| !traffic.written.0.is_empty() || !traffic.sent.0.is_empty());
         let mut topics: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
-        for (partition, traffic) in traffic.iter() {
+        for (partition, traffic) in &traffic {
             let sums = topics.entry(partition.topic.0.as_str()).or_default();
             let unacknowledged = traffic.written.without(&traffic.acknowledged, i64::MAX);
             let all = [traffic.acknowledged.above(0) + traffic.lost, unacknowledged, traffic.sent_again, traffic.lost];
@@ -438,7 +438,7 @@ mod tests {
 
     fn verdict(events: &[Observation], positions: &Positions) -> String {
         let ledger = Ledger::default();
-        for event in events.iter() {
+        for event in events {
             ledger.note(None, event);
         }
         ledger.verdict(positions)
@@ -475,7 +475,7 @@ mod tests {
         let ledger = Ledger::default();
         ledger.note(None, &appended(0, 99));
         for (id, groups, from, to) in fetches {
-            for group in groups.iter() {
+            for group in *groups {
                 ledger.note_client(id, ClientActivity::InGroup(group));
             }
             ledger

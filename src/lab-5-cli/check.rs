@@ -173,7 +173,7 @@ pub fn check(args: &CheckArgs) -> anyhow::Result<Exit> {
     }
     if has_times {
         let start = events.iter().map(|event| event.time).min().unwrap_or(0);
-        for event in events.iter_mut() {
+        for event in &mut events {
             event.time -= start;
         }
     }
@@ -276,7 +276,7 @@ fn human(outcome: &Outcome, look: Look) -> String {
     if let Some(loss) = outcome.loss() {
         wrap(&mut text, &format!("{loss}: it gave the same offsets to other records."), "", look);
     }
-    for group in outcome.measured.groups.iter() {
+    for group in &outcome.measured.groups {
         write_group(&mut text, outcome, group, look);
     }
     let (fine, bad): (Vec<_>, Vec<_>) = shown.into_iter().partition(|(name, _)| outcome.reason(*name).is_some());

@@ -93,7 +93,7 @@ pub fn durability(args: &DurabilityArgs) -> anyhow::Result<Exit> {
         Err(PlanError::Files(mistakes)) => return Err(mistakes.into()),
         plan => plan?,
     };
-    for note in plan.notes().iter() {
+    for note in plan.notes() {
         inform(&format!("note: {note}"));
     }
     let cannot_write = || format!("cannot write the report to {}", args.out.display());

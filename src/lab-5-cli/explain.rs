@@ -57,7 +57,7 @@ pub fn explain(args: ExplainArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         if wanted == Wanted::First {
             explanations = explain::first_of_each(explanations);
         }
-        for story in explanations.iter_mut() {
+        for story in &mut explanations {
             report.revise(story);
         }
         let SavedRun { file, variant, seed, digest, .. } = run;

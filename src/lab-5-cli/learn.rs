@@ -71,7 +71,7 @@ pub fn learn(args: &LearnArgs, shipped: Shipped) -> anyhow::Result<Exit> {
         write_course(Path::new(DIRECTORY), shipped)?;
     } else {
         let (tabs, differences) = lesson.play_changed()?;
-        for what in differences.iter() {
+        for what in &differences {
             inform(&format!("warning: {what}"));
         }
         if !differences.is_empty() {

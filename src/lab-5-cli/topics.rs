@@ -238,7 +238,7 @@ fn describe(cluster: &Cluster, topic: Option<&str>, exclude_internal: bool, only
     let names: Vec<TopicName> = metadata.topics.iter().filter_map(|topic| topic.name.clone()).collect();
     let configs = if names.is_empty() { BTreeMap::new() } else { configs(cluster, names)? };
     let mut topics: Vec<Value> = metadata.topics.iter().map(|topic| described(topic, &configs, only)).collect();
-    for topic in topics.iter_mut() {
+    for topic in &mut topics {
         add_eligible(cluster, topic);
     }
     cluster.print(|| topics.iter().map(|topic| human(topic, only)).collect(), &json!({ "topics": topics }))

@@ -4,6 +4,9 @@
 
 mod bench;
 mod defects;
+mod fresh_clone;
+mod git;
+mod measured;
 mod site;
 mod suites;
 
@@ -27,6 +30,8 @@ enum Command {
     Defects(defects::DefectsArgs),
     /// Build the archive, the wheel, the jar and the npm package into target/dist.
     Dist,
+    /// Run .ci/run in a fresh clone, and write its costs into the READMEs and docs/performance.md.
+    FreshClone,
     Site(site::SiteArgs),
 }
 
@@ -40,6 +45,7 @@ fn main() -> ExitCode {
         Command::Coverage => suites::COVERAGE.run(),
         Command::Defects(args) => defects::defects(&args),
         Command::Dist => suites::DIST.run(),
+        Command::FreshClone => fresh_clone::measure(),
         Command::Site(args) => site::site(&args).map(|()| true),
     };
     match has_passed {

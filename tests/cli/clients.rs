@@ -99,7 +99,7 @@ fn the_fuzzer_draws_every_library() {
         .map(|seed| faultline_fuzz::campaign::scenario(faultline_fuzz::Profile::All, Default::default(), seed));
     let names =
         Vec::from_iter(drawn.flat_map(|mut scenario| scenario.variants.remove(0).workloads).map(|of| of.client().name));
-    for client in ClientProfile::all().iter() {
+    for client in ClientProfile::all() {
         assert!(names.contains(&client.name), "{}", client.name);
     }
 }

@@ -1,5 +1,6 @@
 //! Shipped scenarios have short names and plain claims, and every former name still works. The central claim (acks=1
-//! loses, acks=all does not) holds under many seeds. tests/cli/determinism.rs runs all the files and checks their verdicts.
+//! loses, acks=all does not) holds under many seeds. tests/cli/determinism.rs runs all the files and checks their
+//! verdicts.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -669,7 +669,7 @@ fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
             .iter()
             .map(|run| [run["digest"].clone(), run["event_digests"].clone()]);
         let mut logs: Vec<String> = text(&output.stderr).split("==> ").skip(1).map(str::to_owned).collect();
-        for log in logs.iter_mut() {
+        for log in &mut logs {
             log.truncate(log.find("report: ").unwrap_or(log.len()));
         }
         logs.sort();

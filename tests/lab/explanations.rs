@@ -220,7 +220,7 @@ fn assert_one_ruling(
     place: &str,
 ) {
     assert_counts_agree(report, place);
-    for story in explanations.iter() {
+    for story in explanations {
         assert_sentences_have_events(&outcome.trace, story, place);
     }
     let failure = examine(outcome);

@@ -205,8 +205,8 @@ fn a_defect_is_found_and_its_failure_becomes_a_scenario_that_shows_it() {
 }
 
 proptest! {
-    // `PROPTEST_CASES=1000 cargo test --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is kept in
-    // tests/regressions and tried first ever after.
+    // `PROPTEST_CASES=1000 cargo test --test lab fuzz::` looks further, `PROPTEST_RNG_SEED` elsewhere. What fails is
+    // kept in tests/regressions and tried first ever after.
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(sweep(2, 16)),
         rng_seed: match ProptestConfig::default().rng_seed {

@@ -144,7 +144,7 @@ impl ForwardingManager {
                 for topic in &topics {
                     self.creating.remove(topic);
                 }
-                for frame in &response {
+                if let Some(frame) = &response {
                     self.observe_rejections(cx, frame);
                 }
             }

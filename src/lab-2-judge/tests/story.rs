@@ -93,7 +93,7 @@ const START: &str = r#"
 
 /// Checks every version of a story.
 pub fn check(text: &str) {
-    for version in versions(text).iter() {
+    for version in &versions(text) {
         drop(told(version));
     }
 }
@@ -213,7 +213,7 @@ impl Story {
         let variant = scenario.unwrap_or_else(|error| panic!("{}", error.render(false, 160))).variants.remove(0);
         let state = ClusterState::new(&variant);
         let mut story = Story { variant, state, trace: Vec::new(), history: Vec::new(), now: Time::ZERO };
-        for step in start.iter() {
+        for step in &start {
             drop(story.tell(step));
         }
         story
@@ -234,7 +234,7 @@ impl Story {
 
     /// Performs steps as part of another one.
     pub fn also(&mut self, text: &str) {
-        for step in steps(text).iter() {
+        for step in &steps(text) {
             drop(self.perform(step));
         }
     }

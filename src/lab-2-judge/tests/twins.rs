@@ -182,7 +182,8 @@ fn story_of(cause: Cause) -> Option<&'static str> {
              lost"
         }
         Cause::RequestRejected => {
-            "healthy; c1 is-static; *reject {consumer-1|consumer-2} unauthorized; c1 fails TopicAuthorizationFailed ! fatal-error"
+            "healthy; c1 is-static; *reject {consumer-1|consumer-2} unauthorized; c1 fails TopicAuthorizationFailed ! \
+             fatal-error"
         }
         Cause::Unregistered => "healthy; isr 1/0 13; {*unregister 2|}; check whole ! liveness",
         Cause::TopicDeleted => {
@@ -295,13 +296,13 @@ proptest! {
         noise in prop::collection::vec((any::<Index>(), select(NOISE)), 1..6),
         is_allowed_late in any::<bool>(),
     ) {
-        for cause in Cause::ALL.iter() { check(*cause, &noise, is_allowed_late); }
+        for cause in Cause::ALL { check(*cause, &noise, is_allowed_late); }
     }
 }
 
 #[test]
 fn each_allowance_has_a_twin() {
-    for cause in Cause::ALL.iter() {
+    for cause in Cause::ALL {
         for is_late in [false, true] {
             check(*cause, &[], is_late);
         }

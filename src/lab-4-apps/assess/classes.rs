@@ -45,7 +45,7 @@ impl Settings {
     pub fn of(cluster: &Inventory, topic: &Topic) -> Settings {
         const CHECKED: &str = "an inventory has only valid settings";
         let mut brokers = BrokerConfig::default();
-        for (key, value) in cluster.config.iter() {
+        for (key, value) in &cluster.config {
             brokers.set(key, value).expect(CHECKED);
         }
         let config = TopicConfig::from_map(&topic.config).expect(CHECKED).effective(&brokers);

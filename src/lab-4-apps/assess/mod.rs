@@ -315,8 +315,8 @@ impl Assessment {
 impl Shape {
     fn of(cluster: &Inventory) -> Shape {
         let mut zones = BTreeMap::<String, Vec<i32>>::new();
-        for broker in cluster.brokers.iter() {
-            for rack in broker.rack.iter() {
+        for broker in &cluster.brokers {
+            for rack in &broker.rack {
                 zones.entry(rack.clone()).or_default().push(broker.id);
             }
         }

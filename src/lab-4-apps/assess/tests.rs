@@ -230,7 +230,7 @@ fn nothing_is_called_safe_on_zones_that_are_unknown_or_assumed() {
 #[test]
 fn a_partition_without_a_leader_stops_everywhere_and_still_has_records_to_lose() {
     let mut cluster = small(vec![topic("offline", "1", &[&[3]]), topic("no-isr", "1", &[&[3, 2]])]);
-    for topic in cluster.topics.iter_mut() {
+    for topic in &mut cluster.topics {
         topic.partitions[0].leader = None;
     }
     cluster.topics[1].partitions[0].isr.clear();

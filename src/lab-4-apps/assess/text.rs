@@ -558,7 +558,7 @@ impl Assessment {
         let mut text = String::new();
         let write = |text: &mut String, section: &Section| {
             let _ = writeln!(text, "{}", look.bold(&section.heading));
-            for line in section.lines.iter() {
+            for line in &section.lines {
                 wrap(text, line, "  ", look);
             }
             text.push('\n');
@@ -571,7 +571,7 @@ impl Assessment {
         text += &self.grid(look);
         wrap(&mut text, &format!("{LEGEND} {NORMAL}"), "", look);
         text.push('\n');
-        for section in self.sections(view).iter() {
+        for section in &self.sections(view) {
             write(&mut text, section);
         }
         text.truncate(text.trim_end().len() + 1);

@@ -116,7 +116,7 @@ impl Search<'_, '_> {
             return Ok(true);
         }
         let mut stays = 0;
-        for before in self.survey.damaged.iter() {
+        for before in &self.survey.damaged {
             let after = self.trial(kept, before)?;
             stays += usize::from(gauge.amount(&after) * self.rest_min > gauge.amount(before));
             if stays >= needed {
@@ -134,7 +134,7 @@ impl Search<'_, '_> {
         let is_left_out = |factor: Factor| self.all.contains(&factor) && !kept.contains(&factor);
         let defects = variant.cluster.defects.iter().filter(|defect| !is_left_out(Factor::Defect(defect.name())));
         variant.cluster.defects = defects.collect();
-        for (index, fault) in before.pinned.iter() {
+        for (index, fault) in &before.pinned {
             variant.faults[*index] = fault.clone();
         }
         let is_kept = |index: &usize| kept.contains(&Factor::Fault(index + 1)) && before.pinned.contains_key(index);

@@ -175,7 +175,7 @@ impl Edit {
     fn set(&self, table: &mut dyn TableLike, is_same: impl Fn(&str) -> bool) -> Option<()> {
         if self.key == "replication-factor" {
             let partitions = table.remove("replicas").and_then(|replicas| Some(replicas.as_array()?.len() as i64));
-            for partitions in partitions {
+            if let Some(partitions) = partitions {
                 table.insert("partitions", value(partitions));
             }
         }
@@ -189,7 +189,7 @@ impl Edit {
             is_same(key) || (self.key == "commit" && canonical_name(Scope::Consumer, key) == "enable.auto.commit")
         };
         let spellings = Vec::from_iter(config.iter().map(|(key, _)| key.to_owned()).filter(|key| is_same(key)));
-        for key in spellings.iter() {
+        for key in &spellings {
             config.remove(key);
         }
         let typed = match self.value.parse::<Value>() {

@@ -65,7 +65,7 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
         && survey.damaged[0].report.metric("reprocessed") > 0
         && members.any(|member| member.output.is_none() && member.commit != CommitStyle::Before)
     {
-        for remedy in found.iter_mut() {
+        for remedy in &mut found {
             remedy.caveats.push(AT_LEAST_ONCE);
         }
     }

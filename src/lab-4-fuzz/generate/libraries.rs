@@ -34,7 +34,7 @@ impl Libraries {
             match workload {
                 Workload::Produce { config, .. } => {
                     let mut own = client.producer();
-                    for (key, value) in kept.iter() {
+                    for (key, value) in &kept {
                         own.set(key, value).expect("it was drawn for Java");
                     }
                     (own.client_id, own.defects) = (config.client_id.clone(), config.defects);
@@ -46,7 +46,7 @@ impl Libraries {
                     if config.group_instance_id.is_none() || client.has("group.instance.id") =>
                 {
                     let mut own = client.consumer();
-                    for (key, value) in kept.iter() {
+                    for (key, value) in &kept {
                         own.set(key, value).expect("it was drawn for Java");
                     }
                     // The members of a group need a common assignor, and the fetch has to end before its request does.

@@ -218,7 +218,7 @@ impl Additions {
         applications::apply(self.applications, variant, pace);
         let duration = self.quiet.map_or(Duration::from_secs(pace.seconds()), |quiet| quiet.apply(variant, pace));
         variant.workloads.extend(self.past.and_then(|records| workloads::past(&variant.workloads, records)));
-        for libraries in self.libraries {
+        if let Some(libraries) = self.libraries {
             libraries.apply(variant);
         }
         duration

@@ -63,7 +63,7 @@ fn fitted(mut scenario: Scenario, defects: Defects, can_play: &impl Fn(&Scenario
         fit_client(workload);
     }
     let mut faults = std::mem::take(faults);
-    for fault in faults.iter_mut() {
+    for fault in &mut faults {
         fit_fault(fault);
     }
     let with = |faults: Vec<Fault>| {

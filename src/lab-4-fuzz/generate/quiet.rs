@@ -61,7 +61,7 @@ impl Quiet {
         variant.faults.push(Fault::generated(at_time(usual), action, target, Some(LONG_FAULT)));
         let duration = usual + LONG_FAULT + CALM;
         slow_down_servers(&mut variant.cluster.config);
-        for workload in variant.workloads.iter_mut() {
+        for workload in &mut variant.workloads {
             slow_down_client(workload, duration);
         }
         duration

@@ -478,7 +478,7 @@ mod tests {
         let set = |search: &Search<'_>, keys: [&str; 2]| {
             let defaults = BrokerConfig::default().entries();
             let set = |variant: &mut Variant| {
-                for key in keys.iter() {
+                for key in &keys {
                     variant.cluster.config.set(key, &defaults[key]).expect("a default");
                 }
             };

@@ -189,7 +189,7 @@ fn reset(search: &mut Search<'_>, defaults: &Entries, now: &Entries, set: impl F
     let differing: Vec<&'static str> =
         now.iter().filter(|(key, value)| defaults.get(*key) != Some(*value)).map(|(key, _)| *key).collect();
     let reset_all = |variant: &mut Variant| {
-        for key in differing.iter() {
+        for key in &differing {
             set(variant, key, &defaults[key]);
         }
     };

@@ -171,7 +171,7 @@ impl Bridge {
         while let Some((client, _)) = replies.front() {
             match self.alive.borrow().get(client) {
                 Some(machine) => {
-                    for waker in self.wakers.borrow().get(machine) {
+                    if let Some(waker) = self.wakers.borrow().get(machine) {
                         waker.wake_by_ref();
                     }
                     return;
@@ -587,7 +587,7 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Threw(thrown, positions) => self.note_thrown(&thrown, positions),
             Reply::Member(generation, id) => {
-                for of in self.group.iter_mut() {
+                for of in &mut self.group {
                     (of.generation_id, of.member_id) = (generation, id.clone());
                 }
             }
@@ -602,7 +602,7 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Lost(partitions) => {
                 let partitions = self.forget(partitions);
-                for group in self.group.iter_mut() {
+                for group in &mut self.group {
                     group.generation_id = -1;
                 }
                 self.news.rebalances.push(RebalanceEvent::Lost(partitions));

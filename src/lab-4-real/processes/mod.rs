@@ -108,7 +108,7 @@ pub fn play(
                 Either::Left((done, _)) => done,
                 Either::Right((never, _)) => match never {},
             };
-            for jvm in processes.jvm.iter() {
+            for jvm in &processes.jvm {
                 jvm.borrow_mut().kill();
             }
             processes.servers.borrow_mut().kill_all();
@@ -355,7 +355,7 @@ impl Processes {
         }
         if let Some(Client { pause, .. }) = self.clients.borrow().get(name) {
             pause.is_on.set(is_paused);
-            for waker in pause.waker.take() {
+            if let Some(waker) = pause.waker.take() {
                 waker.wake();
             }
         }

@@ -222,7 +222,7 @@ fn report(ending: Ending) -> anyhow::Result<Exit> {
     match ending {
         Ending::Stopped { summary, unfired } => {
             print(&summary)?;
-            for fault in unfired.iter() {
+            for fault in &unfired {
                 complain(fault);
             }
             Ok(if unfired.is_empty() { Exit::AsExpected } else { Exit::Unexpected })

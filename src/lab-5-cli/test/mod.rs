@@ -109,7 +109,7 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     }
     let mut text = String::new();
     wrap(&mut text, &format!("{summary} The scenarios are in {}.", args.out.display()), "", stdout_look());
-    for limit in limits(args, &baseline, &runs).iter() {
+    for limit in &limits(args, &baseline, &runs) {
         wrap(&mut text, limit, "- ", stdout_look());
     }
     print(&text)?;

@@ -5,6 +5,9 @@ mod load;
 mod log;
 mod simulation;
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::hint::black_box;
 use std::sync::atomic::AtomicBool;
 
 use clap::Args;
@@ -14,10 +17,13 @@ use faultline_fuzz::campaign::{self, Campaign, Part};
 use faultline_inventory::{Inventory, Node, Partition, Topic};
 use faultline_trace::outcome::End;
 use serde::Serialize;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::measured;
 
 /// Measure how fast the simulation, the log, the checkers and the fuzzer are on this machine.
 ///
-/// This takes about a minute. The figures are wall time on one core, so nothing else should run.
+/// This takes a few minutes. The figures are wall time on one core, so nothing else should run.
 #[derive(Args, Debug)]
 pub struct BenchArgs {
     /// Only rows whose names contain one of these: `load`, `records/s`, `Python`, `log:`, `checkers`, `fuzz`, `assess`.
@@ -26,6 +32,9 @@ pub struct BenchArgs {
     /// What to print on stdout.
     #[arg(long, value_parser = ["human", "json"], default_value = "human")]
     format: String,
+    /// Also write the figures into docs/performance.md, with the commit.
+    #[arg(long, conflicts_with = "only")]
+    write: bool,
 }
 
 /// One measured figure.
@@ -38,9 +47,38 @@ struct Row {
     detail: String,
 }
 
+impl Row {
+    fn rounded(&self) -> String {
+        format!("{:.*}", if self.value < 100.0 { 2 } else { 0 }, self.value)
+    }
+}
+
+/// A figure, and the speed that the machine had at that time.
+#[derive(Serialize)]
+struct Measurement {
+    #[serde(flatten)]
+    row: Row,
+    /// The mean of [`bare_loop`] just before and just after the figure was measured.
+    bare_loop: f64,
+}
+
+/// Measures an event loop without Kafka, in millions of events a second. Each event allocates a message, hashes it and
+/// schedules the next one. It must never change, because it is the yardstick for figures from different days.
+fn bare_loop() -> f64 {
+    const EVENTS: u32 = 2_000_000;
+    let mut queue: BinaryHeap<Reverse<u64>> = (0..1_000).map(Reverse).collect();
+    let clock = crate::stopwatch();
+    for _ in 0..EVENTS {
+        let Reverse(now) = queue.pop().expect("each event schedules another one");
+        let message = black_box(now.to_le_bytes().repeat(16));
+        queue.push(Reverse(now + 1 + xxh3_64(&message) % 1_000_000));
+    }
+    f64::from(EVENTS) / 1e6 / clock.elapsed().as_secs_f64()
+}
+
 /// Collects the rows that the user asked for.
 struct Ledger {
-    rows: Vec<Row>,
+    rows: Vec<Measurement>,
     /// Parts of the names of the wanted rows. All rows are wanted if this is empty.
     only: Vec<String>,
 }
@@ -51,12 +89,16 @@ impl Ledger {
         let is_wanted = |name: &str| self.only.is_empty() || self.only.iter().any(|part| name.contains(part.as_str()));
         if names.iter().any(|name| is_wanted(name)) {
             eprintln!("measuring {}", names[0]);
-            self.rows.extend(work().into_iter().filter(|row| is_wanted(row.name)));
+            let (before, rows, after) = (bare_loop(), work(), bare_loop());
+            for row in rows.into_iter().filter(|row| is_wanted(row.name)) {
+                self.rows.push(Measurement { row, bare_loop: before.midpoint(after) });
+            }
         }
     }
 }
 
 pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
+    let commit = args.write.then(measured::commit).transpose()?;
     let mut ledger = Ledger { rows: Vec::new(), only: args.only.clone() };
     load::measure(&mut ledger);
     simulation::measure(&mut ledger);
@@ -67,15 +109,26 @@ pub fn bench(args: &BenchArgs) -> anyhow::Result<()> {
     measure_assess(&mut ledger);
     let rows = ledger.rows;
     anyhow::ensure!(!rows.is_empty(), "no row has a name that contains {}", args.only.join(" or "));
+    if let Some(commit) = commit {
+        measured::write("docs/performance.md", "speeds", &markdown(&rows, &commit))?;
+    }
     if args.format == "json" {
         println!("{:#}", serde_json::json!({ "schema": 1, "rows": rows }));
         return Ok(());
     }
-    for Row { name, value, unit, detail } in rows {
-        let digits = if value < 100.0 { 2 } else { 0 };
-        println!("{name:<40} {value:>10.digits$} {unit:<16} {detail}");
+    for Measurement { row, bare_loop } in rows {
+        println!("{:<42} {:>10} {:<16} bare loop {bare_loop:>4.1}  {}", row.name, row.rounded(), row.unit, row.detail);
     }
     Ok(())
+}
+
+fn markdown(rows: &[Measurement], commit: &str) -> String {
+    let mut text = format!("\n\nMeasured at commit {commit}.\n\n| What | Figure | Bare loop | Measured with |\n");
+    text += "|---|---|---|---|\n";
+    for Measurement { row, bare_loop } in rows {
+        text += &format!("| {} | {} {} | {bare_loop:.1} | {} |\n", row.name, row.rounded(), row.unit, row.detail);
+    }
+    text + "\n"
 }
 
 const PYTHON: &str = "a Python service";
@@ -101,7 +154,7 @@ fn python_row() -> Vec<Row> {
         simulated_ms += outcome.ended_at.as_millis();
     }
     let value = simulated_ms as f64 / 1e3 / clock.elapsed().as_secs_f64();
-    let detail = format!("{SEEDS} seeds of the mended billing.toml, with its cluster; the goal is 30");
+    let detail = format!("{SEEDS} seeds of the fixed billing.toml, with its cluster; the goal is 30");
     vec![Row { name: PYTHON, value, unit: "simulated s / s", detail }]
 }
 
@@ -156,7 +209,7 @@ fn measure_fuzz(ledger: &mut Ledger) {
         ledger.measure(&[name], || {
             let (campaign, stop) = (Campaign::plain(profile, RUNS), AtomicBool::new(false));
             let tally = campaign::run(&campaign, &Part::whole(1), &stop, |_| (), |_| ());
-            let detail = format!("{RUNS} seeds on one core, 30 simulated s and about 500 records each");
+            let detail = format!("{RUNS} seeds on one core, from generating the scenario to the verdict");
             vec![Row { name, value: tally.runs_per_second(), unit: "runs / s", detail }]
         });
     }

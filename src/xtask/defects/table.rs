@@ -289,7 +289,7 @@ pub fn search(
     stop: &AtomicBool,
     done: impl Fn(&Kept, &[CampaignResult]) + Sync,
 ) -> Kept {
-    for sweep in kept.sweeps.iter_mut() {
+    for sweep in &mut kept.sweeps {
         sweep.try_failing_again();
     }
     done(&kept, &[]);

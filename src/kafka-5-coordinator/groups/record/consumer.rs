@@ -357,7 +357,7 @@ impl<T: Field> Field<Option<T>> for NullableStruct {
 
     fn write(value: &Option<T>, writer: &mut Writer<'_>) {
         writer.put(&value.is_some());
-        for value in value {
+        if let Some(value) = value {
             writer.put(value);
         }
     }

@@ -1,85 +1,70 @@
-//! `cargo xtask test`: the tests that need other programs or the release build. `.ci/run` and `.ci/long` call it.
+//! The suites, and the files that each of them tests.
 
-use std::process::Command;
+use super::Schedule::{EveryChange, OnRequest, Rotation};
+use super::Suite;
+use crate::site::BUILD_MODULE;
 
-use anyhow::{Context as _, ensure};
-use clap::Args;
-
-use crate::site::{BUILD_MODULE, MODULE};
-use crate::{root, stopwatch};
-
-/// Run tests that need other programs or the release build. Without SUITE, list them.
-///
-/// Missing programs are installed with apt-get, which needs Debian and root. On other systems, install them first.
-/// A suite that fails does not stop the others.
-#[derive(Args, Debug)]
-pub struct TestArgs {
-    /// The suites to run, in this order.
-    #[arg(value_name = "SUITE")]
-    suites: Vec<String>,
-}
-
-/// A test that can run alone.
-pub struct Suite {
-    name: &'static str,
-    about: &'static str,
-    /// The programs that it needs. Scripts install what Debian does not have.
-    needs: &'static [&'static str],
-    /// Commands for bash, at the top of the repository. [`shell`] sets their variables.
-    steps: &'static [&'static str],
-}
+/// The code of the program `faultline`, as pathspecs of git.
+const PROGRAM: &str = "Cargo.toml Cargo.lock .cargo src/kafka-* src/lab-* src/support-allocator";
+/// The part of that code which decides how `faultline serve` treats a client.
+const SERVER: &str = "Cargo.lock src/kafka-* src/lab-1-scenario/faults src/lab-3-runner/nemesis src/lab-4-serve \
+    src/lab-5-cli/serve src/support-allocator";
 
 const CLIENTS: &str = "tests/clients/install";
 const KAFKA: &str = "tests/kafka/kafka install";
 const BUILD_PACKAGES: &str = "src/packages/build";
 
-/// The programs whose Debian package has another name.
-const PACKAGES: [(&str, &str); 3] = [("go", "golang-go"), ("mvn", "maven"), ("node", "nodejs")];
-
-const SUITES: &[Suite] = &[
+pub const SUITES: &[Suite] = &[
     Suite {
         name: "lint",
         about: "JavaScript, Python and shell scripts",
+        schedule: EveryChange,
         needs: &["node", "npm"],
         steps: &["tests/lint/run"],
     },
     Suite {
         name: "wasm-check",
         about: "the simulator compiles for a browser",
+        schedule: EveryChange,
         // The compression libraries are written in C.
         needs: &["clang"],
         steps: &[
             "rustup target add wasm32-unknown-unknown",
-            "cargo check --quiet -p faultline-apps --lib --target wasm32-unknown-unknown",
+            "CARGO_INCREMENTAL=0 cargo check --quiet -p faultline-apps --lib --target wasm32-unknown-unknown",
         ],
     },
     Suite {
         name: "site",
         about: "every document has a page on the site, and no link is dead",
+        schedule: EveryChange,
         needs: &[],
         steps: &["cargo test --release --quiet --test site"],
     },
     Suite {
         name: "pages",
         about: "pages in a real browser",
+        schedule: Rotation(&[PROGRAM, "scenarios reports/durability src/xtask/site tests/pages"]),
         needs: &["chromium"],
         steps: &["tests/pages/run $FAULTLINE"],
     },
     Suite {
         name: "clients",
         about: "real clients against faultline serve",
+        schedule: Rotation(&[SERVER, "tests/clients"]),
         needs: &[],
         steps: &[CLIENTS, "tests/clients/run"],
     },
     Suite {
         name: "client-profiles",
         about: "each client profile does the same damage as the real client",
+        schedule: Rotation(&[PROGRAM, "tests/clients"]),
         needs: &["go", "mvn", "node", "npm"],
         steps: &[KAFKA, "tests/clients/profiles/confirm"],
     },
     Suite {
         name: "examples",
         about: "the examples for tests in Python, JavaScript and Java",
+        schedule: Rotation(&[PROGRAM, "src/packages examples/python examples/node examples/java"]),
         needs: &["node", "npm", "mvn"],
         steps: &[
             CLIENTS,
@@ -95,18 +80,21 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "packages",
         about: "each package works in an empty project without Rust",
+        schedule: Rotation(&[PROGRAM, "src/packages tests/packages"]),
         needs: DIST.needs,
         steps: &["rm -rf target/dist", BUILD_PACKAGES, "tests/packages/run target/dist"],
     },
     Suite {
         name: "workflow",
         about: "the release workflow is valid",
+        schedule: Rotation(&[".github"]),
         needs: &["go"],
         steps: &["go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/release.yml"],
     },
     Suite {
         name: "programs",
         about: "unmodified Python programs inside the simulation",
+        schedule: Rotation(&[PROGRAM, "tests/programs examples/services"]),
         needs: &[],
         steps: &[
             CLIENTS,
@@ -117,6 +105,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "all-programs",
         about: "services in four languages and published programs inside the simulation, with 50 seeds",
+        schedule: Rotation(&[PROGRAM, "tests/programs examples/services"]),
         needs: &["go", "node", "npm", "mvn"],
         steps: &[
             CLIENTS,
@@ -131,24 +120,28 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "slurm",
         about: "a small campaign through Slurm",
+        schedule: Rotation(&[PROGRAM, "tests/campaigns"]),
         needs: &[],
         steps: &["tests/campaigns/run $FAULTLINE"],
     },
     Suite {
         name: "attacks",
         about: "attacks on faultline serve",
+        schedule: Rotation(&[SERVER, "tests/attacks"]),
         needs: &[],
         steps: &["tests/attacks/run $FAULTLINE"],
     },
     Suite {
         name: "frames",
         about: "broken frames against faultline serve",
+        schedule: Rotation(&[SERVER, "tests/attacks tests/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/attacks/frames $FAULTLINE 200000"],
     },
     Suite {
         name: "kills",
         about: "faultline serve survives kill -9",
+        schedule: Rotation(&[SERVER, "tests/attacks"]),
         needs: &[],
         steps: &[
             CLIENTS,
@@ -159,36 +152,42 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "kafka-responses",
         about: "the same responses as Apache Kafka",
+        schedule: Rotation(&[SERVER, "tests/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/kafka/compare/run $FAULTLINE 1650"],
     },
     Suite {
         name: "kafka-tools",
         about: "the same output from Kafka's tools and Java clients",
+        schedule: Rotation(&[SERVER, "tests/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/kafka/compare/run tools $FAULTLINE 81", "tests/kafka/compare/run clients $FAULTLINE 69"],
     },
     Suite {
         name: "kafka-controllers",
         about: "Kafka's tools on three brokers and three controllers",
+        schedule: Rotation(&[SERVER, "tests/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/kafka/controllers/run $FAULTLINE"],
     },
     Suite {
         name: "kafka-directories",
         about: "the same data directories as Apache Kafka",
+        schedule: Rotation(&[SERVER, "tests/kafka"]),
         needs: &["mvn"],
         steps: &[KAFKA, "tests/kafka/directories/run $FAULTLINE"],
     },
     Suite {
         name: "kafka-assess",
         about: "faultline assess predicts which topics of Apache Kafka stop with a rack, and its fixes work",
+        schedule: Rotation(&[PROGRAM, "tests/kafka"]),
         needs: &["mvn", "openssl", "python3"],
         steps: &[KAFKA, "tests/kafka/assess $FAULTLINE"],
     },
     Suite {
         name: "kafka-scenario",
         about: "scenarios on Apache Kafka, with our client and with Kafka's",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/kafka"]),
         needs: &["mvn"],
         steps: &[
             "$FAULTLINE run leader-power-loss --on kafka --out target/on-kafka",
@@ -198,18 +197,21 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "kafka-repeats",
         about: "a finding replays on Apache Kafka with the same bytes",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/kafka"]),
         needs: &["mvn"],
         steps: &["tests/kafka/repeats $FAULTLINE 10 missed-replacement"],
     },
     Suite {
         name: "kafka-fuzz",
         about: "a generated scenario of each profile agrees with Apache Kafka",
+        schedule: Rotation(&[PROGRAM, "tests/kafka"]),
         needs: &["mvn"],
         steps: &["$FAULTLINE fuzz --on kafka --seeds 5 --no-shrink --out target/kafka-fuzz"],
     },
     Suite {
         name: "transactions",
         about: "transactions of real clients",
+        schedule: Rotation(&[SERVER, "tests/clients"]),
         needs: &["mvn"],
         steps: &[
             CLIENTS,
@@ -220,6 +222,7 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "old-transactions",
         about: "the fuzzer finds what old transaction settings allow",
+        schedule: Rotation(&[PROGRAM, "tests/fixtures/old-transactions.toml"]),
         needs: &[],
         steps: &[
             // The late batch takes about 250 seeds on average, so 600 missed it when the runs changed.
@@ -232,65 +235,125 @@ const SUITES: &[Suite] = &[
     Suite {
         name: "web",
         about: "the same digests in a WebAssembly module",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/web"]),
         needs: &["clang", "node"],
         steps: &["tests/web/run $FAULTLINE"],
     },
     Suite {
         name: "web-pages",
         about: "the playground with that module, in a real browser",
+        schedule: Rotation(&[PROGRAM, "scenarios src/xtask/site tests/pages"]),
         needs: &["clang", "chromium"],
         steps: &[BUILD_MODULE, "tests/pages/run $FAULTLINE $MODULE"],
     },
     Suite {
         name: "sweeps",
         about: "the sweeps over seeds and scenarios, of which `cargo test` takes a sample",
+        schedule: EveryChange,
         needs: &[],
         steps: &[
-            "cargo test --release --quiet --test determinism --test documents --test explanations --test fuzz \
-             --test clients --test durability --test experiments --test harmless_faults --test scenarios",
+            "cargo test --release --quiet --test lab --test cli -- clients:: determinism:: documents:: durability:: \
+             experiments:: explanations:: fuzz:: harmless_faults:: scenarios::",
+        ],
+    },
+    Suite {
+        name: "unit-sweeps",
+        about: "the sweeps among the tests of single crates, which need an optimised build of their own",
+        schedule: Rotation(&[PROGRAM, "src/support-testkit src/xtask/defects"]),
+        needs: &[],
+        steps: &[
             // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge -p \
-             faultline-log -p faultline-cli -p xtask",
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge \
+             -p faultline-log -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
     },
     Suite {
+        name: "determinism",
+        about: "all scenarios with two seeds, alone and among eight parallel runs",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/cli/determinism.rs"]),
+        needs: &[],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test cli determinism::"],
+    },
+    Suite {
+        name: "rustdoc",
+        about: "the links in the documentation of all crates",
+        schedule: Rotation(&["src"]),
+        needs: &[],
+        steps: &["RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps --quiet"],
+    },
+    Suite {
+        name: "madsim-check",
+        about: "the support for Rust programs compiles",
+        schedule: EveryChange,
+        needs: &[],
+        steps: &["CARGO_INCREMENTAL=0 RUSTFLAGS='--cfg madsim' cargo check --quiet --target-dir target/madsim \
+                  --tests -p invoices -p faultline-rdkafka"],
+    },
+    Suite {
         name: "explanations",
         about: "the sweeps over explanations, with all scenarios and more seeds",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/lab/explanations.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test explanations"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab explanations::"],
     },
     Suite {
         name: "experiments",
         about: "the remedies and causes of all scenarios, checked on other seeds and with irrelevant faults",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/lab/experiments.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test experiments"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab experiments::"],
     },
     Suite {
         name: "harmless-faults",
         about: "thousands of runs in which added faults must not excuse a planted defect",
+        schedule: Rotation(&[PROGRAM, "scenarios tests/lab/harmless_faults.rs"]),
         needs: &[],
-        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test harmless_faults"],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab harmless_faults::"],
     },
     Suite {
         name: "schedules",
         about: "the example of a property test",
+        schedule: Rotation(&[PROGRAM, "src/library examples/schedules.rs"]),
         needs: &[],
         steps: &["cargo test --release --quiet --example schedules"],
     },
     Suite {
         name: "madsim",
         about: "Rust programs inside the simulation, and the same digests of all scenarios on madsim's runtime",
+        schedule: Rotation(&[PROGRAM, "scenarios src/library src/support-rdkafka src/support-tokio examples/invoices"]),
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo madsim --release --quiet"],
     },
     Suite {
         name: "rdkafka",
         about: "the example of such a program on the real rdkafka crate",
+        schedule: Rotation(&[SERVER, "src/library src/support-rdkafka src/support-tokio examples/invoices"]),
         // It brings Debian's librdkafka. Linking that saves the minutes that the crate's own copy takes to build.
         needs: &["kcat"],
         steps: &["host=$(rustc --print host-tuple); cargo test --quiet -p invoices --test real \
                   --config \"target.$host.rdkafka.rustc-link-lib=['dylib:+verbatim=librdkafka.so.1']\""],
+    },
+    Suite {
+        name: "defects",
+        about: "the fuzzer finds every known defect; writes reports/defects.md",
+        schedule: Rotation(&[PROGRAM, "src/xtask/defects"]),
+        needs: &[],
+        steps: &["rm -f reports/defects.jsonl", "$XTASK defects --campaigns 1"],
+    },
+    Suite {
+        name: "benchmarks",
+        about: "measures the speeds in docs/performance.md",
+        schedule: Rotation(&[PROGRAM, "benches src/xtask/bench"]),
+        needs: &[],
+        steps: &[CLIENTS, "PATH=$PWD/target/clients-venv/bin:$PATH $XTASK bench --write"],
+    },
+    Suite {
+        name: "fresh-clone",
+        about: ".ci/run passes in a fresh clone; measures the costs in the READMEs and docs/performance.md",
+        schedule: Rotation(&[PROGRAM, ".ci scenarios tests/lab tests/cli src/xtask"]),
+        needs: &[],
+        steps: &["$XTASK fresh-clone"],
     },
 ];
 
@@ -298,6 +361,7 @@ const SUITES: &[Suite] = &[
 pub const DIST: Suite = Suite {
     name: "dist",
     about: "the archive, the wheel, the jar and the npm package",
+    schedule: OnRequest,
     needs: &["mvn", "node", "npm"],
     steps: &[BUILD_PACKAGES],
 };
@@ -306,6 +370,7 @@ pub const DIST: Suite = Suite {
 pub const COST: Suite = Suite {
     name: "cost",
     about: "the cost of one record",
+    schedule: OnRequest,
     needs: &["valgrind"],
     steps: &[
         "CARGO_PROFILE_RELEASE_DEBUG=line-tables-only cargo build --release --quiet --bin faultline",
@@ -317,94 +382,7 @@ pub const COST: Suite = Suite {
 pub const COVERAGE: Suite = Suite {
     name: "coverage",
     about: "the lines that a campaign reaches",
+    schedule: OnRequest,
     needs: &[],
     steps: &["tests/campaigns/coverage"],
 };
-
-/// Returns whether all suites have passed.
-pub fn test(args: &TestArgs) -> anyhow::Result<bool> {
-    if args.suites.is_empty() {
-        for suite in SUITES.iter() {
-            println!("{:<19}{}", suite.name, suite.about);
-        }
-        return Ok(true);
-    }
-    let find = |name: &String| {
-        let suite = SUITES.iter().find(|suite| suite.name == name);
-        suite.with_context(|| format!("there is no suite `{name}`; `cargo xtask test` lists them"))
-    };
-    let suites = args.suites.iter().map(find).collect::<anyhow::Result<Vec<_>>>()?;
-    ensure!(shell("cargo build --release --quiet")?, "the release build failed");
-    let mut results = Vec::new();
-    for suite in suites {
-        let clock = stopwatch();
-        results.push((suite.name, suite.run()?, clock.elapsed().as_secs()));
-    }
-    println!();
-    for (name, has_passed, seconds) in &results {
-        println!("{name:<19}{:<7}{seconds:>5} s", if *has_passed { "ok" } else { "FAILED" });
-    }
-    Ok(results.iter().all(|(_, has_passed, _)| *has_passed))
-}
-
-impl Suite {
-    /// Installs missing programs, and runs the steps until one fails. Returns whether all of them have passed.
-    pub fn run(&self) -> anyhow::Result<bool> {
-        println!("\n== {}: {}", self.name, self.about);
-        let installations = self.needs.iter().map(|program| {
-            let package = PACKAGES.iter().find(|(name, _)| name == program).map_or(program, |(_, package)| package);
-            format!(
-                "command -v {program} >/dev/null || \
-                 {{ apt-get update -qq; apt-get install -y -qq --no-install-recommends {package} >/dev/null; }}"
-            )
-        });
-        for step in installations.chain(self.steps.iter().map(|step| (*step).to_owned())) {
-            if !shell(&step)? {
-                eprintln!("failed: {step}");
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-}
-
-/// Runs a command with bash, and returns whether it succeeded.
-fn shell(script: &str) -> anyhow::Result<bool> {
-    let mut bash = Command::new("bash");
-    // The empty IFS keeps a path with spaces in one word.
-    bash.args(["-euo", "pipefail", "-c", &format!("IFS=; {script}")]).current_dir(root());
-    bash.env("FAULTLINE", root().join("target/release/faultline"));
-    bash.env("PYTHON", "target/clients-venv/bin/python").env("MODULE", MODULE);
-    // `cargo run` describes this crate in variables. A build script that watches them would run again in a nested
-    // build.
-    for (name, _) in std::env::vars_os() {
-        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
-            bash.env_remove(name);
-        }
-    }
-    Ok(bash.status().context("cannot start bash")?.success())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn continuous_integration_runs_every_suite_once() {
-        let scripts = [".ci/run", ".ci/long"].map(|name| std::fs::read_to_string(root().join(name)).unwrap());
-        let scripts = scripts.concat().replace("\\\n", "");
-        let calls = scripts.lines().filter_map(|line| line.strip_prefix("cargo xtask test "));
-        let mut called: Vec<&str> = calls.flat_map(str::split_whitespace).collect();
-        let mut names: Vec<&str> = SUITES.iter().map(|suite| suite.name).collect();
-        called.sort_unstable();
-        names.sort_unstable();
-        assert_eq!(called, names);
-    }
-
-    #[test]
-    fn a_suite_stops_at_its_first_failing_step() {
-        let run = |steps| Suite { name: "test", about: "", needs: &["bash"], steps }.run().unwrap();
-        assert!(run(&["test -f Cargo.lock", "[[ $FAULTLINE = /* ]]"]));
-        assert!(!run(&["false | true", "true"]));
-    }
-}

@@ -1,0 +1,48 @@
+//! Writes measured figures into documents, between `<!-- measured: NAME -->` and `<!-- end -->`.
+
+use std::fs;
+
+use anyhow::{Context as _, bail};
+
+use crate::git::Repository;
+use crate::root;
+
+/// The commit whose code a measurement is about to run.
+///
+/// # Errors
+/// If the code has uncommitted changes, because no commit would then give these figures.
+pub fn commit() -> anyhow::Result<String> {
+    let repository = Repository(root());
+    if let Some(file) = repository.changed_since("HEAD", &["Cargo.*", "src", "benches", "scenarios", ".ci"])?.first() {
+        bail!("{file} has uncommitted changes: commit them first, because a figure names its commit");
+    }
+    repository.head()
+}
+
+/// Replaces the block with this name in a document.
+pub fn write(document: &str, name: &str, text: &str) -> anyhow::Result<()> {
+    let path = root().join(document);
+    let old = fs::read_to_string(&path).with_context(|| document.to_owned())?;
+    let new = replaced(&old, name, text).with_context(|| format!("{document} has no block `measured: {name}`"))?;
+    eprintln!("writing {document}");
+    fs::write(path, new).with_context(|| document.to_owned())
+}
+
+fn replaced(document: &str, name: &str, text: &str) -> Option<String> {
+    let (start, end) = (format!("<!-- measured: {name} -->"), "<!-- end -->");
+    let (before, rest) = document.split_once(&start)?;
+    let (_, after) = rest.split_once(end)?;
+    Some([before, &start, text, end, after].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_named_block_changes() {
+        let document = "<!-- measured: a -->1<!-- end --> <!-- measured: b -->2<!-- end -->";
+        assert_eq!(replaced(document, "a", "3"), Some(document.replace('1', "3")));
+        assert_eq!(replaced(document, "c", "3"), None);
+    }
+}
