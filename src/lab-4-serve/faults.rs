@@ -172,7 +172,7 @@ fn qualify_clients(fault: &mut Fault) -> Vec<String> {
         }
     };
     fault.action.each_target(&mut qualify);
-    for target in &mut fault.target {
+    if let Some(target) = &mut fault.target {
         qualify(target);
     }
     names

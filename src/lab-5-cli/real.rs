@@ -226,7 +226,7 @@ pub fn fuzz(
         match &played {
             Ok(played) => {
                 say(&played.comparison.agreement.to_string());
-                for log in &log {
+                if let Some(log) = &log {
                     log.add(Block { block, result: played.clone() });
                 }
             }

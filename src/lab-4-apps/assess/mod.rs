@@ -316,7 +316,7 @@ impl Shape {
     fn of(cluster: &Inventory) -> Shape {
         let mut zones = BTreeMap::<String, Vec<i32>>::new();
         for broker in &cluster.brokers {
-            for rack in &broker.rack {
+            if let Some(rack) = &broker.rack {
                 zones.entry(rack.clone()).or_default().push(broker.id);
             }
         }

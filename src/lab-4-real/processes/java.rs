@@ -587,7 +587,7 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Threw(thrown, positions) => self.note_thrown(&thrown, positions),
             Reply::Member(generation, id) => {
-                for of in &mut self.group {
+                if let Some(of) = &mut self.group {
                     (of.generation_id, of.member_id) = (generation, id.clone());
                 }
             }
@@ -602,7 +602,7 @@ impl ExternalConsumer for Consumer {
             }
             Reply::Lost(partitions) => {
                 let partitions = self.forget(partitions);
-                for group in &mut self.group {
+                if let Some(group) = &mut self.group {
                     group.generation_id = -1;
                 }
                 self.news.rebalances.push(RebalanceEvent::Lost(partitions));

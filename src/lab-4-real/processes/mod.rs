@@ -108,7 +108,7 @@ pub fn play(
                 Either::Left((done, _)) => done,
                 Either::Right((never, _)) => match never {},
             };
-            for jvm in &processes.jvm {
+            if let Some(jvm) = &processes.jvm {
                 jvm.borrow_mut().kill();
             }
             processes.servers.borrow_mut().kill_all();

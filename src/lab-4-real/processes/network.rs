@@ -250,7 +250,7 @@ impl Network {
                 for part in parts {
                     self.digest.borrow_mut().update(part);
                 }
-                for (client, bridge) in &leg.sender {
+                if let Some((client, bridge)) = &leg.sender {
                     bridge.note_request(client, &frame);
                 }
                 let mut frame = BytesList::from(frame);
