@@ -72,6 +72,8 @@ behaviours! {
         Sticky = "sticky", "sends records without a key to one partition for a while";
         OneBatchInFlight = "one-batch-in-flight", "has one batch of a partition in flight";
         ExpiresWithRequest = "expires-with-request", "fails a record after request.timeout.ms";
+        Queues = "queues", "queues a record without metadata until its delivery timeout, where others block in send";
+        BlocksForRequest = "blocks-for-request", "blocks in send for request.timeout.ms if it has no metadata";
         ChecksSettings = "checks-settings", "rejects a delivery.timeout.ms below request.timeout.ms";
         MissesClose = "misses-close", "with acks=0, writes one batch into a connection that the broker has closed";
         ExpiresEachRecord = "expires-each-record", "times each record out by its own age, not by that of its batch";
@@ -187,6 +189,11 @@ impl ClientProfile {
 
     pub fn is_java(&self) -> bool {
         self == ClientProfile::java()
+    }
+
+    /// The library's name for Java's `TimeoutException` of a send, if it has its own.
+    pub fn timeout_error(&self) -> Option<&'static str> {
+        DOCUMENT[self.name].get("timeout-error")?.as_str()
     }
 
     pub fn is(&self, wanted: Trait) -> bool {

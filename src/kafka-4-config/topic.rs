@@ -275,6 +275,17 @@ impl ConsumerConfig {
 const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
 impl ProducerConfig {
+    /// How long a record may wait for metadata or memory, after Java's key that decides this.
+    pub fn placement_timeout(&self) -> (&'static str, Duration) {
+        if self.client.is(Trait::Queues) {
+            ("delivery.timeout.ms", self.delivery_timeout)
+        } else if self.client.is(Trait::BlocksForRequest) {
+            ("request.timeout.ms", self.request_timeout)
+        } else {
+            ("max.block.ms", self.max_block)
+        }
+    }
+
     /// Resolves conflicts between keys. `is_set` says whether the user set a key. A conflicting default is adjusted,
     /// and a conflicting value that the user set is rejected.
     pub fn settle(&mut self, is_set: impl Fn(&str) -> bool) -> Result<(), ConfigError> {

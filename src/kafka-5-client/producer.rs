@@ -45,7 +45,7 @@ enum Tag {
 struct Waiting {
     id: RecordId,
     record: ProducerRecord,
-    /// `max.block.ms` after the send.
+    /// [`ProducerConfig::placement_timeout`] after the send.
     deadline: Time,
     /// The version of the metadata at the send.
     metadata_version: u64,
@@ -231,8 +231,8 @@ impl Producer {
             self.fail_record(id, error);
             return id;
         }
-        let mut waiting =
-            Waiting { id, record, deadline: now + self.config.max_block, metadata_version: self.metadata.version() };
+        let (_, timeout) = self.config.placement_timeout();
+        let mut waiting = Waiting { id, record, deadline: now + timeout, metadata_version: self.metadata.version() };
         if let Some(last) = self.waiting.back() {
             assert!(last.deadline <= waiting.deadline, "only the first one's deadline is watched");
             self.waiting.push_back(waiting);

@@ -108,7 +108,7 @@ fn expectation(
             .suggest(name, METRICS.iter().map(|metric| metric.name));
         return None;
     };
-    if topic.is_some() && !TOPIC_METRICS.contains(&name) {
+    if topic.is_some() && !TOPIC_METRICS.contains(&metric.name) {
         diagnostics
             .add(&entry.key.span, format!("`{name}` is not counted for each topic"))
             .help(format!("a topic has {}", TOPIC_METRICS.join(", ")));
@@ -120,7 +120,7 @@ fn expectation(
         diagnostics.add(&entry.value_span(), format!("this {truth} holds: a metric is 0 or more"));
         return None;
     }
-    Some(Expectation { metric: name.to_owned(), topic: topic.map(str::to_owned), compare, value })
+    Some(Expectation { metric: metric.name.to_owned(), topic: topic.map(str::to_owned), compare, value })
 }
 
 fn expected(

@@ -6,7 +6,9 @@ use faultline_protocol::defect::{self, Defect, Release};
 use faultline_world::sim::Numbers;
 use serde_json::{Map, Value, json};
 
-use super::catalogue::{Absent, CLUSTER, FAULT, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys};
+use super::catalogue::{
+    Absent, CLUSTER, COLUMN_TITLES, FAULT, Form, Key, METRICS, TOP, TOPIC, WORKLOAD, workload_keys,
+};
 use super::faults::disk::SURVIVALS;
 use super::faults::{self, Entry, STOPS, entries, requests};
 use super::hardware;
@@ -302,15 +304,19 @@ pub(super) fn fault() -> Value {
 
 pub(super) fn expect() -> Value {
     let metrics = |of_topic: bool| {
-        let metrics = METRICS.iter().filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name));
-        closed(
-            metrics
-                .map(|metric| (metric.name.to_owned(), described(named("comparison"), metric.description)))
-                .collect(),
-        )
+        let names = METRICS.iter().map(|metric| metric.name).chain(COLUMN_TITLES.map(|(title, _)| title));
+        let property = |name: &str| {
+            let metric =
+                crate::metric(name).filter(|metric| !of_topic || crate::TOPIC_METRICS.contains(&metric.name))?;
+            Some((name.to_owned(), described(named("comparison"), metric.description)))
+        };
+        closed(names.filter_map(property).collect())
     };
-    json!({"type": "object", "patternProperties": {"^(.*,)? *topic \
-        *=.*$": metrics(true)}, "additionalProperties": metrics(false)})
+    json!({
+        "type": "object",
+        "patternProperties": {"^(.*,)? *topic *=.*$": metrics(true)},
+        "additionalProperties": metrics(false),
+    })
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ mod command;
 pub mod history;
 pub mod log;
 pub mod outcome;
+mod replica;
 mod text;
-mod timeline;
 
 pub use command::CommandEvent;
 pub use faultline_protocol::machine_of;
@@ -18,13 +18,13 @@ use faultline_protocol::observe::Observation;
 use faultline_protocol::{BrokerId, Placement, ResetReason};
 use faultline_world::Time;
 use faultline_world::name::Name;
+pub use replica::{Gone, Replica, at_base, covering, range};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 pub use text::{DIGESTED_EVENTS, Line, What, digests, leading_up_to, reset_text, saved_line, seconds, write};
 
 /// The machine name on the test's own events: faults and phases.
 pub const SUPERVISOR: &str = "lab";
-pub use timeline::{Gone, Replica, at_base, covering, range};
 
 /// One entry of the trace.
 #[derive(Clone, Debug, Hash, PartialEq, Serialize, Deserialize)]
@@ -159,6 +159,25 @@ pub enum TraceKind {
         value: u64,
     },
     Command(CommandEvent),
+    /// An application wants to send, and its record has not reached a partition's queue.
+    Send(SendEvent),
+}
+
+/// What happens to a send before its [`TraceKind::Sent`]. A send that gets its partition at once has no such event.
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SendEvent {
+    /// The application has called `send()`, and the producer has not chosen a partition.
+    AwaitsPartition { topic: Name, value: u64 },
+    /// That send has ended without a partition. Unless the application sends the record again, a `Sent` and its outcome
+    /// follow at once, because the history needs some partition for every record.
+    GotNoPartition { value: u64, is_resent: bool },
+    /// A record is due, and the application cannot begin a transaction.
+    AwaitsTransaction { topic: Name },
+    /// That wait is over, because a transaction has begun or the application has ended.
+    StopsAwaitingTransaction,
+    /// The next record was due earlier, while a call of the transactional producer blocked the application.
+    Overdue { value: u64, due: Time },
 }
 
 /// A step of a group's member. The member starts with a [`TraceKind::Process`].

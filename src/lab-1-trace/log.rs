@@ -50,7 +50,8 @@ pub fn event(at: Time, machine: Name, what: &TraceKind) {
             | CommandEvent::Fetched { .. }
             | CommandEvent::Processed { .. }
             | CommandEvent::Committed { .. },
-        ) => (Part::Client, Level::DEBUG),
+        )
+        | TraceKind::Send(_) => (Part::Client, Level::DEBUG),
         TraceKind::PositionReset { .. }
         | TraceKind::Command(_)
         | TraceKind::Joined { .. }

@@ -18,6 +18,9 @@ pub const ABANDONED: &str = "the program ended within a transaction";
 /// The error of records whose outcome is unknown because their producer was not closed.
 pub const EXITED: &str = "the program ended without flush() or close()";
 
+/// The reason why the outcome of a send with acks=0 is unknown.
+pub const NOT_AWAITED: &str = "acks=0";
+
 /// The error in the history of a send whose application did not look at the result.
 pub const IGNORED: &str = "the application ignored the result";
 

@@ -12,7 +12,7 @@ use faultline_world::Time;
 use faultline_world::name::Name;
 use itertools::Itertools as _;
 
-use super::{Handling, MemberEvent, Phase, TraceEvent, TraceKind, TransactionCall};
+use super::{Handling, MemberEvent, Phase, SendEvent, TraceEvent, TraceKind, TransactionCall};
 
 /// An event as one line: simulated time, machine, what happened.
 pub struct Line<'a>(pub &'a TraceEvent);
@@ -101,6 +101,7 @@ pub fn leading_up_to(trace: &[TraceEvent], until: Time, partition: Option<&str>,
         | TraceKind::Processed { .. }
         | TraceKind::Unfinished { .. }
         | TraceKind::Resent { .. }
+        | TraceKind::Send(_)
         | TraceKind::Committed { .. }
         | TraceKind::Transaction { .. }
         | TraceKind::ReadFailed { .. }
@@ -187,6 +188,15 @@ impl fmt::Display for What<'_> {
             TraceKind::Member(event) => event.fmt(f),
             TraceKind::Resent { partition, value } => write!(f, "called send() again for {value} to {partition}"),
             TraceKind::Command(event) => event.fmt(f),
+            TraceKind::Send(event) => match event {
+                SendEvent::AwaitsPartition { topic, value } => {
+                    write!(f, "waits for a partition of {topic} for {value}")
+                }
+                SendEvent::GotNoPartition { value, .. } => write!(f, "got no partition for {value}"),
+                SendEvent::AwaitsTransaction { topic } => write!(f, "waits to begin a transaction for {topic}"),
+                SendEvent::StopsAwaitingTransaction => write!(f, "no longer waits to begin a transaction"),
+                SendEvent::Overdue { value, .. } => write!(f, "is behind its schedule with {value}"),
+            },
             TraceKind::Process { process } => write!(f, "is process {process} of the history"),
             TraceKind::Violated { name, partition, detail } => {
                 write!(f, "saw {name} violated in {partition}: {detail}")

@@ -175,6 +175,9 @@ pub enum Broken {
     /// The user's own claim: an expectation on a count or a time, or the check of a test.
     #[error("{0}")]
     Claim(String),
+    /// A figure of the report differs from its second opinion, which is a bug in Faultline.
+    #[error("second-opinion")]
+    SecondOpinion,
     #[error("panicked")]
     Panicked,
     #[error("unfinished")]
@@ -183,7 +186,9 @@ pub enum Broken {
 
 impl From<String> for Broken {
     fn from(name: String) -> Broken {
-        let end = [Broken::Panicked, Broken::Unfinished].into_iter().find(|end| end.to_string() == name);
+        let end = [Broken::SecondOpinion, Broken::Panicked, Broken::Unfinished]
+            .into_iter()
+            .find(|end| end.to_string() == name);
         end.or(Damage::named(&name).map(Broken::Rule)).unwrap_or(Broken::Claim(name))
     }
 }
@@ -220,7 +225,7 @@ impl fmt::Display for Failure {
 }
 
 impl Failure {
-    fn of(rule: Broken, site: String, detail: &str) -> Failure {
+    pub fn of(rule: Broken, site: String, detail: &str) -> Failure {
         let broken = BTreeMap::from([(rule.to_string(), detail.to_owned())]);
         Failure { signature: Signature { rule, site }, broken }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use faultline_protocol::defect::Asked;
 use faultline_scenario::Fault;
+use faultline_timeline::Timeline;
 use faultline_trace::TraceEvent;
 use faultline_trace::history::HistoryEvent;
 use faultline_trace::outcome::{Contents, End, FiredFault, GroupFigures};
@@ -33,6 +34,7 @@ pub struct RunOutcome {
     pub end: End,
     pub history: Vec<HistoryEvent>,
     pub trace: Vec<TraceEvent>,
+    pub timeline: Arc<Timeline>,
     pub faults: Vec<FiredFault>,
     /// The faults that began, by their indexes. They have their drawn times, and the machines that their targets meant.
     pub pinned: BTreeMap<usize, Fault>,

@@ -6,6 +6,7 @@ use faultline_judge::check::Anomaly;
 use faultline_judge::{Cause, Damage, Rule, Ruling};
 use faultline_protocol::topic_of;
 use faultline_scenario::Variant;
+use faultline_timeline::Figure;
 
 use crate::explain::{Explanation, Facts, Kind};
 use crate::{Account, Harm, RunReport};
@@ -40,7 +41,7 @@ impl RunReport {
     /// changes it, so it is only where a claim names it, or where the scenario has neither claims nor faults.
     pub fn is_about_order(&self) -> bool {
         let is_claimed = self.expectations.iter().any(|claim| claim.metric == "overtaken");
-        self.metric("overtaken") > 0 && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
+        self.shown(Figure::Overtaken) > 0 && (is_claimed || (self.expectations.is_empty() && self.faults.is_empty()))
     }
 
     /// Adds the accounts of harm to records and clients, the worst first. A topic whose claim is refuted comes before
@@ -54,14 +55,12 @@ impl RunReport {
                 facts.noticed(is_refuted).into_iter().filter(|it| it.kind != Kind::Overtaken || self.is_about_order()),
             );
         }
-        // Records that were deleted on purpose matter less than all other harm.
-        let is_deleted = |story: &Explanation| story.kind.is_loss() && deletion(story).is_some();
         all.sort_by_key(|it| {
             (
                 Reverse(it.severity()),
                 !is_refuted(&it.partition),
                 it.kind == Kind::Overtaken,
-                is_deleted(it) && self.metric("skipped") > 0,
+                self.rank(|harm| harm.is_told_by(it.kind)),
             )
         });
         // A member did process the input of an aborted transaction, so only the violation shows that it was skipped.
@@ -81,8 +80,8 @@ impl RunReport {
             all.retain(|other| other.kind != story.kind);
             all.insert(place, story);
         }
-        // The damage that refutes the claim comes before all that.
-        if let Some(at) = self.refuted_by().and_then(|harm| all.iter().position(|it| Harm::of(it.kind) == Some(harm))) {
+        if let Some(at) = self.harms.first().and_then(|first| all.iter().position(|it| first.kind.is_told_by(it.kind)))
+        {
             all[..=at].rotate_right(1);
         }
         self.accounts = all.into_iter().map(Account::of).collect();

@@ -303,7 +303,7 @@ impl<'a> Seen<'a> {
 
 /// The value at each offset of a topic, as the final read found it.
 fn final_records(outcome: &RunOutcome, topic: &str) -> BTreeMap<Place, Option<u64>> {
-    let from = super::run::final_read_at(&outcome.trace).map_or(u64::MAX, |at| at.as_nanos());
+    let from = outcome.timeline.final_read_at().map_or(u64::MAX, |at| at.as_nanos());
     let polls = outcome.history.iter().filter(|event| event.kind == EventType::Ok && event.time > from);
     let is_meant = |key: &Name| TopicPartition::parse(key).is_some_and(|of| of.topic.0.as_str() == topic);
     let records = polls.flat_map(|event| event.polled()).filter(|(key, ..)| is_meant(key));

@@ -1,5 +1,6 @@
 //! The figures of a run. Every table has the same columns in the same units, and the other figures stand beside it.
 
+use faultline_timeline::Figure;
 use faultline_trace::seconds;
 
 use super::model::RunReport;
@@ -11,7 +12,8 @@ pub const NOT_MEASURED: &str = "n/a";
 /// The explanation below every table.
 pub const LEGEND: &str = "Records: gone = acknowledged or sent with acks=0, and neither deleted nor read back; skipped \
     = by a consumer group; repeated = written or processed twice; failed = rejected with an error. Times: no writes = \
-    pauses above 1 s, worst partition; latency = p99 of sends. n/a = not measured in this run.";
+    pauses above 1 s, worst partition; no reads = longest stall of a group; latency = p99 of sends. n/a = not measured \
+    in this run.";
 
 /// One figure of a run.
 pub struct Column {
@@ -58,7 +60,7 @@ impl Column {
 impl RunReport {
     /// The run's cells in the table.
     pub(crate) fn cells(&self) -> Vec<String> {
-        let cell = |column: &Column| self.is_measured(column.name).then(|| (column.text)((column.figure)(self)));
+        let cell = |column: &Column| self.measured(column.name).is_some().then(|| (column.text)((column.figure)(self)));
         Column::of_table().map(|column| cell(column).unwrap_or_else(|| NOT_MEASURED.to_owned())).collect()
     }
 
@@ -106,7 +108,7 @@ const COLUMNS: &[Column] = {
         harm(
             "skipped",
             Table(|of| of.skipped),
-            |run| run.metric("skipped"),
+            |run| run.shown(Figure::Skipped),
             "records that a consumer group moved past, and that no member processed",
         ),
         harm(
@@ -128,7 +130,17 @@ const COLUMNS: &[Column] = {
                 "unavailable",
                 Table(|of| of.unavailable_ms),
                 |run| run.unavailable_ms,
-                "the pauses above 1 s in which sends waited and none succeeded, added up for the worst partition",
+                "the pauses above 1 s from a wish to send to the next acknowledgement, added up for the worst \
+                 partition",
+            )
+        },
+        Column {
+            title: "no reads",
+            ..time(
+                "unread",
+                Table(|of| of.unread_ms),
+                |run| run.shown(Figure::Unread),
+                "the longest time in which a group had records waiting and finished none",
             )
         },
         Column {
@@ -164,7 +176,7 @@ const COLUMNS: &[Column] = {
         },
         harm("aborted", Beside, |run| run.counts.aborted, "records of transactions that their application aborted"),
         count("unknown", Part, |run| run.counts.unknown, "records without a certain outcome: acks=0, or a timeout"),
-        count("processed", Beside, |run| run.metric("processed"), "records that groups processed"),
+        count("processed", Beside, |run| run.shown(Figure::Processed), "records that groups processed"),
         harm(
             "unprocessed",
             Beside,
@@ -174,22 +186,27 @@ const COLUMNS: &[Column] = {
         harm(
             "dead-lettered",
             Beside,
-            |run| run.metric("dead-lettered"),
+            |run| run.shown(Figure::DeadLettered),
             "records that a group moved to its dead letter topic",
         ),
-        count("lag", Beside, |run| run.metric("lag"), "the most records that waited for one group in one partition"),
+        count(
+            "lag",
+            Beside,
+            |run| run.shown(Figure::Lag),
+            "the most records that waited for one group in one partition",
+        ),
         Column {
             title: "processing delay",
             ..time(
                 "processing-delay",
                 Beside,
-                |run| run.metric("processing-delay"),
+                |run| run.shown(Figure::ProcessingDelay),
                 "the longest time from the send of a record until a group had processed it",
             )
         },
         Column {
             title: "processed twice",
-            ..harm("reprocessed", Beside, |run| run.metric("reprocessed"), "records that a group processed again")
+            ..harm("reprocessed", Beside, |run| run.shown(Figure::Reprocessed), "records that a group processed again")
         },
         harm(
             "out of order",
@@ -200,20 +217,20 @@ const COLUMNS: &[Column] = {
         count(
             "overtaken",
             Beside,
-            |run| run.metric("overtaken"),
+            |run| run.shown(Figure::Overtaken),
             "records that a group processed after a later one of their producer, with another key or none",
         ),
         count("pauses", Beside, |run| run.pauses.count, "the number of pauses that add up to the time without writes"),
         time(
             "no owner",
             Beside,
-            |run| run.metric("unowned"),
+            |run| run.shown(Figure::Unowned),
             "the time in which partitions of a group had no owner, added up",
         ),
         time(
             "read delay",
             Beside,
-            |run| run.metric("read-delay"),
+            |run| run.shown(Figure::ReadDelay),
             "the longest time until a consumer had read an acknowledged record",
         ),
         time(

@@ -116,7 +116,7 @@ fn the_account_of_unprocessed_records_names_what_stopped_the_group() {
     let alone =
         run(r#"{ name = "orders", replication-factor = 1 }"#, &[r#"start = "0s""#], "cluster = { brokers = 1 }");
     let cause = "offsets.topic.replication.factor=3 on 1 broker";
-    tells(alone, Kind::Unprocessed, &["no member found", cause, "Nor did records-lag-max"]);
+    tells(alone, Kind::Unprocessed, &["no member found", cause]);
 }
 
 /// Lets the processing of group `app` fail from 5 s to 9 s, in which 8 records arrive.

@@ -1,13 +1,15 @@
 //! The results of experiments on a run, and their words. `faultline-apps` carries the experiments out.
 
-use faultline_judge::check::{Anomaly, PAUSE_BEYOND};
+use faultline_judge::check::Anomaly;
 use faultline_judge::{Class, Damage};
 use faultline_protocol::defect::Defects;
+use faultline_timeline::Figure;
+use faultline_timeline::groups::LATE;
+use faultline_timeline::writes::PAUSE_BEYOND;
 use faultline_trace::seconds;
 use itertools::Itertools as _;
 use serde::Serialize;
 
-use crate::consumers::LATE;
 use crate::explain::{Kind, count, list};
 use crate::{RunReport, TopicReport};
 
@@ -26,16 +28,18 @@ pub enum Harm {
     Aborted,
     Reordered,
     Paused,
+    /// A group had records waiting and finished none, for much longer than one record takes.
+    Stalled,
     Late,
-    /// Retention deleted records. That is damage only if their timestamps were old when they were sent.
+    /// Retention deleted records. That is damage only if they were old on arrival, or a group missed them.
     Deleted,
 }
 
 impl Harm {
     /// The kinds that count in every run, the worst first.
-    pub const ALL: [Harm; 10] = {
+    pub const ALL: [Harm; 11] = {
         use Harm::*;
-        [Gone, Skipped, Unprocessed, Repeated, DeadLettered, Failed, Aborted, Reordered, Paused, Late]
+        [Gone, Skipped, Unprocessed, Repeated, DeadLettered, Failed, Aborted, Reordered, Paused, Stalled, Late]
     };
 
     pub fn name(self) -> &'static str {
@@ -50,6 +54,7 @@ impl Harm {
             Harm::Aborted => "aborted",
             Harm::Reordered => "reordered",
             Harm::Paused => "paused",
+            Harm::Stalled => "stalled",
             Harm::Late => "late",
             Harm::Deleted => "deleted",
         }
@@ -75,6 +80,16 @@ impl Harm {
         })
     }
 
+    /// Whether a story of this kind tells this damage. A stall is told by the record that waited longest.
+    pub fn is_told_by(self, kind: Kind) -> bool {
+        match self {
+            Harm::Stalled => kind == Kind::Late,
+            Harm::Deleted => kind.is_loss(),
+            Harm::Rule(rule, _) => kind == Kind::Found(rule),
+            _ => Harm::of(kind) == Some(self),
+        }
+    }
+
     /// The kind of damage that a metric of `[expect]` counts.
     pub(crate) fn counted_by(metric: &str) -> Option<Harm> {
         match metric {
@@ -82,6 +97,8 @@ impl Harm {
             "reprocessed" => Some(Harm::Repeated),
             "out-of-order" | "overtaken" => Some(Harm::Reordered),
             "unavailable" => Some(Harm::Paused),
+            "unread" => Some(Harm::Stalled),
+            "unconfirmed" => Some(Harm::Failed),
             "lag" | "processing-delay" => Some(Harm::Late),
             _ if let Some(damage) = Damage::named(metric) => Harm::of(Kind::Found(damage)),
             _ => Harm::ALL.into_iter().find(|harm| harm.name() == metric),
@@ -90,7 +107,7 @@ impl Harm {
 
     /// Whether its amounts are milliseconds. The others count records, or cases of a rule.
     pub fn is_time(self) -> bool {
-        matches!(self, Harm::Paused | Harm::Late)
+        matches!(self, Harm::Paused | Harm::Stalled | Harm::Late)
     }
 
     /// The amount of this damage in a run.
@@ -103,7 +120,9 @@ impl Harm {
                 .map(|it| it.count)
                 .sum(),
             Harm::Gone => run.counts.gone,
-            Harm::Skipped | Harm::Unprocessed | Harm::DeadLettered => run.metric(self.name()),
+            Harm::Skipped => run.shown(Figure::Skipped),
+            Harm::Unprocessed => run.counts.unprocessed,
+            Harm::DeadLettered => run.shown(Figure::DeadLettered),
             Harm::Repeated => run.repeated(),
             Harm::Failed => run.counts.failed + run.counts.unconfirmed,
             Harm::Aborted => run.counts.aborted,
@@ -115,9 +134,10 @@ impl Harm {
                     it.rule == Anomaly::NonmonotonicSend.into()
                         && matches!(it.ruling.cause(), Some(RetryOvertaken | NewProducerEpoch))
                 };
-                run.metric("out-of-order").max(run.findings.iter().filter(is_retry).map(|it| it.count).sum())
+                run.shown(Figure::OutOfOrder).max(run.findings.iter().filter(is_retry).map(|it| it.count).sum())
             }
             Harm::Paused => run.unavailable_ms,
+            Harm::Stalled => run.consumers.stalled().map_or(0, |stall| stall.unread_ms),
             // The time before the group's start does not count, because no remedy changes it.
             Harm::Late => run.consumers.latest().map_or(0, |(_, wait)| wait.lasted.as_millis() as u64),
         }
@@ -133,7 +153,9 @@ impl Harm {
             Harm::Repeated => topic.repeated(),
             Harm::Failed => topic.counts.failed + topic.counts.unconfirmed,
             Harm::Paused => topic.unavailable_ms.unwrap_or(0),
-            Harm::Rule(..) | Harm::Unprocessed | Harm::Aborted | Harm::Reordered | Harm::Late => return None,
+            Harm::Rule(..) | Harm::Unprocessed | Harm::Aborted | Harm::Reordered | Harm::Stalled | Harm::Late => {
+                return None;
+            }
         };
         Some(amount > 0)
     }
@@ -144,6 +166,7 @@ impl Harm {
             Harm::Rule(rule, _) if rule.is_loss() => format!("{} gone", count(amount, "record")),
             Harm::Rule(rule, _) => format!("{} of {rule}", count(amount, "case")),
             Harm::Paused => format!("no writes for {}", seconds(amount)),
+            Harm::Stalled => format!("no reads for {}", seconds(amount)),
             Harm::Late => format!("a record waited {} for its group", seconds(amount)),
             Harm::Unprocessed => format!("{} never processed", count(amount, "record")),
             Harm::Failed => format!("{} not written", count(amount, "record")),
@@ -158,12 +181,18 @@ impl Harm {
             Harm::Rule(rule, _) if rule.is_loss() => "records gone".to_owned(),
             Harm::Rule(rule, _) => format!("cases of {rule}"),
             Harm::Paused => "the pause".to_owned(),
+            Harm::Stalled => "the time without reads".to_owned(),
             Harm::Late => "the longest wait".to_owned(),
             Harm::Gone => "records gone".to_owned(),
             Harm::Failed => "records not written".to_owned(),
             _ => format!("{} records", self.name()),
         };
         match self {
+            Harm::Stalled if after == 0 => format!(
+                "{subject} falls from {} to below {}s plus the work on one record",
+                seconds(before),
+                LATE.as_secs()
+            ),
             // A wait below the limit is not measured.
             _ if self.is_time() && after == 0 => {
                 let limit = if self == Harm::Late { LATE } else { PAUSE_BEYOND };
@@ -290,7 +319,7 @@ impl RunReport {
     pub fn revise(&self, story: &mut crate::explain::Explanation) {
         let is_it = |it: &&Experiment| match it.damage {
             Harm::Rule(rule, _) if story.kind == Kind::Found(rule) || story.severity().is_some() => true,
-            harm => Harm::of(story.kind) == Some(harm),
+            harm => harm.is_told_by(story.kind),
         };
         let Some(Experiment { causes: Causes::Sets(sets), worsened_by, .. }) = self.experiments.iter().find(is_it)
         else {

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use faultline_judge::{Damage, RunOutcome};
 use faultline_protocol::TopicPartition;
+use faultline_timeline::Figure;
 use faultline_trace::history::{self, HistoryConfig};
 
 use super::html::{html, tab, told};
@@ -95,7 +96,7 @@ pub fn write(
     let leading = told(&detailed);
     let course = kept.iter().find(|(run, _)| runs[*run].label == leading.label).and_then(|(_, of)| of.course.as_ref());
     let timeline = course.map(|course| ("timeline", course.draw()));
-    let lagging = detailed.iter().rev().max_by_key(|run| run.metric("lag"));
+    let lagging = detailed.iter().rev().max_by_key(|run| run.shown(Figure::Lag));
     let lag = lagging.and_then(|run| chart::lag(run)).map(|picture| ("lag", picture));
     let mut charts = BTreeMap::new();
     for (name, picture) in [("durability", durability), ("latency", latency)].into_iter().chain(timeline).chain(lag) {

@@ -2,13 +2,15 @@
 //!
 //! The two never mix. A claim *holds* or is *refuted*. Harm is *expected* with some settings, or it is a bug.
 
-use faultline_judge::{Finding, Ruling};
+use faultline_judge::check::Anomaly;
+use faultline_judge::{Damage, Finding, Ruling};
+use faultline_timeline::Figure;
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 
 use super::model::{ExpectationReport, RunReport, Verdict};
-use crate::Harm;
 use crate::explain::{Bug, count};
+use crate::{Harm, Harmed};
 
 /// What a run says about the claim in `[expect]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -149,10 +151,13 @@ impl RunReport {
                     "reprocessed",
                     "failed",
                     "redundant",
+                    "repeated",
                 ];
+                let said_time = self.harms.first().filter(|first| first.kind.is_time()).map(|first| first.amount);
                 let other = self.expectations.iter().filter(|of| !of.passed).find_map(|of| match of.actual {
                     0 => Some(format!(", although the claim is {} {}", of.subject(), of.expected)),
                     _ if said.contains(&of.metric.as_str()) || of.missing > 0 => None,
+                    amount if of.topic.is_none() && Some(amount) == said_time => None,
                     _ => Some(format!(", and {} is {}", of.subject(), of.found())),
                 });
                 format!("{failure}: {}{}", self.result(), other.unwrap_or_default())
@@ -181,37 +186,59 @@ impl RunReport {
 
     /// Whether nothing happened to the data that a user would mind.
     pub fn is_harmless(&self) -> bool {
-        self.verdict == Verdict::AsExpected && self.harm().is_none() && self.broken_rule().is_none()
+        self.verdict == Verdict::AsExpected
+            && self.harm().is_none()
+            && self.broken_rule().is_none()
+            && self.consumers.stalled().is_none()
     }
 
-    /// What happened to the data, and the rule that the run is about if it has one.
+    /// What happened to the data, and the rule that the run is about if it has one. The first harm leads.
     fn result(&self) -> String {
-        let data = self.harm().unwrap_or_else(|| match self.consumers.latest() {
-            Some((of, wait)) => format!("group {} up to {} s behind, nothing lost", of.group, wait.lasted.as_secs()),
-            None if self.aborted_reads() > 0 && self.broken_rule().is_none() => {
-                format!("{} read", count(self.aborted_reads(), "aborted record"))
-            }
-            None if self.counts.deleted > 0 => {
-                let deleted = count(self.counts.deleted, "record");
-                match self.consumers.partitions.iter().find(|of| of.missed > 0) {
-                    Some(first) => {
-                        let own = self.consumers.partitions.iter().filter(|of| of.group == first.group);
-                        format!(
-                            "{deleted} deleted, and group {} missed {}",
-                            first.group,
-                            own.map(|of| of.missed).sum::<u64>()
-                        )
-                    }
-                    None => format!("{deleted} deleted, nothing else lost"),
-                }
-            }
-            None if self.expectations.iter().any(|of| !of.passed && matches!(of.metric.as_str(), "sent" | "read")) => {
-                "no sent record lost".to_owned()
-            }
-            None => "nothing lost".to_owned(),
-        });
+        let (data, first) = (self.harm().unwrap_or_else(|| self.without_harm()), self.harms.first());
+        let data = match first.and_then(|first| self.lead(*first)) {
+            Some(lead) => format!("{lead}, {data}"),
+            None => data,
+        };
         let Some(Finding { rule, ruling, .. }) = self.broken_rule() else { return data };
-        format!("{data}, and the check {rule} failed ({})", self.blame(Some(ruling)).as_deref().unwrap_or("no bug"))
+        let check = format!("the check {rule} failed ({})", self.blame(Some(ruling)).as_deref().unwrap_or("no bug"));
+        match first {
+            Some(Harmed { kind: Harm::Rule(first, _), .. }) if first == rule => format!("{check}, {data}"),
+            _ => format!("{data}, and {check}"),
+        }
+    }
+
+    /// Words the first harm, unless the sentence about the data begins with it.
+    fn lead(&self, Harmed { kind, amount }: Harmed) -> Option<String> {
+        let seconds = amount / 1_000;
+        match kind {
+            Harm::Rule(Damage::Anomaly(Anomaly::AbortedRead), None)
+                if self.harm().is_some() && self.broken_rule().is_none() =>
+            {
+                Some(format!("{} read", count(amount, "aborted record")))
+            }
+            Harm::Paused => Some(format!("no writes for {seconds} s")),
+            Harm::Stalled => Some(format!("group {} stalled for {seconds} s", self.consumers.stalled()?.group)),
+            Harm::Late => Some(format!("group {} up to {seconds} s behind", self.consumers.latest()?.0.group)),
+            _ => None,
+        }
+    }
+
+    /// What happened to the data if no record was harmed.
+    fn without_harm(&self) -> String {
+        if self.aborted_reads() > 0 && self.broken_rule().is_none() {
+            return format!("{} read", count(self.aborted_reads(), "aborted record"));
+        }
+        if self.counts.deleted > 0 {
+            let (deleted, readings) = (count(self.counts.deleted, "record"), &self.consumers.partitions);
+            let Some(first) = readings.iter().find(|of| of.missed > 0) else {
+                return format!("{deleted} deleted, nothing else lost");
+            };
+            let missed: u64 = readings.iter().filter(|of| of.group == first.group).map(|of| of.missed).sum();
+            return format!("{deleted} deleted, and group {} missed {missed}", first.group);
+        }
+        let lacks_records =
+            self.expectations.iter().any(|of| !of.passed && matches!(of.metric.as_str(), "sent" | "read"));
+        if lacks_records { "no sent record lost" } else { "nothing lost" }.to_owned()
     }
 
     /// Names the checks that a run without harm has passed, and no others.
@@ -221,11 +248,12 @@ impl RunReport {
             (_, 0) => "no record is missing, duplicated or wrongly read, but none was acknowledged".to_owned(),
             _ => "nothing was lost, duplicated, wrongly read or written out of order".to_owned(),
         };
-        let is_done = self.counts.unprocessed + self.metric("skipped") + self.counts.lost + self.counts.compacted == 0;
-        if is_done && self.metric("dead-lettered") == 0 && self.consumers.partitions.iter().any(|of| of.acked > 0) {
+        let is_done =
+            self.counts.unprocessed + self.shown(Figure::Skipped) + self.counts.lost + self.counts.compacted == 0;
+        if is_done && self.shown(Figure::DeadLettered) == 0 && self.consumers.partitions.iter().any(|of| of.acked > 0) {
             text += ". Every group processed all acknowledged records of its topics";
         }
-        if let overtaken @ 1.. = self.metric("overtaken") {
+        if let overtaken @ 1.. = self.shown(Figure::Overtaken) {
             let records = count(overtaken, "record");
             text += &format!(". Groups processed {records} after a later one of the same producer");
         }
@@ -235,7 +263,7 @@ impl RunReport {
     /// The result, if it says more than the run's figures do.
     pub(crate) fn remark(&self) -> Option<String> {
         let is_blamed = self.harmed_records().iter().any(|(.., ruling)| self.blame(*ruling).is_some());
-        let is_behind = self.consumers.is_cut_short() || (self.is_late() && self.harm().is_none());
+        let is_behind = self.consumers.is_cut_short() || self.rank(|harm| harm == Harm::Late) == 0;
         let says_more = is_blamed
             || is_behind
             || self.broken_rule().is_some()
@@ -264,21 +292,27 @@ impl RunReport {
             true => "not yet processed when the run ended",
             false => "never processed",
         };
-        let harm = [
-            (self.counts.gone, gone),
+        // Retries reorder a few records in most failovers, so these are named only if nothing worse happened.
+        let reordered = match self.harms.first() {
+            Some(Harmed { kind: Harm::Reordered, amount }) => *amount,
+            _ => self.out_of_order,
+        };
+        let mut harm = [
+            (Harm::Gone, self.counts.gone, gone),
             // A record that is gone is missing too.
-            (self.missing().saturating_sub(self.counts.gone), "missing in the output".to_owned()),
-            (self.metric("skipped"), format!("skipped{}", blamed("skipped"))),
-            (self.counts.unprocessed, unprocessed.to_owned()),
-            (self.metric("dead-lettered"), "dead-lettered".to_owned()),
-            (self.repeated(), format!("repeated{}", blamed("duplicated"))),
-            (self.repeated_outputs(), "repeated in the output".to_owned()),
+            (Harm::Gone, self.missing().saturating_sub(self.counts.gone), "missing in the output".to_owned()),
+            (Harm::Skipped, self.shown(Figure::Skipped), format!("skipped{}", blamed("skipped"))),
+            (Harm::Unprocessed, self.counts.unprocessed, unprocessed.to_owned()),
+            (Harm::DeadLettered, self.shown(Figure::DeadLettered), "dead-lettered".to_owned()),
+            (Harm::Repeated, self.repeated(), format!("repeated{}", blamed("duplicated"))),
+            (Harm::Repeated, self.repeated_outputs(), "repeated in the output".to_owned()),
             // An application knows of a send that failed, so that is the smaller harm.
-            (self.counts.failed, "failed".to_owned()),
-            (self.counts.unconfirmed, "unconfirmed".to_owned()),
-            (self.out_of_order, "out of order".to_owned()),
+            (Harm::Failed, self.counts.failed, "failed".to_owned()),
+            (Harm::Failed, self.counts.unconfirmed, "unconfirmed".to_owned()),
+            (Harm::Reordered, reordered, "out of order".to_owned()),
         ];
-        let mut harm = harm.into_iter().filter(|(records, _)| *records > 0);
+        harm.sort_by_key(|(kind, ..)| Some(*kind) != self.refuted_by());
+        let mut harm = harm.into_iter().map(|(_, records, what)| (records, what)).filter(|(records, _)| *records > 0);
         match harm.next() {
             Some((records, what)) => {
                 let rest: String = harm.map(|(records, what)| format!(", {records} {what}")).collect();
@@ -292,7 +326,7 @@ impl RunReport {
     /// Orders runs by how much attention they need.
     pub(crate) fn attention(&self) -> impl Ord + use<> {
         let is_refuted = self.claim() == Claim::Refuted;
-        let harm = [self.counts.gone, self.metric("skipped"), self.counts.unprocessed, self.repeated()];
+        let harm = [self.counts.gone, self.shown(Figure::Skipped), self.counts.unprocessed, self.repeated()];
         (self.verdict, is_refuted, harm, !self.is_harmless(), self.consumers.latest().map(|(_, wait)| wait.lasted))
     }
 }

@@ -8,7 +8,6 @@ mod applications;
 #[cfg(not(target_family = "wasm"))]
 pub mod chart;
 mod columns;
-pub mod consumers;
 mod experiment;
 pub mod explain;
 pub mod export;
@@ -16,6 +15,7 @@ pub mod export;
 pub mod files;
 pub mod glossary;
 mod gone;
+mod harms;
 mod headline;
 #[cfg_attr(target_family = "wasm", allow(dead_code, reason = "only `files` renders whole pages"))]
 mod html;
@@ -38,6 +38,8 @@ mod topics;
 pub use applications::Application;
 pub use columns::Column;
 pub use experiment::{Causes, Effect, Experiment, Factor, Harm, Remedy};
+pub use faultline_timeline::Figure;
+pub use harms::Harmed;
 pub use headline::{Claim, run_name, title};
 pub use html::tab;
 pub use human::{Detail, LINES_MAX, Look, human, wrap, write_applications, write_tried};
@@ -49,7 +51,7 @@ pub use model::{
 };
 pub use run::counts;
 pub use sample::Sample;
-pub use service::{Pauses, latencies, produce_latency};
+pub use service::{Pauses, produce_latency};
 pub use share::{Share, median};
 pub use topics::TopicReport;
 

@@ -7,12 +7,13 @@ use faultline_judge::breach::Breach;
 use faultline_judge::check::{Anomaly, Evidence, Percentiles};
 use faultline_judge::{Class, Damage, Finding, Rule, Ruling};
 use faultline_scenario::{MetricKind, metric};
+use faultline_timeline::Figure;
+use faultline_timeline::groups::Consumers;
 use faultline_trace::outcome::GroupFigures;
 use faultline_trace::seconds;
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::consumers::Consumers;
 use super::headline::Claim;
 use super::run::LostRecord;
 use super::service::Pauses;
@@ -111,32 +112,23 @@ impl Counts {
         self.unprocessed += unprocessed;
     }
 
-    /// The value of a metric of `[expect]`, if it is one of these counts.
-    pub(crate) fn metric(&self, metric: &str) -> Option<u64> {
-        Some(match metric {
-            "sent" => self.sent,
-            "acked" => self.acked,
-            "failed" => self.failed,
-            "aborted" => self.aborted,
-            "unknown" => self.unknown,
-            "read" => self.read,
-            "gone" => self.gone,
-            "lost" => self.lost,
-            "deleted" => self.deleted,
-            "compacted" => self.compacted,
-            "unprocessed" => self.unprocessed,
-            "sent-and-missing" | "sent_and_missing" => self.sent_and_missing,
+    /// The value of a figure, if it is one of these counts. A loss is not measured if there was no record to lose.
+    pub(crate) fn figure(&self, figure: Figure) -> Option<u64> {
+        Some(match figure {
+            Figure::Sent => self.sent,
+            Figure::Acked => self.acked,
+            Figure::Failed => self.failed,
+            Figure::Aborted => self.aborted,
+            Figure::Unknown => self.unknown,
+            Figure::Read => self.read,
+            Figure::Gone if self.sent > 0 => self.gone,
+            Figure::Lost if self.acked > 0 => self.lost,
+            Figure::Deleted => self.deleted,
+            Figure::Compacted => self.compacted,
+            Figure::SentAndMissing => self.sent_and_missing,
+            Figure::Unconfirmed => self.unconfirmed,
             _ => return None,
         })
-    }
-
-    /// False if a metric of losses is zero only because there was no record to lose.
-    pub(crate) fn can_show(&self, metric: &str) -> bool {
-        match metric {
-            "lost" | "lost-write" | "unseen" | "lost-latest" => self.acked > 0,
-            "gone" => self.sent > 0,
-            _ => true,
-        }
     }
 }
 
@@ -292,7 +284,14 @@ pub struct RunReport {
     /// What the scenario's commands did.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<crate::Application>,
-    /// The time in which sends waited and none succeeded, for the worst partition.
+    /// All harm, the worst first. The headline, the accounts and the experiments begin with the first entry.
+    pub harms: Vec<crate::Harmed>,
+    /// A sign that the scenario may not test what its author intended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// [`Figure::Unread`] of the worst group. It is `null` without a group, and for users' programs.
+    pub unread_ms: Option<u64>,
+    /// [`Figure::Unavailable`]
     pub unavailable_ms: u64,
     /// False if no producer waits for acknowledgements: `unavailable_ms` is then 0 and means nothing.
     pub unavailable_measured: bool,
@@ -365,7 +364,7 @@ impl RunReport {
         self.counts.lost - self.counts.deleted
     }
 
-    /// Whether a record waited longer than [`LATE`](crate::consumers::LATE) for a group that had started.
+    /// Whether a record waited longer than [`LATE`](faultline_timeline::groups::LATE) for a group that had started.
     pub fn is_late(&self) -> bool {
         self.consumers.latest().is_some()
     }
@@ -377,7 +376,7 @@ impl RunReport {
 
     /// Records that were written twice, plus those that were processed twice.
     pub fn repeated(&self) -> u64 {
-        self.duplicated() + self.metric("reprocessed")
+        self.duplicated() + self.shown(Figure::Reprocessed)
     }
 
     /// The worst class of the findings on this damage, if it fails a scenario.

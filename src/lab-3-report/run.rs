@@ -7,22 +7,23 @@ use std::collections::BTreeMap;
 
 use faultline_config::ReplicaSelector;
 use faultline_judge::check::{self, Anomalies, Anomaly, Evidence};
-use faultline_judge::{Cause, Damage, Finding, Judge, Ruling};
-use faultline_judge::{RunOutcome, Violation};
+use faultline_judge::{Cause, Damage, Finding, Judge, Ruling, RunOutcome, Violation};
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation};
 use faultline_scenario::{Expectation, Scenario, Variant, metric};
-use faultline_trace::history::{EventType, Function, MicroOp, RecordMap};
-use faultline_trace::outcome::{ABORTED, End, IGNORED};
-use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_timeline::Figure;
+use faultline_timeline::groups::Consumers;
+use faultline_timeline::order::Reordered;
+use faultline_timeline::records::Outcome;
+use faultline_trace::outcome::End;
+use faultline_trace::{TraceEvent, TraceKind, seconds};
 use faultline_world::Time;
 use faultline_world::name::Name;
 use rustc_hash::FxHashMap;
 
-use super::consumers::{Consumers, Reordered};
 use super::model::{Counts, ExpectationReport, FaultReport, RunReport, Verdict, ViolationReport};
 use super::service::{self, Pauses};
 use super::topics::{TopicReport, waits_for_acks};
-use crate::explain::{Facts, Kind, Settings};
+use crate::explain::{Facts, Kind, Settings, list};
 
 /// The most cases that are kept of each anomaly.
 const EVIDENCE_MAX: usize = 8;
@@ -62,6 +63,7 @@ impl RunReport {
         }
         report.conclude(outcome, &variant.expect);
         report.tell_missing(variant, outcome);
+        report.harms = report.rank_harms(variant);
         if has_accounts && report.has_story() {
             report.add_accounts(variant, &Facts::of(variant, outcome, &anomalies, &judge));
         }
@@ -90,60 +92,80 @@ impl RunReport {
         report.on = Some(on);
         report.not_observed = hidden.into_iter().map(|expectation| expectation.metric).collect();
         report.conclude(outcome, &expect);
+        report.harms = report.rank_harms(variant);
         report
     }
 
-    /// The value of a metric of `[expect]`: a count, or a time in milliseconds. An anomaly that was not found is 0.
-    pub fn metric(&self, metric: &str) -> u64 {
-        let groups = self.groups.unwrap_or_default();
-        match metric {
-            _ if let Some(count) = self.counts.metric(metric) => count,
-            _ if let Some(figure) = self.consumers.metric(metric) => figure,
-            "out-of-order" => self.out_of_order,
-            "under-replicated" => self.under_replicated_ms,
-            "unavailable" => self.unavailable_ms,
-            "p99" => self.produce_latency_ms.map_or(0, |of| of.p99 as u64),
-            "read-delay" => self.read_delay_ms.unwrap_or(0),
-            "read-from-followers" | "read_from_followers" => self.read_from_followers.unwrap_or(0),
-            "processed" => groups.processed + self.of_applications(|of| of.processed),
-            "reprocessed" => groups.reprocessed + self.of_applications(|of| of.reprocessed),
-            "skipped" => groups.skipped + self.of_applications(|of| of.skipped),
-            "distinct" | "redundant" => self.topics.values().filter_map(|topic| topic.metric(metric)).sum(),
-            "dead-lettered" => groups.dead_lettered,
-            "rebalances" => groups.rebalances,
-            "windows" => groups.windows,
-            "broken-windows" => groups.broken_windows,
-            "unowned" => groups.unowned_ms,
-            name => match Damage::named(name) {
-                Some(Damage::Anomaly(anomaly)) => self.anomalies.get(&anomaly).copied().unwrap_or(0),
-                Some(Damage::Violation(rule)) => {
-                    self.violations.iter().find(|of| of.name == rule).map_or(0, |of| of.count)
-                }
-                None => 0,
-            },
+    /// The value of a figure, or `None` if the run has no client or no sample that could show it.
+    pub fn figure(&self, figure: Figure) -> Option<u64> {
+        use Figure::*;
+        let (groups, readings) = (self.groups, self.consumers.partitions.iter());
+        let has_programs = self.applications.iter().any(|of| of.is_measured);
+        let with_programs = |of_groups: Option<u64>, of_program: fn(&crate::Application) -> u64| {
+            (of_groups.is_some() || has_programs).then(|| of_groups.unwrap_or(0) + self.of_applications(of_program))
+        };
+        match figure {
+            Sent | Acked | Failed | Aborted | Unknown | Read | Gone | Lost | Deleted | Compacted | SentAndMissing
+            | Unconfirmed => self.counts.figure(figure),
+            Unprocessed => (has_programs || readings.len() > 0).then_some(self.counts.unprocessed),
+            Processed => with_programs(groups.map(|of| of.processed), |of| of.processed),
+            Reprocessed => with_programs(groups.map(|of| of.reprocessed), |of| of.reprocessed),
+            Skipped => with_programs(groups.map(|of| of.skipped), |of| of.skipped),
+            Repeated => Some(self.repeated()),
+            Distinct | Redundant => {
+                self.topics.values().filter_map(|topic| topic.figure(figure)).reduce(u64::strict_add)
+            }
+            DeadLettered => groups.map(|of| of.dead_lettered),
+            Rebalances => groups.map(|of| of.rebalances),
+            Windows => groups.map(|of| of.windows),
+            BrokenWindows => groups.map(|of| of.broken_windows),
+            Unowned => groups.map(|of| of.unowned_ms),
+            OutOfOrder => groups.and(Some(self.out_of_order)),
+            Overtaken => readings.map(|of| of.overtaken).reduce(u64::strict_add),
+            Lag => readings.map(|of| of.lag).max(),
+            ProcessingDelay => readings.filter(|of| of.longest.is_some()).map(|of| of.processing_delay_ms).max(),
+            // Without a replica selector, consumers read only from leaders.
+            ReadFromFollowers => self.read_from_followers.or(Some(0)),
+            UnderReplicated => Some(self.under_replicated_ms),
+            Unavailable => self.unavailable_measured.then_some(self.unavailable_ms),
+            Unread => self.unread_ms,
+            P99 => self.produce_latency_ms.map(|of| of.p99 as u64),
+            ReadDelay => self.read_delay_ms,
         }
     }
 
-    /// Whether the run has the clients that can show a metric or a column.
-    pub fn is_measured(&self, metric: &str) -> bool {
-        match metric {
-            "processed" | "reprocessed" | "skipped" | "unprocessed"
-                if self.applications.iter().any(|of| of.is_measured) =>
-            {
-                true
+    /// How much of something the run has shown. That is nothing if it was not measured, so a claim must use
+    /// [`RunReport::figure`].
+    pub fn shown(&self, figure: Figure) -> u64 {
+        self.figure(figure).unwrap_or(0)
+    }
+
+    /// The value of a metric of `[expect]`, or `None` if it was not measured.
+    ///
+    /// # Panics
+    /// If no metric has this name. The reader of scenarios rejects such names.
+    pub fn measured(&self, name: &str) -> Option<u64> {
+        let name = metric(name).unwrap_or_else(|| panic!("there is no metric `{name}`")).name;
+        match Damage::named(name) {
+            None => self.figure(name.parse().expect("all other metrics are figures")),
+            Some(Damage::Violation(rule)) => {
+                Some(self.violations.iter().find(|of| of.name == rule).map_or(0, |of| of.count))
             }
-            "distinct" | "redundant" => !self.applications.is_empty(),
-            "unavailable" => self.unavailable_measured,
-            "p99" => self.produce_latency_ms.is_some(),
-            "read-delay" => self.read_delay_ms.is_some(),
-            "processed" | "reprocessed" | "skipped" | "dead-lettered" | "out-of-order" | "rebalances" | "unowned" => {
-                self.groups.is_some()
+            Some(Damage::Anomaly(anomaly)) => {
+                let could_show = match anomaly {
+                    Anomaly::LostWrite | Anomaly::Unseen | Anomaly::LostLatest => self.counts.acked > 0,
+                    // The check follows processes, so it does not see what a group skips across a restart.
+                    Anomaly::TombstoneMissed => self.shown(Figure::Skipped) == 0,
+                    _ => true,
+                };
+                Some(self.anomalies.get(&anomaly).copied().unwrap_or(0)).filter(|cases| *cases > 0 || could_show)
             }
-            "unprocessed" | "lag" | "processing-delay" | "overtaken" => !self.consumers.partitions.is_empty(),
-            // The check follows processes, so it does not see what a group skips across a restart.
-            "tombstone-missed" if self.metric(metric) == 0 && self.metric("skipped") > 0 => false,
-            _ => self.counts.can_show(metric),
         }
+    }
+
+    /// As [`RunReport::measured`], but 0 for a metric that was not measured.
+    pub fn metric(&self, name: &str) -> u64 {
+        self.measured(name).unwrap_or(0)
     }
 
     /// Fills in everything except the verdict and the accounts.
@@ -156,8 +178,11 @@ impl RunReport {
         fates: Fates,
     ) -> RunReport {
         let (counts, Fates { partitions, lost, loss }) = (fates.counts(), fates);
-        let pauses = Pauses::of_partitions(&outcome.history, variant.linger());
-        let topics = variant.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let pauses = Pauses::of_partitions(&outcome.timeline);
+        let under_replicated = outcome.timeline.time_with(outcome.ended_at, |state| {
+            state.isr.len() < state.replicas.len()
+                && variant.topics.iter().any(|topic| topic.name == state.partition.topic.as_str())
+        });
         // A record that compaction has removed is not lost, so it counts neither here nor in `counts.lost`.
         let compacted = |name| {
             let of_name = findings.iter().filter(|finding| finding.rule == Damage::Anomaly(name));
@@ -195,6 +220,9 @@ impl RunReport {
             applications: Vec::new(),
             is_unrepeatable: false,
             unavailable_ms: 0,
+            unread_ms: None,
+            harms: Vec::new(),
+            warning: None,
             unavailable_measured: waits_for_acks(variant, None),
             expectations: Vec::new(),
             not_observed: Vec::new(),
@@ -206,7 +234,7 @@ impl RunReport {
             pauses: if waits_for_acks(variant, None) { Pauses::worst(pauses) } else { Pauses::default() },
             produce_latency_ms: service::produce_latency(outcome),
             read_delay_ms: variant.has_transactions().then(|| service::read_delay(&outcome.history)),
-            under_replicated_ms: service::under_replicated(outcome, &topics).as_millis() as u64,
+            under_replicated_ms: under_replicated.as_millis() as u64,
             out_of_order: 0,
             leading_events: leading_events(outcome),
             digest: format!("{:016x}", outcome.digest),
@@ -223,16 +251,21 @@ impl RunReport {
             report.topics[0].produce_latency_ms = report.produce_latency_ms;
         }
         if report.groups.is_some() {
-            report.add_consumers(variant, outcome);
+            report.add_consumers(outcome);
         }
         report.add_applications(variant, outcome);
+        // Nobody knows when a command has ended its work.
+        if outcome.end == End::Complete && report.counts.unprocessed == 0 && variant.commands.is_empty() {
+            report.warning = late_faults(outcome);
+        }
         report
     }
 
-    fn add_consumers(&mut self, variant: &Variant, RunOutcome { trace, history, .. }: &RunOutcome) {
-        let Reordered { out_of_order, overtaken } = Reordered::of(trace, history, &self.settings.groups());
+    fn add_consumers(&mut self, RunOutcome { trace, history, timeline, .. }: &RunOutcome) {
+        let Reordered { out_of_order, overtaken } = Reordered::of(timeline, trace, history, &self.settings.groups());
         self.out_of_order = out_of_order.len() as u64;
-        self.consumers = Consumers::of(variant, trace, history, &overtaken);
+        self.consumers = timeline.consumers(&overtaken);
+        self.unread_ms = self.consumers.stalls.iter().map(|stall| stall.unread_ms).max();
         self.counts.unprocessed = self.consumers.partitions.iter().map(|of| of.unprocessed).sum();
         TopicReport::add_consumers(&mut self.topics, &self.consumers);
     }
@@ -375,7 +408,7 @@ fn judge_expectation(expectation: &Expectation, report: &RunReport) -> Expectati
     let Expectation { metric, topic, compare, value } = expectation;
     let measured = match topic {
         Some(topic) => report.topics.get(topic).and_then(|topic| topic.metric(metric)),
-        None => Some(report.metric(metric)).filter(|actual| *actual > 0 || report.is_measured(metric)),
+        None => report.measured(metric),
     };
     let (actual, passed) = (measured.unwrap_or(0), compare.holds(measured.unwrap_or(0), *value));
     ExpectationReport {
@@ -397,24 +430,6 @@ fn written(name: &str, value: u64) -> String {
     metric(name).map_or_else(|| value.to_string(), |metric| metric.format_value(value))
 }
 
-/// The outcome of each value.
-struct Values<'a> {
-    all: RecordMap<ValueOutcome<'a>>,
-}
-
-struct ValueOutcome<'a> {
-    key: Name,
-    value: &'a serde_json::Value,
-    sent: bool,
-    /// The producer sent it with acks=0 and reported no error, or its application ignored the error.
-    is_handed_over: bool,
-    is_in_doubt: bool,
-    failed: bool,
-    aborted: bool,
-    acked: Option<LostRecord>,
-    read_back: bool,
-}
-
 /// An acknowledged record that is gone.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct LostRecord {
@@ -422,65 +437,6 @@ pub struct LostRecord {
     pub value: Option<u64>,
     pub offset: Option<i64>,
     pub acked_at: Time,
-}
-
-impl<'a> Values<'a> {
-    /// If there was no final read, every ok poll counts as read back.
-    fn of(outcome: &'a RunOutcome) -> Values<'a> {
-        let mut values = Values { all: RecordMap::with_capacity(outcome.history.len() / 2) };
-        let read_from = final_read_at(&outcome.trace).unwrap_or(Time::ZERO);
-        for event in &outcome.history {
-            let at = Time::from_nanos(event.time);
-            for op in event.ops() {
-                match op {
-                    MicroOp::Send { key, value, offset, .. } => {
-                        let outcome = values.entry(*key, value);
-                        outcome.sent = true;
-                        let is_aborted = event.error.as_deref() == Some(ABORTED);
-                        // A record that was resent has failed only if none of its sends may have been written.
-                        outcome.is_in_doubt |= event.kind == EventType::Info && event.f == Function::Send;
-                        outcome.failed |= event.kind == EventType::Fail && !is_aborted;
-                        outcome.failed &= !outcome.is_in_doubt;
-                        outcome.aborted |= is_aborted;
-                        outcome.is_handed_over |=
-                            event.kind == EventType::Info && event.error.is_none_or(|error| *error == *IGNORED);
-                        if event.kind == EventType::Ok {
-                            outcome.acked.get_or_insert(LostRecord {
-                                key: *key,
-                                value: value.as_u64(),
-                                offset: *offset,
-                                acked_at: at,
-                            });
-                        }
-                    }
-                    MicroOp::Poll { records } if event.kind == EventType::Ok && at >= read_from => {
-                        for (key, records) in records {
-                            for (_, value) in records {
-                                values.entry(*key, value).read_back = true;
-                            }
-                        }
-                    }
-                    MicroOp::Poll { .. } => {}
-                }
-            }
-        }
-        values
-    }
-
-    fn entry(&mut self, key: Name, value: &'a serde_json::Value) -> &mut ValueOutcome<'a> {
-        let (sent, is_handed_over, is_in_doubt, failed, aborted, read_back) = Default::default();
-        self.all.entry(key, value, || ValueOutcome {
-            key,
-            value,
-            sent,
-            is_handed_over,
-            is_in_doubt,
-            failed,
-            aborted,
-            acked: None,
-            read_back,
-        })
-    }
 }
 
 /// The outcome of all records of a run. See [`RunReport`] for the fields.
@@ -496,27 +452,41 @@ impl Fates {
     fn of(outcome: &RunOutcome, rule_on: impl Fn(&str, Option<i64>, &serde_json::Value) -> Ruling) -> Fates {
         let mut fates = Fates::default();
         let written = LazyCell::new(|| offsets_if_any_deleted(&outcome.trace));
-        for value in Values::of(outcome).all.iter() {
-            let counts = fates.partitions.entry(value.key).or_default();
-            let is_unknown = value.sent && value.acked.is_none() && !value.failed && !value.aborted;
-            let is_missing = outcome.end == End::Complete && !value.read_back;
-            counts.sent += u64::from(value.sent);
-            counts.acked += u64::from(value.acked.is_some());
-            counts.failed += u64::from(value.failed && value.acked.is_none());
-            counts.aborted += u64::from(value.aborted && !value.failed && value.acked.is_none());
-            counts.unknown += u64::from(is_unknown);
-            counts.read += u64::from(value.read_back);
-            counts.sent_and_missing += u64::from(is_unknown && is_missing);
-            if is_unknown && is_missing && value.is_handed_over {
-                let offset = value.value.as_u64().and_then(|number| written.get(&(value.key, number)));
-                let can_rule = offset.is_some() || outcome.state.is_outside;
-                let cause = can_rule.then(|| rule_on(&value.key, offset.copied(), value.value).cause()).flatten();
-                counts.gone +=
-                    u64::from(!matches!(cause, Some(Cause::Compacted | Cause::Expired | Cause::TopicDeleted)));
+        for record in outcome.timeline.records() {
+            let (key, value) = (record.partition, record.value);
+            let counts = fates.partitions.entry(key).or_default();
+            let is_read_back = outcome.timeline.is_read_back(record);
+            counts.read += u64::from(is_read_back);
+            let Some(of_send) = record.outcome else { continue };
+            counts.sent += 1;
+            match of_send {
+                Outcome::Acked => counts.acked += 1,
+                Outcome::Failed => counts.failed += 1,
+                Outcome::Aborted => counts.aborted += 1,
+                Outcome::Open | Outcome::InDoubt | Outcome::Assumed => counts.unknown += 1,
             }
-            counts.unconfirmed += u64::from(is_unknown && is_missing && !value.is_handed_over);
-            if let Some(record) = value.acked.filter(|_| is_missing) {
-                fates.add_missing(record, rule_on(&record.key, record.offset, value.value));
+            if is_read_back || outcome.end != End::Complete {
+                continue;
+            }
+            match of_send {
+                Outcome::Acked => {
+                    let (offset, acked_at) = (record.offset, record.acked().expect("it was acknowledged").at);
+                    fates
+                        .add_missing(LostRecord { key, value, offset, acked_at }, rule_on(&key, offset, &value.into()));
+                }
+                Outcome::Assumed => {
+                    let offset = value.and_then(|value| written.get(&(key, value)).copied());
+                    let can_rule = offset.is_some() || outcome.state.is_outside;
+                    let cause = can_rule.then(|| rule_on(&key, offset, &value.into()).cause()).flatten();
+                    let is_deleted = matches!(cause, Some(Cause::Compacted | Cause::Expired | Cause::TopicDeleted));
+                    counts.sent_and_missing += 1;
+                    counts.gone += u64::from(!is_deleted);
+                }
+                Outcome::Open | Outcome::InDoubt => {
+                    counts.sent_and_missing += 1;
+                    counts.unconfirmed += 1;
+                }
+                Outcome::Failed | Outcome::Aborted => {}
             }
         }
         fates.lost.sort_by_key(|record| (record.acked_at, record.key.as_str(), record.offset));
@@ -591,10 +561,6 @@ fn below_log_start(outcome: &RunOutcome, lost: &[LostRecord]) -> Vec<LostRecord>
     lost.iter().filter(is_below).copied().collect()
 }
 
-pub(crate) fn final_read_at(trace: &[TraceEvent]) -> Option<Time> {
-    trace.iter().find(|event| event.what == TraceKind::Phase(Phase::FinalRead)).map(|event| event.at)
-}
-
 fn first_evidence(anomalies: &Anomalies) -> BTreeMap<Anomaly, Vec<Evidence>> {
     anomalies.iter().map(|(name, evidence)| (name, evidence.iter().take(EVIDENCE_MAX).cloned().collect())).collect()
 }
@@ -625,6 +591,19 @@ fn leading_events(outcome: &RunOutcome) -> Vec<String> {
         None => (outcome.trace.last().map_or(Time::ZERO, |event| event.at), None),
     };
     faultline_trace::leading_up_to(&outcome.trace, until, partition.as_deref(), LEADING_EVENTS_MAX)
+}
+
+/// Warns of faults that began when no client had anything left to do. They can destroy records, but delay nobody.
+fn late_faults(outcome: &RunOutcome) -> Option<String> {
+    let ended_ms = outcome.timeline.work_ended_at()?.since(outcome.started_at).as_millis() as u64;
+    let late = outcome.faults.iter().filter(|fault| fault.at.as_millis() > ended_ms);
+    let numbers: Vec<String> = late.map(|fault| (fault.index + 1).to_string()).collect();
+    let faults = match numbers.len() {
+        0 => return None,
+        1 => "fault",
+        _ => "faults",
+    };
+    Some(format!("{faults} {} began after all work had ended at {}", list(&numbers), seconds(ended_ms)))
 }
 
 fn fault_reports(variant: &Variant, outcome: &RunOutcome) -> Vec<FaultReport> {

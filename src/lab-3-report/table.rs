@@ -4,10 +4,13 @@ use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
-use super::columns::Column;
+use super::columns::{Column, NOT_MEASURED};
 use super::headline::Claim;
 use super::human::{Look, wrap};
 use super::model::{RunReport, Verdict};
+
+/// A table tries to leave room for a name of this length, such as `all topics`.
+const SHORT_NAME: usize = 10;
 
 /// A row of the table: a run, or one of its topics.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -45,7 +48,8 @@ impl Line {
         let unchecked = unchecked.map(|metrics| format!("not checked: {}", metrics.join(", ")));
         let idle = Some(&run.consumers.idle_members).filter(|members| !members.is_empty());
         let idle = idle.map(|members| format!("no partition for {}", crate::explain::list(members)));
-        let notes: Vec<String> = run.remark().into_iter().chain(also).chain(idle).chain(unchecked).collect();
+        let notes: Vec<String> =
+            run.remark().into_iter().chain(also).chain(idle).chain(unchecked).chain(run.warning.clone()).collect();
         let with_claim = |cells: Vec<String>, claim: Claim| cells.into_iter().chain([claim.text().to_owned()]);
         let mut lines = vec![Line { note: notes.join("; "), ..Line::new(name, with_claim(run.cells(), run.claim())) }];
         let topics = run.topic_rows();
@@ -70,8 +74,7 @@ impl Line {
 /// Writes a table whose first line is the header. A name that leaves no room for the cells gets a line of its own.
 pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
     let name = |line: &Line| if line.is_topic { format!("  {}", line.name) } else { line.name.clone() };
-    let width = |column: usize| lines.iter().filter_map(|line| line.cells.get(column)).map(String::len).max();
-    let widths: Vec<usize> = (0..).map_while(width).map(|width| width + 2).collect();
+    let (lines, widths) = fitted(lines, look.width.saturating_sub(SHORT_NAME));
     let room = look.width.saturating_sub(widths.iter().sum());
     let names = lines.iter().map(|line| name(line).len()).filter(|width| *width <= room).max().unwrap_or(0);
     for (index, line) in lines.iter().enumerate() {
@@ -94,6 +97,29 @@ pub(crate) fn write(text: &mut String, lines: &[Line], look: Look) {
             wrap(text, &line.note, "  ↳ ", look);
         }
     }
+}
+
+/// The lines and the widths of their columns. If these exceed `room`, the last column without any measurement is left
+/// out. If that is not enough, the columns move closer together.
+fn fitted(lines: &[Line], room: usize) -> (Vec<Line>, Vec<usize>) {
+    let cells = |column: usize| lines.iter().filter_map(move |line| line.cells.get(column));
+    let mut widths: Vec<usize> = (0..).map_while(|column| cells(column).map(|cell| cell.len() + 2).max()).collect();
+    let empty = (0..widths.len()).rfind(|column| cells(*column).skip(1).all(|cell| cell == NOT_MEASURED));
+    let mut lines = lines.to_vec();
+    if let Some(column) = empty.filter(|_| widths.iter().sum::<usize>() > room) {
+        widths.remove(column);
+        for line in lines.iter_mut().filter(|line| column < line.cells.len()) {
+            line.cells.remove(column);
+        }
+    }
+    if widths.iter().sum::<usize>() > room {
+        // One blank is enough between titles of one word.
+        let is_one_word = |column: usize| lines[0].cells.get(column).is_none_or(|title| !title.contains(' '));
+        for (column, width) in widths.iter_mut().enumerate() {
+            *width -= usize::from(is_one_word(column) && is_one_word(column.saturating_sub(1)));
+        }
+    }
+    (lines, widths)
 }
 
 /// The ANSI colour of a result. It is green only if no data was harmed.

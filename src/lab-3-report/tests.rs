@@ -8,6 +8,7 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_scenario::Scenario;
+use faultline_timeline::Timeline;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Value};
 use faultline_trace::outcome::{End, FiredFault};
 use faultline_trace::{Phase, TraceEvent, TraceKind};
@@ -53,6 +54,20 @@ fn variant_of(scenario: &Scenario, acks: &str) -> usize {
     scenario.variants.iter().position(|variant| variant.label() == label).expect("an axis of acks")
 }
 
+/// The event of the trace that goes with a send in the history.
+fn traced(operation: &HistoryEvent) -> Option<TraceEvent> {
+    let [MicroOp::Send { key, value, offset, .. }] = operation.ops() else { return None };
+    let (partition, value) = (*key, value.as_u64()?);
+    let error = operation.error.as_deref().unwrap_or(faultline_trace::outcome::NOT_AWAITED).to_owned();
+    let what = match operation.kind {
+        EventType::Invoke => TraceKind::Sent { partition, value },
+        EventType::Ok => TraceKind::Acked { partition, value, offset: *offset },
+        EventType::Fail => TraceKind::Failed { partition, value, error },
+        EventType::Info => TraceKind::Unknown { partition, value, error },
+    };
+    Some(at(operation.time / 1_000_000, "producer-1", what))
+}
+
 /// A run in which broker-1 leads, acknowledges ten records' worth of history, loses power at 0.5 s, and
 /// broker-2 continues without [`TAIL`].
 struct RunOf {
@@ -69,6 +84,7 @@ impl RunOf {
             operation.after_event = trace.partition_point(|event| event.at.as_nanos() <= operation.time) - 1;
         }
         RunOutcome {
+            timeline: Timeline::replay(&scenario.variants[variant_of(&scenario, self.acks)], &trace, &history).into(),
             contents: faultline_trace::outcome::Contents::new(),
             seed: 7,
             end: End::Complete,
@@ -139,12 +155,6 @@ impl RunOf {
             trace.push(at(sent + 1, "broker-1", appended(true, 0, value)));
             if self.acks == "1" {
                 trace.push(at(sent + 1, "broker-1", acknowledged(value)));
-                let (partition, offset) = ("orders-0".to_owned(), Some(value));
-                trace.push(at(
-                    sent + 2,
-                    "producer-1",
-                    TraceKind::Acked { partition: partition.into(), value: value as u64, offset },
-                ));
             }
             if !TAIL.contains(&value) || !self.loses_tail {
                 trace.push(at(sent + 1, "broker-2", appended(false, 0, value)));
@@ -168,6 +178,7 @@ impl RunOf {
             trace.push(at(sent, "producer-1", TraceKind::Sent { partition, value: value as u64 }));
             trace.push(at(sent + 1, "broker-2", appended(true, 1, self.offset(value))));
         }
+        trace.extend(self.history().iter().filter(|operation| operation.kind != EventType::Invoke).filter_map(traced));
         trace.push(at(7_900, "lab", TraceKind::Phase(Phase::FinalRead)));
         trace.push(at(9_000, "lab", TraceKind::Phase(Phase::Done)));
         trace.sort_by_key(|event| event.at);
@@ -344,7 +355,9 @@ fn real_processes_have_deleted_only_what_lies_below_the_log_start() {
         .expect("it is not shared")
         .final_read_from
         .insert(orders().name, faultline_protocol::Offset(3));
-    let report = RunReport::on_real_processes(&scenario, variant_of(&scenario, "all"), &outcome, "Kafka".to_owned());
+    let variant = variant_of(&scenario, "all");
+    outcome.timeline = Timeline::replay(&scenario.variants[variant], &outcome.trace, &outcome.history).into();
+    let report = RunReport::on_real_processes(&scenario, variant, &outcome, "Kafka".to_owned());
     assert_eq!((report.counts.deleted, report.destroyed(), report.counts.gone), (3, 2, 2));
 }
 
@@ -365,6 +378,7 @@ fn retention_excuses_what_it_deleted_and_no_other_loss() {
         outcome.trace.retain(|event| !matches!(event.what, TraceKind::Stopped { .. }));
         let variant = variant_of(&scenario, "1");
         outcome.state = ClusterState::replay(&scenario.variants[variant], &outcome.trace).into();
+        outcome.timeline = Timeline::replay(&scenario.variants[variant], &outcome.trace, &outcome.history).into();
         let report = RunReport::of(&scenario, variant, &outcome);
         (report.problems, report.accounts[0].value.clone())
     };
@@ -424,19 +438,19 @@ fn a_run_that_panicked_or_did_not_finish_is_not_judged_further() {
 }
 
 #[test]
-fn unavailability_is_the_time_tried_without_success() {
+fn a_pause_runs_from_the_first_wish_to_the_next_acknowledgement() {
     let scenario = scenario();
-    let mut outcome = RunOf { acks: "1", loses_tail: false }.outcome();
-    outcome.history.clear();
-    let history = &mut outcome.history;
+    let history = &mut Vec::new();
     push(history, EventType::Invoke, 1_000, send(0, None));
     push(history, EventType::Ok, 1_900, send(0, Some(0)));
     // Nobody tries between 1.9 s and 5 s; then one try fails after 2 s and the next succeeds after 0.5 s.
     push(history, EventType::Invoke, 5_000, send(1, None));
     push(history, EventType::Fail, 7_000, send(1, None));
+    history[3].error = Some("TimeoutException".into());
     push(history, EventType::Invoke, 8_000, send(2, None));
     push(history, EventType::Ok, 8_500, send(2, Some(1)));
-    assert_eq!(RunReport::of(&scenario, 1, &outcome).unavailable_ms, 2_500);
+    let trace: Vec<TraceEvent> = history.iter().filter_map(traced).collect();
+    assert_eq!(crate::Pauses::of(&Timeline::replay(&scenario.variants[1], &trace, history)).sum_ms, 3_500);
 }
 
 #[test]

@@ -7,13 +7,14 @@ use faultline_judge::RunOutcome;
 use faultline_judge::check::{Anomalies, Anomaly, Percentiles};
 use faultline_protocol::TopicPartition;
 use faultline_scenario::Variant;
+use faultline_timeline::Figure;
+use faultline_timeline::groups::Consumers;
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 use serde::Serialize;
 
-use super::consumers::Consumers;
 use super::model::{Counts, RunReport};
-use super::service::{self, Pauses};
+use super::service::Pauses;
 
 /// What happened to the records of one topic. The fields mean the same as those of a [`RunReport`]. A figure is `None`
 /// if the topic has no client that could show it.
@@ -34,6 +35,8 @@ pub struct TopicReport {
     pub processing_delay_ms: Option<u64>,
     pub overtaken: Option<u64>,
     pub unavailable_ms: Option<u64>,
+    /// The figure of the worst group that reads only this topic.
+    pub unread_ms: Option<u64>,
     pub produce_latency_ms: Option<Percentiles>,
 }
 
@@ -74,10 +77,11 @@ impl TopicReport {
             topic.dead_lettered = Some(groups.dead_lettered).filter(|records| *records > 0);
         }
         let mut latencies: BTreeMap<Name, Vec<u64>> = BTreeMap::new();
-        // The caller gives an only topic the latency of the run, which saves a pass over the history.
-        let acknowledged = if topics.len() > 1 { service::latencies(outcome) } else { Vec::new() };
-        for (partition, _, took) in acknowledged {
-            latencies.entry(topic_of(&partition)).or_default().push(took);
+        // The caller gives an only topic the latency of the run, which saves a pass over the records.
+        if topics.len() > 1 {
+            for latency in outcome.timeline.latencies() {
+                latencies.entry(topic_of(&latency.partition)).or_default().push(latency.took.as_nanos() as u64);
+            }
         }
         for (name, topic) in &mut topics {
             topic.produce_latency_ms = latencies.remove(&Name::of(name)).and_then(Percentiles::of);
@@ -87,11 +91,16 @@ impl TopicReport {
 
     /// Adds the figures of each group and partition to their topic.
     pub(crate) fn add_consumers(topics: &mut IndexMap<String, TopicReport>, consumers: &Consumers) {
+        for (name, topic) in topics.iter_mut() {
+            let own = consumers.stalls.iter().filter(|stall| stall.topics.iter().all(|read| read.as_str() == name));
+            topic.unread_ms = own.map(|stall| stall.unread_ms).max();
+        }
         for reading in &consumers.partitions {
             let Some(topic) = topics.get_mut(topic_of(&reading.partition).as_str()) else { continue };
             topic.counts.unprocessed += reading.unprocessed;
             topic.lag = topic.lag.max(Some(reading.lag));
-            topic.processing_delay_ms = topic.processing_delay_ms.max(Some(reading.processing_delay_ms));
+            topic.processing_delay_ms =
+                topic.processing_delay_ms.max(reading.longest.and(Some(reading.processing_delay_ms)));
             *topic.overtaken.get_or_insert(0) += reading.overtaken;
             // A group that has processed nothing has these figures too.
             for figure in [&mut topic.processed, &mut topic.reprocessed, &mut topic.skipped] {
@@ -107,20 +116,30 @@ impl TopicReport {
 
     /// The value of one of the [`TOPIC_METRICS`](faultline_scenario::TOPIC_METRICS), if the run measured it.
     pub fn metric(&self, metric: &str) -> Option<u64> {
-        match metric {
-            "duplicate" => Some(self.duplicated),
-            "distinct" => self.distinct,
-            "redundant" => self.redundant,
-            "processed" => self.processed,
-            "reprocessed" => self.reprocessed,
-            "skipped" => self.skipped,
-            "dead-lettered" => self.dead_lettered.or(self.skipped.and(Some(0))),
-            "unprocessed" => self.lag.or(self.processed).and(Some(self.counts.unprocessed)),
-            "lag" => self.lag,
-            "processing-delay" => self.processing_delay_ms,
-            "overtaken" => self.overtaken,
-            "unavailable" => self.unavailable_ms,
-            _ => self.counts.metric(metric).filter(|_| self.counts.can_show(metric)),
+        if metric == Anomaly::Duplicate.name() {
+            return Some(self.duplicated);
+        }
+        self.figure(metric.parse().unwrap_or_else(|_| panic!("a topic has no metric `{metric}`")))
+    }
+
+    /// The value of a figure, if the run measured it for this topic.
+    pub fn figure(&self, figure: Figure) -> Option<u64> {
+        match figure {
+            Figure::Repeated => Some(self.repeated()),
+            Figure::Unread => self.unread_ms,
+            Figure::P99 => self.produce_latency_ms.map(|of| of.p99 as u64),
+            Figure::Distinct => self.distinct,
+            Figure::Redundant => self.redundant,
+            Figure::Processed => self.processed,
+            Figure::Reprocessed => self.reprocessed,
+            Figure::Skipped => self.skipped,
+            Figure::DeadLettered => self.dead_lettered.or(self.skipped.and(Some(0))),
+            Figure::Unprocessed => self.lag.or(self.processed).and(Some(self.counts.unprocessed)),
+            Figure::Lag => self.lag,
+            Figure::ProcessingDelay => self.processing_delay_ms,
+            Figure::Overtaken => self.overtaken,
+            Figure::Unavailable => self.unavailable_ms,
+            _ => self.counts.figure(figure),
         }
     }
 

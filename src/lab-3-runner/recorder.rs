@@ -12,8 +12,9 @@ use faultline_judge::{ClusterState, EventId};
 use faultline_protocol::detail::Detail;
 use faultline_protocol::observe::{BrokerEvent, LogEvent, Observation, Observer, QuorumEvent, ReplicaEvent};
 use faultline_protocol::{Offset, TopicPartition};
+use faultline_timeline::Timeline;
 use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp, Ops, Rebalance, Records, Value};
-use faultline_trace::outcome::{Content, Contents, FiredFault, IGNORED};
+use faultline_trace::outcome::{Content, Contents, FiredFault, IGNORED, NOT_AWAITED};
 use faultline_trace::{Phase, SUPERVISOR, TraceEvent, TraceKind, log};
 use faultline_world::name::Name;
 use faultline_world::{Time, is_logging};
@@ -63,6 +64,9 @@ pub struct RunState {
     pub history: Vec<HistoryEvent>,
     pub trace: Vec<TraceEvent>,
     pub cluster: ClusterState,
+    /// It lacks the last entry of the history, which a client may still be filling in.
+    pub timeline: Timeline,
+    applied_operations: usize,
     /// The number of violations that are already in the trace.
     traced_violations: usize,
     pub topics: Topics,
@@ -235,6 +239,7 @@ impl RunState {
             log::event(at, event.machine, &event.what);
         }
         self.cluster.apply(id, event);
+        self.timeline.apply(id.0, event);
         self.trace_violations();
     }
 
@@ -293,6 +298,14 @@ impl RunState {
         }
     }
 
+    /// Passes the last entry of the history to the timeline, unless it has that entry already.
+    pub(crate) fn update_timeline(&mut self) {
+        for operation in &self.history[self.applied_operations..] {
+            self.timeline.apply_operation(operation);
+        }
+        self.applied_operations = self.history.len();
+    }
+
     fn event(
         &mut self,
         at: Time,
@@ -301,6 +314,7 @@ impl RunState {
         f: Function,
         value: Option<Value>,
     ) -> &mut HistoryEvent {
+        self.update_timeline();
         let (index, after_event) = (self.history.len() as u64, self.trace.len().saturating_sub(1));
         let event = HistoryEvent::new(process.number, kind, f, value);
         self.history.push(HistoryEvent { index, time: at.as_nanos(), after_event, ..event });
@@ -345,7 +359,7 @@ impl RunState {
         if is_promise {
             self.push(at, process.machine, TraceKind::Acked { partition: key, value: sent.value, offset });
         } else {
-            let error = "acks=0".to_owned();
+            let error = NOT_AWAITED.to_owned();
             self.push(at, process.machine, TraceKind::Unknown { partition: key, value: sent.value, error });
         }
         let op = sent.micro_op(key, offset);
@@ -390,6 +404,7 @@ impl RunState {
         to: &TopicPartition,
         may_be_there: bool,
     ) {
+        self.update_timeline();
         let value = Json::from(sent.value);
         let is_of =
             |op: &MicroOp, of: Name| matches!(op, MicroOp::Send { key, value: v, .. } if *key == of && *v == value);
@@ -398,13 +413,16 @@ impl RunState {
                 && event.kind == EventType::Invoke
                 && event.ops().iter().any(|op| is_of(op, from.name))
         });
-        let Some(Value::Ops(ops)) = invoked.and_then(|event| event.value.as_mut()) else { return };
+        let Some(invoked) = invoked else { return };
+        let Some(Value::Ops(ops)) = &mut invoked.value else { return };
         if !may_be_there {
+            self.timeline.withdraw(from.name, sent.value);
             ops.retain(|op| !is_of(op, from.name));
         }
         if !ops.iter().any(|op| is_of(op, to.name)) {
             ops.push(sent.micro_op(to.name, None));
         }
+        self.timeline.apply_operation(invoked);
     }
 
     /// A transaction begins, in which these records will be sent.

@@ -11,17 +11,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faultline_config::{ConsumerConfig, OffsetReset, Partitioner, ProducerConfig};
-use faultline_judge::ClusterState;
-use faultline_judge::RunOutcome;
 use faultline_judge::breach::Breach;
 use faultline_judge::state::Partition;
+use faultline_judge::{ClusterState, RunOutcome};
 use faultline_log::batch::{self, HEADER_BYTES, Header};
 use faultline_protocol::observe::Observation;
 use faultline_protocol::rpc::idle_limit;
 use faultline_protocol::{BrokerId, Offset, TopicPartition, defect};
 use faultline_scenario::{
-    Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Variant, Workload,
+    Action, AdminAction, EndingKind, Fault, NetworkAction, ProcessAction, Scenario, Variant, When, Workload,
 };
+use faultline_timeline::Timeline;
 use faultline_trace::outcome::{Contents, End, FINAL_READER, GROUP_PATIENCE};
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
@@ -45,9 +45,9 @@ use super::workload::{ConsumeProcess, ProduceProcess, ProduceSpec};
 
 /// The simulated time that each of booting, creating topics, healing and the final read may take.
 const PHASE_MAX: Duration = Duration::from_secs(300);
-/// The simulated time that the workload phase may take. A producer fails after its `delivery.timeout.ms`, so only a
-/// hang reaches this limit.
-const WORKLOAD_MAX: Duration = Duration::from_secs(3600);
+/// The simulated time by which workloads may exceed their schedule. A producer fails after its `delivery.timeout.ms`,
+/// so only a hang reaches this limit.
+const OVERTIME_MAX: Duration = Duration::from_secs(3600);
 
 /// Without the feature `programs`, no program can replace a workload.
 #[cfg(not(feature = "programs"))]
@@ -129,15 +129,21 @@ pub fn run_in_thread(
     seed: u64,
     run: impl FnOnce(&Variant, Option<Duration>, Recorder) -> (End, RunFigures) + Send + 'static,
 ) -> RunOutcome {
-    let (variant, duration) = (scenario.variants[variant].clone(), scenario.duration);
+    let variant = &scenario.variants[variant];
+    let (own_variant, duration) = (variant.clone(), scenario.duration);
     let ((result, mut state, cpu, asked), wall_ms) = on_own_thread(seed, move || {
         let recorder = Recorder::new(state);
         let inside = recorder.clone();
-        let result = panic::catch_unwind(AssertUnwindSafe(|| run(&variant, duration, inside)));
+        let result = panic::catch_unwind(AssertUnwindSafe(|| run(&own_variant, duration, inside)));
         let state = std::mem::take(&mut *recorder.state());
         (result.map_err(|_| panic_text()), state, thread_cpu_time(), defect::asked())
     });
-    state.written.complete(&mut state.history, &mut state.trace);
+    state.update_timeline();
+    if !state.written.topics.is_empty() {
+        // Some records of users' programs get their numbers only now, which changes earlier events.
+        state.written.complete(&mut state.history, &mut state.trace);
+        state.timeline = Timeline::replay(variant, &state.trace, &state.history);
+    }
     let (end, figures) = result.unwrap_or_else(|text| (End::Panicked(text), RunFigures::default()));
     RunOutcome {
         seed,
@@ -150,6 +156,7 @@ pub fn run_in_thread(
         history: state.history,
         contents: state.contents.unwrap_or_default(),
         trace: state.trace,
+        timeline: Arc::new(state.timeline),
         faults: state.faults,
         pinned: state.pinned,
         violations: std::mem::take(&mut state.cluster.violations),
@@ -187,6 +194,7 @@ fn on_own_thread<T>(_seed: u64, work: impl FnOnce() -> T) -> (T, u64) {
 /// The state of a run before it begins.
 pub fn blank_state(variant: &Variant) -> RunState {
     let mut state = RunState::new(ClusterState::new(variant), records_of(variant));
+    state.timeline = Timeline::new(variant);
     let waits = |workload: &Workload| Some((Name::of(workload.name()), own_waits(variant, workload)?));
     state.own_waits = variant.workloads.iter().filter_map(waits).collect();
     let hashes = Vec::from_iter(variant.producers().map(|(.., config)| config.partitioner));
@@ -231,6 +239,29 @@ fn records_of(variant: &Variant) -> usize {
         Workload::Consume { .. } => 0,
     };
     variant.workloads.iter().map(of_workload).fold(0, usize::saturating_add)
+}
+
+/// An upper bound of the time that the workloads and faults of a variant take if nothing hangs.
+fn scheduled_length(variant: &Variant) -> Duration {
+    let of_workload = |workload: &Workload| match workload {
+        Workload::Produce { start, load, .. } => {
+            // The sum of random gaps hardly ever exceeds twice its mean by twenty more gaps.
+            let gaps =
+                if load.random_arrivals { load.records.saturating_mul(2).saturating_add(20) } else { load.records };
+            *start + load.exits_after.or(load.rate.map(|rate| rate.due(gaps))).unwrap_or(Duration::ZERO)
+        }
+        Workload::Consume { .. } => workload.last_scheduled_time(),
+    };
+    let mut latest_start = variant.workloads.iter().map(of_workload).max().unwrap_or(Duration::ZERO);
+    // Faults can wait for each other, so their times add up.
+    let mut of_faults = Duration::ZERO;
+    for Fault { when, after, duration, leeway, .. } in &variant.faults {
+        if let When::At(at) = when {
+            latest_start = latest_start.max(*at);
+        }
+        of_faults += *after + leeway.start + duration.unwrap_or(Duration::ZERO) + leeway.duration;
+    }
+    latest_start + of_faults
 }
 
 /// The figures of a run that only the supervisor knows.
@@ -397,7 +428,7 @@ impl Supervisor {
         // With acks=0 the last records are still on their way when the producer is done.
         const ARRIVAL: Duration = Duration::from_secs(1);
         self.start_workloads(true);
-        self.wait("the producers of the past", self.testbed.now() + WORKLOAD_MAX, |s| s.busy.is_empty()).await?;
+        self.wait("the producers of the past", self.testbed.now() + OVERTIME_MAX, |s| s.busy.is_empty()).await?;
         self.testbed.sleep_until(self.testbed.now() + ARRIVAL).await;
         self.testbed.poll();
         if !self.replicas_catch_up(&self.partitions()).await {
@@ -518,7 +549,7 @@ impl Supervisor {
     /// Runs the workloads under the faults until both are over, or until `until` if the scenario has a duration.
     /// Consumers must have begun all their timed actions. They read any remaining records after healing.
     async fn workload(&self, nemesis: &mut Nemesis, until: Option<Time>) -> Result<(), String> {
-        let bound = self.testbed.now() + WORKLOAD_MAX;
+        let bound = until.unwrap_or_else(|| self.testbed.now() + scheduled_length(&self.variant)) + OVERTIME_MAX;
         let last_scheduled = self.variant.workloads.iter().map(Workload::last_scheduled_time).max().unwrap_or_default();
         // The extra millisecond lets the last timed action happen first.
         let begun_at = self.testbed.now() + last_scheduled + Duration::from_millis(1);
@@ -535,7 +566,9 @@ impl Supervisor {
                 return Ok(());
             }
             if now >= bound {
-                return Err("the workloads to end".to_owned());
+                return Err(
+                    "the workloads to end, within the limit of one simulated hour beyond their schedule".to_owned()
+                );
             }
             let next = Time::earliest([nemesis.deadline(), until.or(Some(begun_at).filter(|at| *at > now))]);
             self.changed_or(next.unwrap_or(bound)).await;
@@ -723,9 +756,9 @@ impl Supervisor {
         state.trace_violations();
     }
 
-    /// Waits for groups that promise no progress, as long as they process new records and at most [`WORKLOAD_MAX`].
+    /// Waits for groups that promise no progress, as long as they process new records and at most [`OVERTIME_MAX`].
     async fn await_slow_groups(&self) {
-        let bound = self.testbed.now() + WORKLOAD_MAX;
+        let bound = self.testbed.now() + OVERTIME_MAX;
         let is_done = |state: &RunState| state.cluster.groups.are_done(&state.cluster);
         let processed = || self.recorder.state().cluster.groups.processed_sum();
         loop {

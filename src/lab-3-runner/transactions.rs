@@ -7,7 +7,7 @@ use faultline_config::{ConsumerConfig, Isolation, OffsetReset, ProducerConfig};
 use faultline_protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, MicroOp, Records, Value};
 use faultline_trace::outcome::{ABANDONED, ABORTED};
-use faultline_trace::{TraceKind, TransactionCall};
+use faultline_trace::{SendEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, Process, Time, World};
 
@@ -309,6 +309,8 @@ pub struct TransactionalProcess {
     sent: u64,
     transactions: u64,
     restart_at: Option<Time>,
+    /// The trace says that a record is due and that no transaction can begin.
+    is_blocked: bool,
     finished: bool,
 }
 
@@ -333,6 +335,7 @@ impl TransactionalProcess {
             sent: 0,
             transactions: 0,
             restart_at: None,
+            is_blocked: false,
             finished: false,
         }
     }
@@ -380,6 +383,21 @@ impl TransactionalProcess {
 
     fn step(&mut self, net: &mut Endpoint) {
         let now = self.world.now();
+        self.advance(now, net);
+        let is_due = !self.finished && self.sent < self.spec.load.records && self.due() <= now;
+        match (self.is_blocked, is_due && !self.writer.is_open) {
+            (false, true) => self.trace(now, SendEvent::AwaitsTransaction { topic: Name::of(&self.spec.topic) }),
+            (true, false) => self.trace(now, SendEvent::StopsAwaitingTransaction),
+            (false, false) | (true, true) => return,
+        }
+        self.is_blocked = !self.is_blocked;
+    }
+
+    fn trace(&self, now: Time, event: SendEvent) {
+        self.recorder.state().push(now, self.spec.name, TraceKind::Send(event));
+    }
+
+    fn advance(&mut self, now: Time, net: &mut Endpoint) {
         if self.finished {
             return;
         }
@@ -422,6 +440,10 @@ impl TransactionalProcess {
                 }
                 if self.due() > now && !stops {
                     return;
+                }
+                if self.spec.load.rate.is_some() && self.due() < now {
+                    let value = self.writer.writes[self.writer.sent].sent.value;
+                    self.trace(now, SendEvent::Overdue { value, due: self.due() });
                 }
                 let (spec, world) = (&self.spec, &self.world);
                 let record = |write: &Write| spec.produced(&write.sent, Some(write.partition.partition), world);

@@ -17,7 +17,7 @@ use faultline_protocol::detail::{Detail, PositionStep};
 use faultline_protocol::{ErrorCode, Offset, Placement, TopicPartition};
 use faultline_scenario::{OnSendError, ProduceLoad, Rate, ValueFormat};
 use faultline_trace::outcome::{EXITED, FINAL_READER};
-use faultline_trace::{MemberEvent, TraceKind};
+use faultline_trace::{MemberEvent, SendEvent, TraceKind};
 use faultline_world::name::Name;
 use faultline_world::{Endpoint, Event, HostPort, Process, Rng, Time, World};
 use kafka_protocol::messages::TopicName;
@@ -155,7 +155,8 @@ impl ProduceSpec {
     /// idempotent producer must never send a sequence that its leader has to reject.
     fn note_early_ends(&self, state: &mut RunState, now: Time, ended: &[(TopicPartition, Time, ClientError)]) {
         const RETRIES_MAX: u32 = i32::MAX.unsigned_abs();
-        let ProducerConfig { acks, retries, delivery_timeout, max_block, .. } = self.config;
+        let ProducerConfig { acks, retries, delivery_timeout, .. } = self.config;
+        let (_, max_block) = self.config.placement_timeout();
         if acks == Acks::Zero {
             return;
         }
@@ -252,6 +253,8 @@ pub struct ProduceProcess {
     stopped_at: Option<Time>,
     has_failed: bool,
     outstanding: Outstanding,
+    /// The sends since the producer was last asked for the partitions that it has chosen.
+    new_sends: Vec<RecordId>,
     /// By value, the resends of a record so far. They go to the partition of the first send, if that had one.
     resends: BTreeMap<u64, (u32, Option<i32>)>,
 }
@@ -274,6 +277,7 @@ impl ProduceProcess {
             stopped_at: None,
             has_failed: false,
             outstanding: Outstanding::default(),
+            new_sends: Vec::new(),
             resends: BTreeMap::new(),
         }
     }
@@ -342,6 +346,7 @@ impl ProduceProcess {
         let partition = self.resends.get(&sent.value).and_then(|(_, partition)| *partition);
         let id = self.producer.send(sent.at, self.spec.produced(&sent, partition, &self.world), net);
         self.outstanding.push(id, (sent, self.process, None));
+        self.new_sends.push(id);
     }
 
     /// Records the partitions that the producer has chosen, and its attempts.
@@ -358,6 +363,12 @@ impl ProduceProcess {
                 state.check_key(now, machine, &partition, sent);
                 state.send_invoked(now, *process, &partition, sent);
                 *chosen = Some(partition);
+            }
+        }
+        for id in self.new_sends.drain(..) {
+            if let Some((sent, _, None)) = self.outstanding.get(id) {
+                let waits = SendEvent::AwaitsPartition { topic: Name::of(&self.spec.topic), value: sent.value };
+                state.push(now, machine, TraceKind::Send(waits));
             }
         }
         for mut attempt in take(&mut self.producer) {
@@ -391,6 +402,9 @@ impl ProduceProcess {
             if is_resent {
                 self.resends.insert(sent.value, (resends + 1, chosen.map(|of| of.partition).or(first_partition)));
                 again.push(sent.clone());
+            }
+            if chosen.is_none() {
+                state.push(now, machine, TraceKind::Send(SendEvent::GotNoPartition { value: sent.value, is_resent }));
             }
             let partition = match chosen {
                 Some(partition) => partition,

@@ -110,9 +110,6 @@ impl Written {
 
     /// Fills in the numbers that were unknown when their records were read. All programs must have ended.
     pub fn complete(&mut self, history: &mut [HistoryEvent], trace: &mut [TraceEvent]) {
-        if self.records.is_empty() {
-            return;
-        }
         for event in history {
             let Some(Value::Ops(ops)) = &mut event.value else { continue };
             let [MicroOp::Poll { records }] = &mut ops[..] else { continue };

@@ -17,6 +17,7 @@ use faultline_report::RunReport;
 use faultline_runner::pool::{self, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, ScenarioError};
+use faultline_trace::outcome::End;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::{Coverage, Points, Store};
@@ -108,11 +109,15 @@ impl Campaign {
 
     /// Judges a run. A known defect of Kafka fails it only by breaking an expectation of the user's scenario.
     fn examine(&self, scenario: &Scenario, outcome: &RunOutcome) -> (Option<Failure>, Vec<Finding>) {
-        if self.own.is_none() {
+        if self.own.is_none() && outcome.end != End::Complete {
             return examine_all(outcome);
         }
-        let report = RunReport::of(scenario, 0, outcome);
-        (shrink::failure_from(&report, Class::Bug), report.findings)
+        let report = RunReport::figures(scenario, 0, outcome);
+        let failure = match self.own {
+            Some(_) => shrink::failure_from(&report, Class::Bug),
+            None => Failure::among(&report.findings),
+        };
+        (failure.or_else(|| crate::second_opinion::check(&scenario.variants[0], outcome, &report)), report.findings)
     }
 
     /// Shrinks the failing run with the lowest seed.

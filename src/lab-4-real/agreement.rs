@@ -12,7 +12,7 @@ use std::fmt;
 use faultline_judge::RunOutcome;
 use faultline_report::RunReport;
 use faultline_scenario::{Scenario, Workload};
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, End, IGNORED};
+use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, End, IGNORED, NOT_AWAITED};
 use faultline_trace::{MemberEvent, TraceKind, seconds};
 use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
@@ -104,7 +104,7 @@ fn error_of(what: &TraceKind) -> Option<(Kind, String)> {
     match what {
         TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => match error.as_str() {
             // The application caused these, and the counts have them.
-            ABORTED | ABANDONED | EXITED | IGNORED | "acks=0" => None,
+            ABORTED | ABANDONED | EXITED | IGNORED | NOT_AWAITED => None,
             fatal if FATAL.contains(&fatal) => Some((Kind::Fatal, format!("producer stops: {error}"))),
             _ => Some((Kind::Error, format!("send ends: {error}"))),
         },

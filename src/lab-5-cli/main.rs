@@ -41,6 +41,7 @@ use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
 use faultline_fuzz::shard::Shard;
 use faultline_report::{Look, RunReport, Verdict, files};
 use faultline_scenario::{ScenarioError, Shipped, ShippedScenario};
+use tokio::signal::unix::{SignalKind, signal};
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -120,6 +121,7 @@ latency.svg and timeline.svg. Several scenarios also get an
 index.html and a report.json of all runs, one directory above. With --seeds, the page shows one run of each
 variant: the first that failed, or the first that lost something. `replay` and `explain` need no more
 than the report, because they run again what they need. Ctrl-C ends the runs, and reports what is done.
+SIGTERM ends the program at once.
 
 {EXIT_CODES}"))]
 struct RunArgs {
@@ -477,6 +479,17 @@ fn stop_on_signal() -> &'static AtomicBool {
         }
     });
     &STOP
+}
+
+/// Lets SIGTERM end the program at once, because a single run can take minutes. It prints nothing, since a run with
+/// `--log` may hold stderr.
+fn exit_on_sigterm() {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
+    let Ok(mut sigterm) = runtime.block_on(async { signal(SignalKind::terminate()) }) else { return };
+    std::thread::spawn(move || {
+        runtime.block_on(sigterm.recv());
+        process::exit(Exit::Broken as i32);
+    });
 }
 
 /// Says where the page of a report is, and opens it if the user has asked for that.

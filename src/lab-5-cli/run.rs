@@ -13,6 +13,7 @@ use faultline_judge::RunOutcome;
 use faultline_report::files::{self, Kept};
 use faultline_report::page::{self, Origin, Packing};
 use faultline_report::{Detail, Report, Row, RunReport, Verdict, count, human, junit, run_name};
+use faultline_runner::pool::lock;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, Shipped, render};
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,6 @@ use super::{
     Exit, RunArgs, RunFormat, announce_report, inform, logging, note_new_name, print, print_errors, real, stdout_look,
     stop_on_signal,
 };
-use faultline_runner::pool::lock;
 
 /// The scenarios of a command line, which machines can share. A block is one scenario with all its variants and seeds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -88,6 +88,7 @@ pub fn run(args: RunArgs, shipped: Shipped) -> anyhow::Result<Exit> {
     }
     args.logging.start(LevelFilter::OFF)?;
     let mut tasks = tasks(&scenarios, args.seed, args.seeds);
+    super::exit_on_sigterm();
     let stop = stop_on_signal();
     let mut log = None;
     if let (Some(shard), Some(out)) = (args.shard, &args.out) {
@@ -259,7 +260,7 @@ impl<'a> Writer<'a> {
     fn experiment(&self, text: &str, stop: &AtomicBool) {
         let (scenario, collected) = (&self.scenarios[0], &self.collected[0]);
         let mut shown = Vec::from_iter(lock(collected).kept.values().map(|(_, index, _)| *index));
-        shown.retain(|index| has_damage(scenario, self.tasks[*index].variant, &lock(collected).reports[index]));
+        shown.retain(|index| has_damage(&lock(collected).reports[index]));
         let tasks = Vec::from_iter(shown.iter().map(|index| self.tasks[*index]));
         logging::stop();
         let budget = Budget::RUN.part(2, tasks.len().max(2) as u64);

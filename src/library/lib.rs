@@ -43,6 +43,7 @@ mod scenario;
 mod server;
 mod strategy;
 
+pub use faultline_report::Figure;
 #[cfg(feature = "programs")]
 pub use programs::{Record, Test};
 pub use run::Run;

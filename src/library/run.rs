@@ -3,7 +3,7 @@
 use std::fmt;
 
 use faultline_judge::RunOutcome;
-use faultline_report::{Detail, Look, Report, RunReport, Verdict, files, human};
+use faultline_report::{Detail, Figure, Look, Report, RunReport, Verdict, files, human};
 use faultline_scenario::METRICS;
 
 use crate::Scenario;
@@ -43,6 +43,12 @@ impl Run {
     /// With `acks=0` no record is acknowledged, so this is 0. The metric `gone` also counts those records.
     pub fn lost(&self) -> u64 {
         self.report.counts.lost
+    }
+
+    /// A count or a time in simulated milliseconds, such as [`Figure::Gone`] or [`Figure::Unavailable`]. It is `None`
+    /// if the run could not measure it, such as the latency with acks=0.
+    pub fn figure(&self, figure: Figure) -> Option<u64> {
+        self.report.figure(figure)
     }
 
     /// The value of any metric that `[expect]` can name: `acked`, `duplicate`, `skipped`, `unavailable`, and so on.

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use faultline_fuzz::second_opinion;
 use faultline_report::{Detail, LINES_MAX, Look, RunReport, Verdict, human};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, load};
@@ -68,6 +69,7 @@ fn repeated(scenario: &Scenario, variant: usize, seed: u64, of_program: &Value) 
     let place = format!("faultline run {} --seed {seed}, variant {}", scenario.name, report.label);
     assert_eq!((&of_program["scenario"], &of_program["seed"]), (&json!(scenario.name), &json!(seed)));
     assert_eq!(of_program["digest"], report.digest, "{place}");
+    assert_eq!(second_opinion::check(&scenario.variants[variant], &outcome, &report), None, "{place}");
     // Of several seeds, only the one that the page shows has these digests.
     if !is_long() || of_program.get("event_digests").is_some() {
         assert_eq!(of_program["event_digests"], json!(faultline_trace::digests(&outcome.trace)), "{place}");

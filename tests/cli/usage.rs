@@ -402,6 +402,19 @@ fn a_lesson_is_a_page_and_a_scenario_to_change() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn sigterm_ends_a_long_run_at_once() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let text = "# A year.\ntopic = [{ name = 't', replication-factor = 3 }]\n\
+        workload = [{ kind = 'produce', topic = 't', records = 30000000, rate = 1, acks = 'all' }]";
+    write(dir.path(), "a.toml", text);
+    let mut command = Command::new("timeout");
+    command.args(["--kill-after=20", "2", env!("CARGO_BIN_EXE_faultline"), "run", "a.toml", "--log", "info"]);
+    // `timeout` has this exit code if it sent SIGTERM, and did not need SIGKILL.
+    assert_eq!(command.current_dir(dir.path()).output().expect("it starts").status.code(), Some(124));
+}
+
+#[test]
 fn a_shrunk_scenario_keeps_its_expectations_and_still_fails() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     write(dir.path(), "a.toml", &scenario("lost-write = 0"));
@@ -505,6 +518,7 @@ fn a_shard_of_a_campaign_continues_and_is_merged() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn only_merge_adds_a_campaign_to_its_coverage_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
@@ -525,6 +539,7 @@ fn only_merge_adds_a_campaign_to_its_coverage_file() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn a_coverage_file_that_cannot_be_written_does_not_cost_the_campaign() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |command: &str| faultline(&command.split(' ').collect::<Vec<_>>(), dir.path());
@@ -657,6 +672,7 @@ fn acks_0_does_not_count_as_gone_what_retention_deleted() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn logging_changes_no_digest_and_keeps_the_lines_of_a_run_together() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let run = |more: &[&str]| {
@@ -694,6 +710,7 @@ fn the_log_has_the_run_and_not_the_trials_of_its_experiments() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn the_log_gives_the_reasons_of_decisions() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let reasons: [(&str, &str, &[&str]); 6] = [

@@ -3,6 +3,7 @@
 mod experiments;
 mod explanations;
 mod faults;
+mod figures;
 mod fuzz;
 mod harmless_faults;
 mod lessons;

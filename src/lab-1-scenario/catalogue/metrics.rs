@@ -54,10 +54,24 @@ pub const TOPIC_METRICS: &[&str] = &[
     "processing-delay",
     "overtaken",
     "unavailable",
+    "unread",
+    "p99",
+    "repeated",
+    "unconfirmed",
 ];
 
-/// Returns the metric with this name.
+/// The titles of a report's columns, each with the metric that it shows. `[expect]` accepts both.
+pub const COLUMN_TITLES: [(&str, &str); 5] = [
+    ("no-writes", "unavailable"),
+    ("no writes", "unavailable"),
+    ("no-reads", "unread"),
+    ("no reads", "unread"),
+    ("latency", "p99"),
+];
+
+/// Returns the metric with this name or column title.
 pub fn metric(name: &str) -> Option<Metric> {
+    let name = COLUMN_TITLES.iter().find(|(title, _)| *title == name).map_or(name, |(_, metric)| metric);
     METRICS.iter().copied().find(|metric| metric.name == name)
 }
 

@@ -103,7 +103,7 @@ pub fn measure(history: &[HistoryEvent]) -> Measured {
         without_successful_send_ms: without_successful_send(history)
             .into_iter()
             .filter_map(|(key, stretches)| {
-                let nanos = stretches.iter().map(|stretch| u64::try_from(stretch.tried.as_nanos()).unwrap_or(u64::MAX));
+                let nanos = stretches.iter().map(|stretch| u64::try_from(stretch.as_nanos()).unwrap_or(u64::MAX));
                 Some((key.to_owned(), Percentiles::of(nanos.collect())?))
             })
             .collect(),

@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 
 pub use allowed::{Allowance, allowed};
 pub use anomaly::Anomaly;
-pub use availability::{Outage, PAUSE_BEYOND, pauses};
 pub use context::{Context, acks_name};
 pub use evidence::{
     AbortedRead, Because, CommittedTooFar, Cycle, Dependency, Duplicate, Evidence, InconsistentOffsets, Jump,

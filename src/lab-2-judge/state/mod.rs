@@ -140,6 +140,7 @@ impl ClusterState {
             TraceKind::Phase(Phase::FinalRead) => self.final_read = Some(id),
             TraceKind::Phase(Phase::Done)
             | TraceKind::Acked { .. }
+            | TraceKind::Send(_)
             | TraceKind::Processed { .. }
             | TraceKind::Unfinished { .. }
             | TraceKind::Member(_)

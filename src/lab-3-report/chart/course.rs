@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use faultline_judge::{RunOutcome, check};
+use faultline_judge::RunOutcome;
 use faultline_protocol::observe::{ControllerEvent, LogEvent, Observation, ReplicaEvent};
 use faultline_protocol::{BrokerId, Offset, TopicPartition};
 use faultline_trace::{TraceEvent, TraceKind, broker_of};
@@ -101,8 +101,7 @@ impl Course {
         let name = partition.name.as_str();
         let lost: Vec<_> = run.lost.iter().filter(|record| record.key.as_str() == name).copied().collect();
         let lost = if lost.is_empty() { Vec::new() } else { lost_times(outcome, &lost) };
-        let pauses =
-            (run.pauses.count > 0).then(|| check::pauses(&outcome.history, run.settings.linger).remove(name)).flatten();
+        let pauses = outcome.timeline.pauses().into_iter().flatten().filter(|pause| pause.partition == partition.name);
         let sample = Sample::of(run);
         let mut course = Course {
             title: String::new(),
@@ -110,7 +109,7 @@ impl Course {
             replicas: BTreeMap::new(),
             high_watermark: Steps(vec![(0.0, 0.0)]),
             faults: run.faults.iter().filter_map(fault).collect(),
-            pauses: pauses.iter().flatten().map(|of| since_start(of.since)..since_start(of.until)).collect(),
+            pauses: pauses.map(|of| since_start(of.from.at)..since_start(of.until.at)).collect(),
             losses: lost.first().zip(lost.last()).map(|(first, last)| since_start(*first)..since_start(*last)),
             end: 0.0,
             leader: BrokerId::NONE,
@@ -129,8 +128,8 @@ impl Course {
     }
 
     fn sentences(&self, report: &RunReport, run: &Sample, lost: u64, partition: &str) -> String {
-        let is_harm = |harm: &Harm| !harm.is_time() && *harm != Harm::Aborted && harm.amount(report) > 0;
-        let harm = report.refuted_by().into_iter().chain(Harm::ALL).find(is_harm);
+        let is_harm = |harm: &Harm| !harm.is_time() && *harm != Harm::Aborted && Harm::ALL.contains(harm);
+        let harm = report.harms.iter().map(|harm| harm.kind).find(is_harm);
         let but = harm.map(|harm| format!(", but the run has {}", harm.text(harm.amount(report)))).unwrap_or_default();
         let records = match &self.losses {
             _ if !run.is_finished => "The run did not finish".to_owned(),

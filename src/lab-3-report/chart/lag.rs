@@ -1,5 +1,7 @@
 //! The lag of consumer groups during one run, with a line for each of the partitions that had the most.
 
+use faultline_timeline::Figure;
+
 use super::sheet::{AXIS, Axis, BOLD, LEFT, Mark, RIGHT, Sheet, round_time, whole};
 use super::{BLUE, GREEN, ORANGE, PURPLE, Picture, SKY, VERMILION, counted, duration};
 use crate::{RunReport, Sample};
@@ -8,7 +10,7 @@ use crate::{RunReport, Sample};
 pub fn lag(run: &RunReport) -> Option<Picture> {
     let readings: Vec<_> = run.consumers.partitions.iter().filter(|of| !of.lag_over_time.is_empty()).collect();
     let worst = readings.first()?;
-    let end = match (run.counts.unprocessed, run.metric("processing-delay")) {
+    let end = match (run.counts.unprocessed, run.shown(Figure::ProcessingDelay)) {
         (0, delay) => format!("The longest time from send to processing was {}.", duration(delay * 1000)),
         (records, _) => format!("{} remained unprocessed.", counted(records, "record")),
     };

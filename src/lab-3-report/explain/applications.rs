@@ -5,11 +5,12 @@ use std::ops::Range;
 use faultline_judge::Stored;
 use faultline_protocol::Offset;
 use faultline_scenario::{OnSendError, Workload};
+use faultline_trace::outcome::NOT_AWAITED;
 use faultline_trace::{Handling, MemberEvent, TraceKind};
 use faultline_world::name::Name;
 
 use super::cases::same_fate;
-use super::loss::{NOT_AWAITED, Send, ended_value};
+use super::loss::{Send, ended_value};
 use super::prose::count;
 use super::story::{MOMENTS_MAX, Story};
 use super::{Explanation, Facts, Kind};

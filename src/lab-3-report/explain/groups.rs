@@ -7,6 +7,7 @@ use faultline_config::{Commits, Heartbeats, Partitioner, Stores, Trait};
 use faultline_protocol::observe::{GroupEvent, LogEvent, Observation, RebalanceReason, ReplicaEvent};
 use faultline_protocol::{Offset, Placement, topic_of};
 use faultline_scenario::{Action, AdminAction, CommitStyle, Membership, Workload, format_duration};
+use faultline_timeline::order::{Overtaken, Reordered};
 use faultline_trace::history::{EventType, MicroOp};
 use faultline_trace::{Handling, MemberEvent, TraceKind, TransactionCall};
 use faultline_world::name::Name;
@@ -15,7 +16,6 @@ use super::cases::same_fate;
 use super::prose::{count, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::{Explanation, Facts, Kind};
-use crate::consumers::{Overtaken, Reordered};
 
 /// The machines on which the story of a group depends.
 pub const GROUP_MACHINES: &[&str] = &["broker-", "controller", "consumer-"];
@@ -541,9 +541,10 @@ impl<'a> Facts<'a> {
     /// Tells the first record that a group processed after a later one of its producer, with the same key or without.
     pub(super) fn tell_order(&self, of_key: bool) -> Option<Explanation> {
         let groups = Some(self.settings.groups()).filter(|groups| !groups.is_empty())?;
-        let Reordered { out_of_order, overtaken } = Reordered::of(self.trace, &self.outcome.history, &groups);
+        let Reordered { out_of_order, overtaken } =
+            Reordered::of(&self.outcome.timeline, self.trace, &self.outcome.history, &groups);
         let all = if of_key { out_of_order } else { overtaken };
-        let Overtaken { group, key, at, newer_at } = all.first()?;
+        let Overtaken { group, key, at, newer_at, .. } = all.first()?;
         let place = |at: usize| match self.trace[at].what {
             TraceKind::Processed { partition, offset, value } => Some((partition, offset, value?)),
             _ => None,

@@ -12,6 +12,7 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, Offset, Placement, topic_of};
 use faultline_scenario::{Action, ProcessAction, Workload};
+use faultline_timeline::groups::{Reading, Wait};
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
 use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind, TransactionCall, broker_of};
 use faultline_world::Time;
@@ -23,7 +24,6 @@ use super::prose::{count, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::waits::PART_MIN;
 use super::{Explanation, Facts, Kind};
-use crate::consumers::{Consumers, Reading, Wait};
 
 /// The thing that a record waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -252,7 +252,7 @@ impl<'a> Facts<'a> {
         if self.outcome.groups.is_none() {
             return Vec::new();
         }
-        let consumers = Consumers::of(self.variant, self.trace, &self.outcome.history, &[]);
+        let consumers = self.outcome.timeline.consumers(&[]);
         let unprocessed = consumers.first_unprocessed().map(|(reading, wait)| self.tell_unprocessed(reading, wait));
         unprocessed.into_iter().chain(consumers.latest().map(|(reading, wait)| self.tell_late(reading, wait))).collect()
     }

@@ -8,18 +8,14 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, ErrorName, Offset, topic_of};
 use faultline_scenario::{Action, DiskAction, Workload, format_duration};
-use faultline_trace::CommandEvent;
-use faultline_trace::outcome::FINAL_READER;
-use faultline_trace::{TraceKind, broker_of};
+use faultline_trace::outcome::{FINAL_READER, NOT_AWAITED};
+use faultline_trace::{CommandEvent, TraceKind, broker_of};
 use faultline_world::name::Name;
 
 use super::course::{Decision, Holding, holders};
 use super::prose::{brokers, machines, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::{Facts, Kind};
-
-/// The error of a send for which its producer did not wait.
-pub const NOT_AWAITED: &str = "acks=0";
 
 /// The events of one send of a record.
 pub struct Send {

@@ -208,6 +208,8 @@ impl Run {
 
     fn explain(&self, wanted: &Wanted) -> Result<Vec<Explanation>, Unknown> {
         let outcome = RunOutcome {
+            timeline: faultline_timeline::Timeline::replay(&self.scenario.variants[0], &self.trace, &self.history)
+                .into(),
             contents: faultline_trace::outcome::Contents::new(),
             seed: 1,
             end: End::Complete,

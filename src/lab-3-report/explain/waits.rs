@@ -6,20 +6,20 @@ use std::ops::Range;
 use std::time::Duration;
 
 use faultline_config::{ClientProfile, ProducerConfig};
-use faultline_judge::check::{self, Outage, PAUSE_BEYOND};
 use faultline_protocol::coordinators::TRANSACTION_TOPIC;
 use faultline_protocol::observe::{
     BatchInfo, BrokerEvent, ControllerEvent, LogEvent, Observation, QuorumEvent, ReplicaEvent, ResponseEvent,
 };
 use faultline_protocol::{BrokerId, topic_of};
 use faultline_scenario::{Action, ProcessAction, Workload};
-use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED};
+use faultline_timeline::writes::{PAUSE_BEYOND, Pause};
+use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
 use faultline_trace::{TraceKind, broker_of, is_controller};
 use faultline_world::name::Name;
 use indexmap::IndexMap;
 
 use super::course::{Decision, holders};
-use super::loss::{NOT_AWAITED, ended_value};
+use super::loss::ended_value;
 use super::prose::{brokers, count, machines, seconds};
 use super::story::{ESSENTIAL, MOMENTS_MAX, Story};
 use super::{Explanation, Facts, Kind};
@@ -116,42 +116,43 @@ fn is_response(error: &str) -> bool {
 impl<'a> Facts<'a> {
     /// Tells the longest pause of each partition, the longest first.
     pub(super) fn pauses(&self) -> impl Iterator<Item = Explanation> {
-        let mut all: Vec<_> = check::pauses(&self.outcome.history, self.settings.linger).into_iter().collect();
-        all.sort_by_key(|(_, pauses)| std::cmp::Reverse(pauses.iter().map(|pause| pause.tried).sum::<Duration>()));
-        all.into_iter().filter_map(|(partition, pauses)| self.tell_pause(Name::of(partition), &pauses))
+        let mut all = self.outcome.timeline.pauses();
+        all.sort_by_key(|pauses| std::cmp::Reverse(pauses.iter().map(Pause::length).sum::<Duration>()));
+        all.into_iter().filter_map(|pauses| self.tell_pause(&pauses))
     }
 
-    fn tell_pause(&self, partition: Name, pauses: &[Outage]) -> Option<Explanation> {
-        let longest = pauses.iter().rev().max_by_key(|pause| pause.tried)?;
-        let [began, ended] = [longest.since, longest.until].map(|time| self.trace.partition_point(|it| it.at <= time));
-        let is_client = |what: &TraceKind| matches!(what, TraceKind::Sent { .. }) || ended_value(what).is_some();
-        let (from, _) = self.own(partition, 0..began).rfind(|(_, what)| is_client(what))?;
-        let (to, last) = self.own(partition, began..ended).rfind(|(_, what)| ended_value(what).is_some())?;
-        // A producer with acks=0 waits for nothing.
-        if self.settings.producers.get(&*self.machine(to)).is_some_and(|producer| producer.acks == "0") {
-            return None;
-        }
-        let (time, began, ended) = (seconds(longest.tried), self.time(from), self.time(to));
-        let mut summary = match longest.tried * 11 / 10 < self.between(from, to) {
-            true => format!(
-                "From {began} to {ended} no send to {partition} was acknowledged. Sends were waiting for {time} of \
-                 that."
-            ),
-            false => format!(
-                "For {time}, from {began} to {ended}, no send to {partition} was acknowledged although some were \
-                 waiting."
-            ),
-        };
+    fn tell_pause(&self, pauses: &[Pause]) -> Option<Explanation> {
+        let longest = pauses.iter().rev().max_by_key(|pause| pause.length())?;
+        let (partition, from, to) = (longest.partition, longest.from.event, longest.until.event);
+        let (time, began, ended) = (seconds(longest.length()), self.time(from), self.time(to));
+        let mut summary = format!(
+            "For {time}, from {began} to {ended}, no send to {partition} was acknowledged although a producer tried."
+        );
         if pauses.len() > 1 {
-            let sum = seconds(pauses.iter().map(|pause| pause.tried).sum());
+            let sum = seconds(pauses.iter().map(Pause::length).sum());
             summary += &format!(" It was the longest of {} pauses, {sum} in all.", pauses.len());
         }
         let mut story = Story::new(self, Kind::Unavailable, partition, to, summary);
-        let is_first = matches!(self.trace[from].what, TraceKind::Sent { .. });
-        story.add(from, ESSENTIAL, if is_first { "began to wait" } else { "got its last response before the pause" });
-        let is_over = matches!(last, TraceKind::Acked { .. });
-        story.add(to, ESSENTIAL, if is_over { "got the first acknowledgement after it" } else { "stopped waiting" });
-        self.tell_wait(&mut story, partition, self.machine(to), from..to);
+        let start = match self.trace[from].what {
+            TraceKind::Acked { .. } => "got its last response before the pause",
+            TraceKind::Observed(_) => "created the partition",
+            _ => "began to wait",
+        };
+        story.add(from, ESSENTIAL, start);
+        let end = match self.trace[to].what {
+            TraceKind::Acked { .. } => "got the first acknowledgement after it",
+            TraceKind::Phase(_) => "ended the run",
+            _ => "stopped waiting",
+        };
+        story.add(to, ESSENTIAL, end);
+        // A transactional producer may have waited for its coordinator, which the partition's events do not show.
+        match self.workload(longest.producer).and_then(|workload| workload.transactional_id()) {
+            Some(_) => {
+                story.show_changes(from..to, MOMENTS_MAX);
+                story.cause_unknown();
+            }
+            None => self.tell_wait(&mut story, partition, longest.producer, from..to),
+        }
         Some(story.end())
     }
 
@@ -181,23 +182,25 @@ impl<'a> Facts<'a> {
         let (send, producer) = (self.send(partition, value, ended)?, self.machine(ended));
         let appended = ends.iter().filter(|at| self.is_appended(partition, **at)).count();
         let id = self.workload(producer).and_then(|workload| workload.transactional_id());
+        let own_name = self.workload(producer).and_then(|workload| workload.client().timeout_error());
+        let name = own_name.filter(|_| error == "TimeoutException").unwrap_or(error);
         let (records, sends) = (count(ends.len() as u64, "record"), count(ends.len() as u64, "send"));
         let (kind, what) = match (is_certain, appended) {
             (true, _) if id.is_some() => {
-                (Kind::Failed, format!("The transactions of {records} to {partition} were not committed ({error})."))
+                (Kind::Failed, format!("The transactions of {records} to {partition} were not committed ({name})."))
             }
-            (true, 0) => (Kind::Failed, format!("{records} to {partition} failed ({error}).")),
+            (true, 0) => (Kind::Failed, format!("{records} to {partition} failed ({name}).")),
             (_, 0) => (
                 Kind::Unconfirmed,
                 format!(
-                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). No leader appended \
+                    "The outcome of {sends} to {partition} is unknown to the producer ({name}). No leader appended \
                      their records."
                 ),
             ),
             (_, appended) => (
                 Kind::Unconfirmed,
                 format!(
-                    "The outcome of {sends} to {partition} is unknown to the producer ({error}). Leaders appended \
+                    "The outcome of {sends} to {partition} is unknown to the producer ({name}). Leaders appended \
                      {appended} of these records, so sending them again can repeat them."
                 ),
             ),
@@ -205,19 +208,24 @@ impl<'a> Facts<'a> {
         let config = self
             .workload(producer)
             .and_then(|it| if let Workload::Produce { config, .. } = it { Some(config) } else { None });
-        // The trace has a send() that blocked only when it returns.
+        let wanted_at =
+            self.outcome.timeline.record(partition, value).and_then(|record| record.sent).map(|sent| sent.wanted_at);
+        // A send that ends without a partition has its `Sent` only at its end.
         let is_blocked = self.between(send.sent, ended).is_zero()
             && matches!(error, "TimeoutException" | "BufferExhaustedException");
-        let blocked = config.map(|config| config.max_block).filter(|_| is_blocked);
-        let began =
-            blocked.map_or(send.sent, |time| self.trace.partition_point(|it| it.at + time < self.trace[ended].at));
+        let blocked = wanted_at.zip(config).filter(|_| is_blocked);
+        let began = blocked.map_or(send.sent, |(wanted_at, _)| self.trace.partition_point(|it| it.at < wanted_at));
         let mut story =
             Story::new(self, kind, partition, ended, format!("{what} The first was {}.", self.record_name(value)));
         story.about(Some(value), None);
         story.told.same_fate.records = ends.len() as u64;
-        if let Some(time) = blocked {
-            story.add(ended, ESSENTIAL, format!("returned from send() with {error}"));
-            story.says(ended, format!("send() had blocked for max.block.ms={}.", time.as_millis()));
+        if let Some((_, config)) = blocked {
+            story.add(ended, ESSENTIAL, format!("got {name} before the record had a partition"));
+            let (key, limit) = config.placement_timeout();
+            if config.client.has(key) {
+                let setting = self.spelled(producer, key, limit.as_millis());
+                story.says(ended, format!("The producer stops waiting after {setting}."));
+            }
         } else {
             self.show_send(&mut story, &send, "it");
         }
@@ -715,9 +723,7 @@ fn meaning(error: &str) -> Option<&'static str> {
         }
         "INVALID_RECORD" => "The leader's validation rejected the record. For example, a compacted topic needs a key.",
         "NOT_ENOUGH_REPLICAS" => "The leader had fewer in-sync replicas than min.insync.replicas.",
-        "BufferExhaustedException" => {
-            "buffer.memory was full of unsent records, and send() waits only max.block.ms for space."
-        }
+        "BufferExhaustedException" => "buffer.memory was full of unsent records, and no space became free in time.",
         _ => return None,
     })
 }

@@ -12,6 +12,7 @@ use faultline_protocol::observe::{
 };
 use faultline_protocol::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 use faultline_trace::history::{EventType, HistoryEvent, MicroOp};
+use faultline_trace::outcome::NOT_AWAITED;
 use faultline_trace::{Gone, Replica, TraceEvent, TraceKind, TransactionCall, broker_of, covering, range};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -432,7 +433,7 @@ impl<'a> SceneBuilder<'a> {
             }
             TraceKind::Unknown { partition, value, error } if self.is_followed(partition, *value) => {
                 let change =
-                    if error == "acks=0" { Change::NoAck(*value) } else { Change::Unknown(*value, error.clone()) };
+                    if error == NOT_AWAITED { Change::NoAck(*value) } else { Change::Unknown(*value, error.clone()) };
                 self.record(event.at, change);
             }
             TraceKind::Processed { partition, offset, value } if *partition == self.partition.name => {
@@ -469,6 +470,7 @@ impl<'a> SceneBuilder<'a> {
             | TraceKind::BatchSent { .. }
             | TraceKind::BatchRetried { .. }
             | TraceKind::Resent { .. }
+            | TraceKind::Send(_)
             | TraceKind::PositionReset { .. }
             | TraceKind::Processed { .. }
             | TraceKind::Unfinished { .. }

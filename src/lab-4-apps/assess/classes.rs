@@ -11,7 +11,7 @@ use faultline_report::median;
 use faultline_runner::pool::lock;
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, ScenarioError};
-use faultline_trace::outcome::End;
+use faultline_trace::outcome::{End, NOT_AWAITED};
 use faultline_trace::{Phase, TraceKind};
 use faultline_world::Time;
 use faultline_world::name::Name;
@@ -191,7 +191,7 @@ impl Outcome {
                     done.entry(*partition).or_default();
                     sent.insert((*partition, *value), at);
                 }
-                TraceKind::Unknown { error, .. } if error != "acks=0" => {}
+                TraceKind::Unknown { error, .. } if error != NOT_AWAITED => {}
                 TraceKind::Acked { partition, value, .. } | TraceKind::Unknown { partition, value, .. } => {
                     let is_lost = !read.contains(&(*partition, Some(*value)));
                     done.entry(*partition).or_default().push((sent[&(*partition, *value)], at, is_lost));

@@ -41,7 +41,7 @@ impl Run {
             lost: counts.gone,
             failed: counts.failed,
             is_bug: loss.is_some_and(|ruling| ruling.is_bug()),
-            pause_ms: if waits { Pauses::of(&outcome.history, std::time::Duration::ZERO).longest_ms } else { 0 },
+            pause_ms: if waits { Pauses::of(&outcome.timeline).longest_ms } else { 0 },
             p50_us: micros(latency.as_ref().map(|latency| latency.p50)),
             p99_us: micros(latency.as_ref().map(|latency| latency.p99)),
         })

@@ -134,7 +134,7 @@ const ROWS: &[Row] = {
         row(&[Deleted, Skipped, Failed], Topic, "message.timestamp.type", |it| when(it.load()?.timestamp_offset_ms != 0, "LogAppendTime"))
             .but("Consumers then get the broker's time instead of the producer's."),
         row(&[ABORTED_READ], Consumer, "isolation.level", |_| Some("read_committed".to_owned())),
-        row(&[Skipped, Unprocessed], Topic, "retention.ms", |it| {
+        row(&[Skipped, Unprocessed, Deleted], Topic, "retention.ms", |it| {
             above(it.length() * 2, Duration::from_millis(it.config.log.retention_ms.try_into().ok()?)).filter(|_| it.run.counts.deleted > 0)
         }).but("A group that stays slower than its producers falls behind any retention in the end."),
         row(&[Skipped], Topic, "retention.ms", |it| when(it.does("clock-step") && it.run.counts.deleted > 0, -1))
@@ -142,7 +142,7 @@ const ROWS: &[Row] = {
         row(&[Skipped], Topic, "delete.retention.ms", |it| {
             above(it.length(), it.config.log.compaction.delete_retention).filter(|_| it.run.counts.compacted > 0)
         }).but("A consumer that stays away for longer still misses tombstones."),
-        row(&[Skipped, Unprocessed], Topic, "retention.bytes", |it| when(it.config.log.retention_bytes >= 0 && it.run.counts.deleted > 0, -1)),
+        row(&[Skipped, Unprocessed, Deleted], Topic, "retention.bytes", |it| when(it.config.log.retention_bytes >= 0 && it.run.counts.deleted > 0, -1)),
         row(GROUP_STALLS, Consumer, "max.poll.records", |it| {
             let fitting = it.consumer()?.max_poll_interval.as_millis() / 2 / it.processing()?.as_millis().max(1);
             when(fitting > 0 && fitting < it.consumer()?.max_poll_records as u128 / 2, 10_u128.pow(fitting.max(1).ilog10()))
@@ -237,9 +237,12 @@ pub fn all(lab: &Lab<'_>, survey: &Survey, has_defect: bool) -> Vec<(Rank, Chang
     let fixes = [edit(Place::Cluster, "defects", "none"), edit(Place::Cluster, "kafka", "4.4")];
     let mut all: Vec<(Rank, Change)> =
         fixes.into_iter().filter(|_| has_defect).map(|fix| (Rank::Fix, one(fix))).collect();
+    // The changes that help a late record can also end a stall.
+    let remedied = if harm == Harm::Stalled { Harm::Late } else { harm };
     let is_of_rule = matches!(harm, Harm::Rule(..)) && !run.findings.iter().any(|finding| finding.ruling.is_bug());
-    for row in
-        ROWS.iter().filter(|row| row.harms.contains(&harm) || (is_of_rule && row.harms.contains(&Harm::Unprocessed)))
+    for row in ROWS
+        .iter()
+        .filter(|row| row.harms.contains(&remedied) || (is_of_rule && row.harms.contains(&Harm::Unprocessed)))
     {
         let values: Vec<_> = seen.iter().filter_map(|it| Some((it.topic.name.clone(), (row.value)(it)?))).collect();
         let Some((_, value)) = values.first() else { continue };

@@ -14,9 +14,9 @@ mod remedies;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use faultline_judge::{Finding, RunOutcome};
+use faultline_judge::{Class, RunOutcome};
 use faultline_report::explain::{Explanation, Kind, Wanted, explain};
-use faultline_report::{Causes, Experiment, Harm, RunReport, Verdict};
+use faultline_report::{Causes, Experiment, Figure, Harm, RunReport, Verdict};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Fault, Scenario, Variant};
 use faultline_trace::outcome::FiredFault;
@@ -135,7 +135,7 @@ struct Gauge {
 
 impl Gauge {
     fn amount(self, trial: &Trial) -> u64 {
-        self.harm.amount(&trial.report) + if self.counts_overtaken { trial.report.metric("overtaken") } else { 0 }
+        self.harm.amount(&trial.report) + if self.counts_overtaken { trial.report.shown(Figure::Overtaken) } else { 0 }
     }
 
     /// Whether a story tells this damage.
@@ -144,8 +144,7 @@ impl Gauge {
             Harm::Rule(rule, _) => {
                 story.kind == Kind::Found(rule) || story.also.contains(&Kind::Found(rule)) || story.severity().is_some()
             }
-            Harm::Deleted => story.kind.is_loss(),
-            harm => Harm::of(story.kind) == Some(harm),
+            harm => harm.is_told_by(story.kind),
         }
     }
 }
@@ -187,50 +186,40 @@ impl Survey {
     }
 }
 
-/// The kinds of damage of a run that experiments can look into, the worst first. The damage that refutes the claim
-/// leads.
-fn gauges(variant: &Variant, report: &RunReport) -> Vec<Gauge> {
+/// The harms of a run that experiments look into, in their order.
+fn gauges(report: &RunReport) -> Vec<Gauge> {
     let gauge = |harm| Gauge { harm, counts_overtaken: false };
+    let mut harms: Vec<Harm> = report.harms.iter().map(|harm| harm.kind).collect();
     // All other damage may follow from a bug, so it has an experiment only if the claim is about it.
-    let of_rule = |finding: &Finding| Harm::Rule(finding.rule, finding.ruling.severity());
-    let bugs = || report.findings.iter().filter(|finding| finding.ruling.is_bug());
-    let loss = bugs().filter(|bug| bug.rule.is_loss()).max_by_key(|bug| bug.count);
-    if let Some(bug) = loss.or(report.broken_rule().filter(|rule| rule.ruling.is_bug())).or(bugs().next()) {
-        let is_other = |harm: &Harm| Harm::of(Kind::Found(bug.rule)) != Some(*harm) && harm.amount(report) > 0;
-        return report.refuted_by().filter(is_other).into_iter().chain([of_rule(bug)]).map(gauge).collect();
+    if let Some(&bug @ Harm::Rule(rule, _)) = harms.iter().find(|harm| matches!(harm, Harm::Rule(_, Some(Class::Bug))))
+    {
+        let claimed = Some(harms[0]).filter(|first| !first.is_told_by(Kind::Found(rule)));
+        return claimed.into_iter().chain([bug]).map(gauge).collect();
     }
-    let is_damage = |harm: &Harm| match harm {
-        Harm::Aborted if variant.producers().any(|(_, load, _)| load.aborts.is_some()) => false,
-        // A record that waited for its acknowledgement is late for that reason.
-        Harm::Late => harm.amount(report) > report.unavailable_ms * 3 / 2,
-        _ => harm.amount(report) > 0,
-    };
-    let mut gauges = Vec::from_iter(Harm::ALL.into_iter().filter(is_damage).map(gauge));
-    // A rule that the settings break has an experiment only if no other damage shows what it means.
-    let rule = report.broken_rule().filter(|rule| rule.ruling.severity().is_some() || report.counts.unprocessed == 0);
-    gauges.splice(0..0, rule.map(of_rule).map(gauge));
-    let is_backdated = variant.producers().any(|(_, load, _)| load.timestamp_offset_ms < 0);
-    gauges.extend((report.counts.deleted > 0 && is_backdated).then(|| gauge(Harm::Deleted)));
-    gauges.extend((report.aborted_reads() > 0 && rule.is_none()).then(|| gauge(candidates::ABORTED_READ)));
-    if report.is_about_order() && gauges.iter().all(|gauge| gauge.harm != Harm::Reordered) {
-        gauges.push(Gauge { harm: Harm::Reordered, counts_overtaken: true });
+    // A group that leaves records unprocessed stalls for the same reason.
+    if report.counts.unprocessed > 0 && report.refuted_by() != Some(Harm::Stalled) {
+        harms.retain(|harm| *harm != Harm::Stalled);
     }
-    gauges.sort_by_key(|gauge| Some(gauge.harm) != report.refuted_by());
+    let mut gauges: Vec<Gauge> = harms.iter().copied().map(gauge).collect();
+    if report.is_about_order() && !harms.contains(&Harm::Reordered) {
+        let place = if report.refuted_by() == Some(Harm::Reordered) { 0 } else { gauges.len() };
+        gauges.insert(place, Gauge { harm: Harm::Reordered, counts_overtaken: true });
+    }
     gauges
 }
 
 /// Whether a run has damage that [`investigate`] would look into.
-pub fn has_damage(scenario: &Scenario, variant: usize, report: &RunReport) -> bool {
-    report.verdict < Verdict::Unfinished && !gauges(&scenario.variants[variant], report).is_empty()
+pub fn has_damage(report: &RunReport) -> bool {
+    report.verdict < Verdict::Unfinished && !gauges(report).is_empty()
 }
 
 /// Experiments on each kind of damage of a run, and adds the causes and remedies to its `report`. `text` is the file
 /// from which `scenario` was read.
 pub fn investigate(scenario: &Scenario, variant: usize, text: &str, report: &mut RunReport, budget: Budget) {
-    if !has_damage(scenario, variant, report) {
+    if !has_damage(report) {
         return;
     }
-    let gauges = gauges(&scenario.variants[variant], report);
+    let gauges = gauges(report);
     let scenario = Scenario {
         variants: vec![Variant { expect: Vec::new(), ..scenario.variants[variant].clone() }],
         ..scenario.clone()

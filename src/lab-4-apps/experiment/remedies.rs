@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use faultline_report::{Causes, Effect, Experiment, Factor, Harm, Remedy};
+use faultline_report::{Causes, Effect, Experiment, Factor, Figure, Harm, Remedy};
 use faultline_scenario::{CommitStyle, Scenario};
 
 use super::candidates::{self, Rank};
@@ -62,7 +62,7 @@ pub fn find(lab: &mut Lab<'_>, survey: &Survey, experiment: &mut Experiment) -> 
     // No setting closes the window between the processing of a record and its commit. Only a transaction does.
     let mut members = lab.variant().consumers().filter_map(|(.., member)| member);
     if survey.gauge.harm == Harm::Repeated
-        && survey.damaged[0].report.metric("reprocessed") > 0
+        && survey.damaged[0].report.shown(Figure::Reprocessed) > 0
         && members.any(|member| member.output.is_none() && member.commit != CommitStyle::Before)
     {
         for remedy in &mut found {
@@ -113,7 +113,9 @@ fn test(lab: &mut Lab<'_>, survey: &Survey, change: &Change) -> Result<Tested, S
     let was_missed = pairs
         .iter()
         .any(|[before, _]| Harm::Skipped.amount(&before.report) + Harm::Unprocessed.amount(&before.report) > 0);
-    let others = Harm::ALL.into_iter().filter(|harm| *harm != gauge.harm && !(*harm == Harm::Late && was_missed));
+    // A new stall already shows as late or unprocessed records.
+    let is_cost = |harm: &Harm| *harm != gauge.harm && *harm != Harm::Stalled && !(*harm == Harm::Late && was_missed);
+    let others = Harm::ALL.into_iter().filter(is_cost);
     let costs = others.filter(|harm| has_risen(&pairs, *harm)).map(|harm| effect(harm, &|it| harm.amount(&it.report)));
     let remedy = Remedy {
         change: change.name(lab.variant()),

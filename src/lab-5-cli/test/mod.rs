@@ -7,7 +7,7 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use faultline_report::{Detail, RunReport, Verdict, count, human, wrap};
+use faultline_report::{Detail, Figure, RunReport, Verdict, count, human, wrap};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, name_of_command};
 
@@ -93,7 +93,7 @@ pub fn test(args: &TestArgs) -> anyhow::Result<Exit> {
     let mut summary = format!("{name} passed all {} runs.", runs.len());
     // The report explains one failed run. It prefers missing records to repeated ones, and then the earliest run.
     let harm = |run: &RunReport| {
-        let missed = run.counts.gone + run.missing() + run.metric("skipped") + run.counts.unprocessed;
+        let missed = run.counts.gone + run.missing() + run.shown(Figure::Skipped) + run.counts.unprocessed;
         [missed, run.duplicated() + run.repeated_outputs()].map(|records| records > 0)
     };
     let failed = (0..runs.len()).rev().filter(|at| runs[*at].verdict != Verdict::AsExpected);
@@ -137,7 +137,7 @@ fn limits(args: &TestArgs, baseline: &Baseline, runs: &[RunReport]) -> Vec<Strin
             "Repetitions in its output were not counted.",
         ),
         (
-            !args.exactly_once && runs.iter().any(|run| run.metric("reprocessed") > 0),
+            !args.exactly_once && runs.iter().any(|run| run.shown(Figure::Reprocessed) > 0),
             "A record that is done twice repeats its effects. --exactly-once fails for that.",
         ),
         (reads, "One instance read one partition. For rebalances, add more of both to a scenario."),
@@ -165,21 +165,18 @@ pub fn confirm(scenario: &Scenario, variant: usize, report: &mut RunReport) {
 
 /// One row for each incident, with the worst figure of its runs.
 fn table(runs: &[RunReport]) -> String {
-    type Figure = fn(&RunReport) -> Option<u64>;
-    fn measured(run: &RunReport, metric: &str) -> Option<u64> {
-        run.is_measured(metric).then(|| run.metric(metric))
-    }
+    type Cell = fn(&RunReport) -> Option<u64>;
     /// The sum over the output topics that the claim names.
     fn claimed(run: &RunReport, metric: &str) -> Option<u64> {
         run.expectations.iter().filter(|of| of.metric == metric).map(|of| of.actual).reduce(|sum, next| sum + next)
     }
-    const FIGURES: [(&str, Figure); 6] = [
+    const FIGURES: [(&str, Cell); 6] = [
         ("gone", |run| claimed(run, "gone")),
         ("missing", |run| claimed(run, "distinct").map(|_| run.missing())),
         ("written twice", |run| claimed(run, "duplicate").map(|retried| retried.max(run.repeated_outputs()))),
-        ("skipped", |run| measured(run, "skipped")),
-        ("not reached", |run| measured(run, "unprocessed")),
-        ("done twice", |run| measured(run, "reprocessed")),
+        ("skipped", |run| run.measured("skipped")),
+        ("not reached", |run| run.measured("unprocessed")),
+        ("done twice", |run| run.measured("reprocessed")),
     ];
     let figures = Vec::from_iter(FIGURES.iter().filter(|(_, figure)| runs.iter().any(|run| figure(run).is_some())));
     let titles: String = figures.iter().map(|(title, _)| format!("  {title}")).collect();

@@ -1,0 +1,108 @@
+//! The names and definitions of the figures of a run.
+
+/// A count or a time of a run. Times are simulated milliseconds. `[expect]` names a figure in kebab case.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, strum::EnumString, strum::IntoStaticStr)]
+#[cfg_attr(test, derive(strum::EnumMessage, strum::EnumCount))]
+#[strum(serialize_all = "kebab-case")]
+pub enum Figure {
+    /// Records handed to producers.
+    Sent,
+    /// Records that were acknowledged.
+    Acked,
+    /// Records whose send definitely failed.
+    Failed,
+    /// Records of transactions that their application aborted.
+    Aborted,
+    /// Records whose outcome nobody knows.
+    Unknown,
+    /// Records read.
+    Read,
+    /// Records that are not in the log at the end although nobody deleted them, and that were acknowledged or sent with
+    /// acks=0 or `on-error = "ignore"`.
+    Gone,
+    /// Acknowledged records that are not in the log at the end, except those that compaction removed.
+    Lost,
+    /// The part of `lost` that retention or a client deleted.
+    Deleted,
+    /// Acknowledged records that compaction removed: tombstones, or older records of their key.
+    Compacted,
+    /// Records whose outcome nobody knows, and that are not in the log at the end.
+    SentAndMissing,
+    /// The part of `sent-and-missing` whose send timed out or never ended.
+    Unconfirmed,
+    /// Committed records at the end, where those with equal keys and values count once; only where there are commands.
+    Distinct,
+    /// The other committed records at the end, which equal one of these; only where there are commands.
+    Redundant,
+    /// Records that consumers fetched from followers, see `replica.selector.class`.
+    ReadFromFollowers,
+    /// Records that the members of groups processed; each counts once per group. Members with `output` have processed a
+    /// record when its output is committed.
+    Processed,
+    /// Records that a group processed more than once.
+    Reprocessed,
+    /// Records that were written twice, plus those that a group processed twice: `duplicate` and `reprocessed`.
+    Repeated,
+    /// Acknowledged records that no member processed, although the group committed past them.
+    Skipped,
+    /// Records that a group moved to its dead letter topic. They are not lost, skipped or unprocessed.
+    DeadLettered,
+    /// Records that a group processed after a newer one of the same key. A record of another producer is newer if it
+    /// was sent after the acknowledgement.
+    OutOfOrder,
+    /// Acknowledged records still in the log at the end, which a group has neither processed nor skipped; each counts
+    /// once per group.
+    Unprocessed,
+    /// Records that a group processed after a later one of the same producer, except those in `out-of-order`. Kafka
+    /// keeps no order between partitions.
+    Overtaken,
+    /// The most acknowledged records that waited for one group in one partition.
+    Lag,
+    /// The longest time from the wish to send a record until a group had processed it.
+    ProcessingDelay,
+    /// Generations of groups in which the assignment changed.
+    Rebalances,
+    /// Averages and maxima that members printed, see `window`.
+    Windows,
+    /// Those of them whose records were not consecutive records of one partition with the values that were sent.
+    BrokenWindows,
+    /// How long partitions of a group had no owner, summed over partitions. The time counts from when all had an owner
+    /// until the workloads ended.
+    Unowned,
+    /// How long a partition of the scenario's topics had fewer in-sync replicas than replicas.
+    UnderReplicated,
+    /// "No writes": the pauses above one second, added up for the worst partition. A pause runs from the first wish to
+    /// send to the next acknowledgement.
+    Unavailable,
+    /// "No reads": the longest time in which a group had records waiting and finished none.
+    Unread,
+    /// "Latency": the time from the wish to send within which 99 % of the acknowledgements came, in whole milliseconds.
+    P99,
+    /// The longest time until a consumer had read an acknowledged record; only where there are transactions.
+    ReadDelay,
+}
+
+impl Figure {
+    /// Its name in `[expect]`.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use faultline_scenario::{METRICS, MetricKind};
+    use strum::{EnumCount, EnumMessage};
+
+    use super::*;
+
+    #[test]
+    fn the_reference_of_scenarios_has_every_figure_with_the_same_definition() {
+        let figures = METRICS.iter().filter(|metric| matches!(metric.kind, MetricKind::Count | MetricKind::Millis));
+        assert_eq!(figures.clone().count(), Figure::COUNT);
+        for metric in figures {
+            let definition = metric.name.parse::<Figure>().unwrap().get_documentation().unwrap();
+            assert_eq!(definition.trim().replace('\n', " ").to_lowercase(), metric.description.to_lowercase() + ".");
+        }
+    }
+}

@@ -1,0 +1,446 @@
+//! Finds out what became of the acknowledged records in each consumer group: which ones it never processed, how many
+//! waited at once, how long they waited, and how long the group stood still.
+//!
+//! An acknowledged record that is in the log at the end is *processed*, *dead-lettered*, *skipped* or *unprocessed*,
+//! for each group that reads its topic. It is skipped if the group's last commit is beyond it. So `unprocessed` leaves
+//! out records that were aborted, lost, deleted or compacted. It includes those that were left when the last member
+//! stopped, and those that `auto.offset.reset=latest` passed over if the group never committed.
+
+use std::cmp::Reverse;
+use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
+
+use faultline_protocol::topic_of;
+use faultline_scenario::{Variant, Workload};
+use faultline_trace::outcome::GROUP_PATIENCE;
+use faultline_trace::{Handling, MemberEvent, TraceEvent, TraceKind};
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+use serde::Serialize;
+
+use crate::order::Overtaken;
+use crate::records::{Record, Rising};
+use crate::{Moment, Timeline};
+
+/// A record is late if it waited longer than this for a group that had started. A rebalance or a failover takes less.
+pub const LATE: Duration = Duration::from_secs(20);
+
+/// The number of intervals in a series of lag.
+const STEPS: u64 = 50;
+
+/// The most series of lag that a report keeps. A chart can tell no more lines apart.
+const SERIES_MAX: usize = 6;
+
+/// What the groups of a run did with the records.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Consumers {
+    /// The length of an interval of [`Reading::lag_over_time`]. The first one begins with the workloads.
+    pub step_ms: u64,
+    /// The largest lag comes first.
+    pub partitions: Vec<Reading>,
+    /// The members that never owned a partition, although others of their group did.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub idle_members: Vec<String>,
+    /// The longest stall of each group.
+    pub stalls: Vec<Stall>,
+}
+
+/// The longest time in which a group had records waiting and finished none.
+///
+/// A record waits from its acknowledgement, or from its send with acks=0, but not before the group has started. It
+/// stops waiting when the group processes it or moves past it, or when it is deleted. A record that was lost or
+/// compacted before the group read it has never waited. A group finishes a record when it first processes it, or
+/// moves it to a dead letter topic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Stall {
+    pub group: String,
+    #[serde(skip)]
+    pub topics: Vec<Name>,
+    pub unread_ms: u64,
+    /// The stall lasted more than [`LATE`] longer than a member needs for one record.
+    #[serde(skip)]
+    pub is_harmful: bool,
+}
+
+/// One group in one partition.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Reading {
+    pub group: String,
+    pub partition: String,
+    pub acked: u64,
+    pub unprocessed: u64,
+    /// The acknowledged records that were no longer in the log at the end, and that the group had not processed.
+    #[serde(skip)]
+    pub missed: u64,
+    /// The run ended while the group was still advancing, so it might have processed the rest.
+    pub is_cut_short: bool,
+    /// The most acknowledged records that waited at once, from the start of the group.
+    pub lag: u64,
+    /// The longest time from the wish to send a record until it was first processed.
+    pub processing_delay_ms: u64,
+    pub overtaken: u64,
+    /// The largest lag in each interval. Only the partitions with the largest lag have a series.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lag_over_time: Vec<u64>,
+    #[serde(skip)]
+    pub first_unprocessed: Option<Wait>,
+    /// The processed record with the longest wait.
+    #[serde(skip)]
+    pub longest: Option<Wait>,
+}
+
+/// The wait of one record for one group. Events are indexes into the trace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Wait {
+    pub value: u64,
+    pub offset: Option<i64>,
+    pub sent: usize,
+    pub acked: Option<usize>,
+    /// The send, or the start of the group's first member if that came later.
+    pub from: usize,
+    /// The first processing, or the end of the time that groups have.
+    pub until: usize,
+    pub lasted: Duration,
+}
+
+impl Timeline {
+    /// What the groups did with the records. `overtaken` is only counted.
+    pub fn consumers(&self, overtaken: &[Overtaken]) -> Consumers {
+        let mut by_partition: FxHashMap<Name, Vec<&Record>> = FxHashMap::default();
+        for record in self.records().iter().filter(|record| record.sent.is_some()) {
+            by_partition.entry(record.partition).or_default().push(record);
+        }
+        let (mut readings, mut stalls) = (Vec::new(), Vec::new());
+        for group in self.groups.groups.iter().filter(|group| group.has_members) {
+            let mut waits = Vec::new();
+            for (partition, records) in &by_partition {
+                if group.topics.contains(&Name::of(topic_of(partition))) {
+                    readings.push(group.read(self, *partition, records));
+                    waits.extend(records.iter().filter_map(|record| group.wait_of(self, record)));
+                }
+            }
+            stalls.push(group.longest_stall(waits));
+        }
+        readings.sort_by_cached_key(|(of, _)| (Reverse(of.lag), of.group.clone(), of.partition.clone()));
+        let ms = |moment: Moment| self.began.map_or(0, |began| moment.since(began).as_millis() as u64);
+        let last = readings.iter().filter_map(|(_, changes)| changes.last()).map(|(at, _)| ms(*at)).max();
+        let step_ms = last.unwrap_or(0) / STEPS + 1;
+        for (reading, changes) in readings.iter_mut().take(SERIES_MAX).filter(|(of, _)| of.lag > 0) {
+            reading.lag_over_time = series(changes.iter().map(|(at, lag)| (ms(*at) / step_ms, *lag)));
+        }
+        let mut counts: FxHashMap<(&str, &str), u64> = FxHashMap::default();
+        for Overtaken { group, partition, .. } in overtaken {
+            *counts.entry((group, partition)).or_default() += 1;
+        }
+        let count = |of: &Reading| counts.get(&(&of.group, &of.partition)).copied().unwrap_or(0);
+        let partitions = readings.into_iter().map(|(of, _)| Reading { overtaken: count(&of), ..of }).collect();
+        Consumers { step_ms, partitions, idle_members: self.groups.idle_members(), stalls }
+    }
+
+    /// The end of the time that groups have.
+    fn end_of_reading(&self) -> Moment {
+        self.final_read.unwrap_or(self.now)
+    }
+
+    /// Without a final read, nothing shows that a record is missing.
+    fn may_be_in_log(&self, record: &Record) -> bool {
+        self.final_read.is_none() || self.is_read_back(record)
+    }
+}
+
+impl Consumers {
+    /// The longest stall that is harmful.
+    pub fn stalled(&self) -> Option<&Stall> {
+        self.stalls.iter().filter(|stall| stall.is_harmful).max_by_key(|stall| stall.unread_ms)
+    }
+
+    /// The record that was sent first among those that a group never processed.
+    pub fn first_unprocessed(&self) -> Option<(&Reading, Wait)> {
+        let waits = self.partitions.iter().filter_map(|of| Some((of, of.first_unprocessed?)));
+        waits.min_by_key(|(_, wait)| wait.sent)
+    }
+
+    /// The record that waited longest, if it is [`LATE`].
+    pub fn latest(&self) -> Option<(&Reading, Wait)> {
+        let waits = self.partitions.iter().filter_map(|of| Some((of, of.longest?)));
+        waits.filter(|(_, wait)| wait.lasted > LATE).min_by_key(|(_, wait)| Reverse(wait.lasted))
+    }
+
+    /// Whether every unprocessed record belongs to a group for which the run did not wait.
+    pub fn is_cut_short(&self) -> bool {
+        self.partitions.iter().filter(|of| of.unprocessed > 0).map(|of| of.is_cut_short).min() == Some(true)
+    }
+}
+
+/// The events at which the lag changed, each with the new lag.
+type Changes = Vec<(Moment, u64)>;
+
+/// The largest lag in each interval. `changes` has the number of the interval and the new lag.
+fn series(changes: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
+    let (mut series, mut lag) = (Vec::new(), 0);
+    for (step, next) in changes {
+        series.resize(step as usize + 1, lag);
+        lag = next;
+        series[step as usize] = lag.max(series[step as usize]);
+    }
+    series.resize(STEPS as usize, lag);
+    series
+}
+
+#[derive(Default)]
+pub(crate) struct Groups {
+    groups: Vec<Group>,
+    members: FxHashMap<Name, Member>,
+}
+
+struct Member {
+    /// An index into [`Groups::groups`].
+    group: usize,
+    /// A member with `output` has processed these records once its transaction is committed. `None` for other members.
+    unwritten: Option<Vec<(Name, i64, u64)>>,
+}
+
+#[derive(Default)]
+struct Group {
+    name: String,
+    topics: Vec<Name>,
+    /// False if programs replace the members. The trace does not show what a program has processed.
+    has_members: bool,
+    started: Option<Moment>,
+    /// The longest time that a member works on one record.
+    processing: Duration,
+    /// The members that run or will restart, with the partitions that they own.
+    running: FxHashMap<Name, Vec<Name>>,
+    /// Whether each member that got an assignment has ever had a partition.
+    owners: FxHashMap<Name, bool>,
+    /// The last event at which a member started or changed its partitions.
+    changed: Moment,
+    /// The last event at which it processed a new record.
+    advanced: Option<Moment>,
+    partitions: FxHashMap<Name, Progress>,
+}
+
+/// The way of a group through a partition.
+#[derive(Default)]
+struct Progress {
+    /// The first processing of each value.
+    processed: FxHashMap<u64, Moment>,
+    positions: Rising,
+    committed: i64,
+    /// The offset of a record that the application cannot process.
+    poison: Option<i64>,
+    dead_letters: FxHashMap<i64, Moment>,
+    /// The offsets that members were still processing at the end.
+    unfinished: Vec<RangeInclusive<i64>>,
+}
+
+impl Groups {
+    pub fn new(variant: &Variant) -> Groups {
+        let Groups { mut groups, mut members } = Groups::default();
+        for workload in &variant.workloads {
+            let Workload::Consume { name, topic, membership: Some(membership), .. } = workload else { continue };
+            let index = groups.iter().position(|group| group.name == membership.group).unwrap_or_else(|| {
+                groups.push(Group { name: membership.group.clone(), ..Group::default() });
+                groups.len() - 1
+            });
+            let group = &mut groups[index];
+            group.topics.push(Name::of(topic));
+            group.processing = group.processing.max(membership.processing + membership.processing_spread);
+            let unwritten = membership.output.as_ref().map(|_| Vec::new());
+            members.insert(Name::of(name), Member { group: index, unwritten });
+        }
+        Groups { groups, members }
+    }
+
+    pub fn apply(&mut self, now: Moment, event: &TraceEvent) {
+        if let Some(Member { group, unwritten }) = self.members.get_mut(&event.machine) {
+            self.groups[*group].apply(now, event, unwritten);
+        }
+    }
+
+    fn idle_members(&self) -> Vec<String> {
+        let working = self.groups.iter().filter(|group| group.owners.values().any(|has_owned| *has_owned));
+        let idle = working.flat_map(|group| &group.owners).filter(|(_, has_owned)| !**has_owned);
+        let mut names: Vec<String> = idle.map(|(name, _)| name.to_string()).collect();
+        names.sort();
+        names
+    }
+}
+
+impl Group {
+    fn apply(&mut self, at: Moment, event: &TraceEvent, unwritten: &mut Option<Vec<(Name, i64, u64)>>) {
+        self.has_members |= matches!(event.what, TraceKind::Member(_));
+        match (&event.what, unwritten) {
+            (TraceKind::Process { .. }, _) => {
+                self.started.get_or_insert(at);
+                self.running.insert(event.machine, Vec::new());
+                self.changed = at;
+            }
+            (TraceKind::Member(MemberEvent::Owns { partitions }), _) => {
+                self.running.insert(event.machine, partitions.clone());
+                *self.owners.entry(event.machine).or_default() |= !partitions.is_empty();
+                self.changed = at;
+            }
+            (TraceKind::Member(MemberEvent::ProcessingFailed { partition, offset, then, .. }), _) => {
+                let progress = self.partitions.entry(*partition).or_default();
+                progress.poison = Some(*offset);
+                if *then == Handling::DeadLetter {
+                    progress.dead_letters.entry(*offset).or_insert(at);
+                }
+                if matches!(then, Handling::Skip | Handling::DeadLetter) {
+                    progress.positions.reach(offset + 1, at);
+                }
+            }
+            (TraceKind::Processed { partition, offset, value: Some(value) }, unwritten) => match unwritten {
+                Some(unwritten) => unwritten.push((*partition, *offset, *value)),
+                None => self.process(at, (*partition, *offset, *value)),
+            },
+            // A transaction with an unknown outcome may be committed.
+            (TraceKind::Acked { .. } | TraceKind::Unknown { .. }, Some(unwritten)) => {
+                for record in unwritten.drain(..) {
+                    self.process(at, record);
+                }
+            }
+            (TraceKind::Failed { .. }, Some(unwritten)) => unwritten.clear(),
+            (TraceKind::Member(MemberEvent::Ended { restarts, .. }), unwritten) => {
+                if let Some(records) = unwritten {
+                    records.clear();
+                }
+                if !restarts {
+                    self.running.remove(&event.machine);
+                }
+            }
+            (
+                TraceKind::Member(MemberEvent::Placed { partition, offset, .. })
+                | TraceKind::PositionReset { partition, to: offset, .. },
+                _,
+            ) => self.partitions.entry(*partition).or_default().positions.reach(*offset, at),
+            (TraceKind::Committed { partition, offset }, _) => {
+                self.partitions.entry(*partition).or_default().committed = *offset;
+            }
+            (TraceKind::Unfinished { partition, from, to }, _) => {
+                self.partitions.entry(*partition).or_default().unfinished.push(*from..=*to);
+            }
+            _ => {}
+        }
+    }
+
+    fn process(&mut self, at: Moment, (partition, offset, value): (Name, i64, u64)) {
+        let progress = self.partitions.entry(partition).or_default();
+        progress.positions.reach(offset + 1, at);
+        if *progress.processed.entry(value).or_insert(at) == at {
+            self.advanced = Some(at);
+        }
+    }
+
+    /// The time in which a record waited for this group, as [`Stall`] defines it.
+    fn wait_of(&self, timeline: &Timeline, record: &Record) -> Option<Range<Moment>> {
+        let (from, progress) = (record.written?.max(self.started?), self.partitions.get(&record.partition));
+        if let Some(processed) = progress.and_then(|progress| progress.processed.get(&record.value?)) {
+            return Some(from..*processed);
+        }
+        let (offset, positions) = (record.offset?, progress.map(|progress| &progress.positions));
+        if positions.is_some_and(|positions| positions.began_above(offset)) {
+            return None;
+        }
+        let exists_until = match timeline.may_be_in_log(record) {
+            true => timeline.end_of_reading(),
+            false => timeline.records.deleted(record.partition, offset)?,
+        };
+        let passed = positions.and_then(|positions| positions.passed(offset));
+        Some(from..passed.map_or(exists_until, |passed| passed.min(exists_until)))
+    }
+
+    fn longest_stall(&self, mut waits: Vec<Range<Moment>>) -> Stall {
+        let progress = self.partitions.values();
+        let mut finished: Vec<Moment> =
+            progress.flat_map(|of| of.processed.values().chain(of.dead_letters.values())).copied().collect();
+        finished.sort_unstable();
+        waits.retain(|wait| !wait.is_empty());
+        waits.sort_unstable_by_key(|wait| wait.start);
+        // Waits that overlap become one.
+        waits.dedup_by(|next, joined| {
+            let overlaps = next.start <= joined.end;
+            if overlaps {
+                joined.end = joined.end.max(next.end);
+            }
+            overlaps
+        });
+        let mut longest = Duration::ZERO;
+        for Range { mut start, end } in waits {
+            let later = &finished[finished.partition_point(|moment| *moment <= start)..];
+            for until in later.iter().copied().take_while(|moment| *moment < end).chain([end]) {
+                longest = longest.max(until.since(start));
+                start = until;
+            }
+        }
+        Stall {
+            group: self.name.clone(),
+            topics: self.topics.clone(),
+            unread_ms: longest.as_millis() as u64,
+            is_harmful: longest > LATE + self.processing,
+        }
+    }
+
+    /// Follows each record of a partition.
+    fn read(&self, timeline: &Timeline, partition: Name, records: &[&Record]) -> (Reading, Changes) {
+        let (started, end) = (self.started.expect("a group with members has started"), timeline.end_of_reading());
+        let untouched = Progress::default();
+        let progress = self.partitions.get(&partition).unwrap_or(&untouched);
+        let mut reading = Reading { group: self.name.clone(), partition: partition.to_string(), ..Reading::default() };
+        let mut steps: Vec<(Moment, i64)> = Vec::with_capacity(2 * records.len());
+        for record in records {
+            let (Some(value), Some(sent), acked) = (record.value, record.sent, record.acked()) else { continue };
+            let (from, offset) = (sent.placed.max(started), acked.and(record.offset));
+            let wait = |until: Moment| Wait {
+                value,
+                offset,
+                sent: sent.placed.event,
+                acked: acked.map(|acked| acked.event),
+                from: from.event,
+                until: until.event,
+                lasted: until.since(from),
+            };
+            let processed = progress.processed.get(&value).copied();
+            if let Some(until) = processed {
+                let delay_ms = until.at.since(sent.wanted_at).as_millis() as u64;
+                reading.processing_delay_ms = reading.processing_delay_ms.max(delay_ms);
+                let waits = reading.longest.into_iter().chain([wait(until)]);
+                reading.longest = waits.max_by_key(|wait| (wait.lasted, wait.sent, wait.value));
+            }
+            let (Some(acked), Some(offset)) = (acked, offset) else { continue };
+            reading.acked += 1;
+            let is_at_work = progress.unfinished.iter().any(|offsets| offsets.contains(&offset));
+            let is_done = processed.is_some() || progress.dead_letters.contains_key(&offset);
+            let is_left = !is_done && (offset >= progress.committed || is_at_work) && timeline.may_be_in_log(record);
+            reading.missed += u64::from(!is_done && !timeline.may_be_in_log(record));
+            if is_left {
+                reading.unprocessed += 1;
+                let waits = reading.first_unprocessed.into_iter().chain([wait(end)]);
+                reading.first_unprocessed = waits.min_by_key(|wait| (wait.offset, wait.value));
+            }
+            // A record stops waiting when the group moves past it. One before the first position has never waited.
+            let waits_from = acked.max(started);
+            match processed.or(progress.positions.passed(offset)) {
+                Some(_) if processed.is_none() && progress.positions.began_above(offset) => {}
+                Some(until) if until > waits_from => steps.extend([(waits_from, 1), (until, -1)]),
+                None if is_left => steps.push((waits_from, 1)),
+                Some(_) | None => {}
+            }
+        }
+        steps.sort_unstable();
+        let mut lag = 0u64;
+        let mut change = |(at, by): (Moment, i64)| {
+            lag = lag.strict_add_signed(by);
+            (at, lag)
+        };
+        let changes: Changes = steps.into_iter().map(&mut change).collect();
+        reading.lag = changes.iter().map(|(_, lag)| *lag).max().unwrap_or(0);
+        let is_owned = self.running.values().any(|owned| owned.contains(&partition) || end.since(self.changed) < LATE);
+        let is_advancing = is_owned && end.since(self.advanced.unwrap_or(started)) < GROUP_PATIENCE;
+        let is_passed = |wait: Wait| wait.offset.and_then(|offset| progress.positions.passed(offset)).is_some();
+        let is_next = |first: Wait| !is_passed(first) && first.offset != progress.poison;
+        reading.is_cut_short = is_advancing && reading.first_unprocessed.is_some_and(is_next);
+        (reading, changes)
+    }
+}

@@ -1,0 +1,323 @@
+//! When applications wanted to write and could not.
+//!
+//! A pause of a partition runs from the first wish to send there to the next acknowledgement there. Measuring from the
+//! wish avoids coordinated omission, as wrk2 does: a `send()` that blocks or fails at once is time without writes too.
+//!
+//! - A send without a partition counts for all partitions of its topic. If it fails so, it counts until the next
+//!   acknowledgement in that topic.
+//! - If no acknowledgement ever follows a failure, the pause ends with the last send that counts for the partition.
+//! - A transaction stays open as long as its application likes. Its records wait from the call that ends it.
+//! - A producer with acks=0 waits for nothing.
+
+use std::time::Duration;
+
+use faultline_config::Acks;
+use faultline_protocol::{TopicPartition, topic_of};
+use faultline_scenario::{Variant, Workload};
+use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
+use faultline_trace::{SendEvent, TraceKind, TransactionCall};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use rustc_hash::FxHashMap;
+
+use crate::{Moment, Timeline};
+
+/// A longer wait for an acknowledgement counts as a pause. The limit is well above a round trip and one retry backoff,
+/// and well below the shortest failover. It is twice `linger.ms` if that is more.
+pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
+
+/// A time in which an application wanted to write to a partition, and nothing was acknowledged there.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Pause {
+    /// If the topic was recreated, this is the partition that existed at the end of the pause.
+    pub partition: Name,
+    /// The last producer whose wait began or ended in it.
+    pub producer: Name,
+    pub from: Moment,
+    pub until: Moment,
+}
+
+impl Pause {
+    pub fn length(&self) -> Duration {
+        self.until.since(self.from)
+    }
+}
+
+impl Timeline {
+    /// The pauses of each partition that has any, in the order of time. A recreated partition continues its list.
+    pub fn pauses(&self) -> Vec<Vec<Pause>> {
+        let Writes { partitions, topics, limit, .. } = &self.writes;
+        let of_partition = |partition: &Partition| {
+            let is_waiting = partition.demand.waiting + topics[partition.topic].demand.waiting > 0;
+            let last =
+                partition.current.map(|pause| if is_waiting { Pause { until: self.now, ..pause } } else { pause });
+            partition.pauses.iter().copied().chain(last.filter(|pause| pause.length() > *limit)).collect::<Vec<_>>()
+        };
+        partitions.iter().map(of_partition).filter(|pauses| !pauses.is_empty()).collect()
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Writes {
+    limit: Duration,
+    topics: Vec<Topic>,
+    partitions: Vec<Partition>,
+    /// The index into `partitions` for each name that a partition has had.
+    indexes: FxHashMap<Name, usize>,
+    producers: FxHashMap<Name, Producer>,
+}
+
+/// The unmet wishes to write to a topic or a partition.
+#[derive(Default)]
+struct Demand {
+    waiting: usize,
+    /// A send has failed since the last acknowledgement.
+    has_failed: bool,
+}
+
+impl Demand {
+    fn exists(&self) -> bool {
+        self.waiting > 0 || self.has_failed
+    }
+}
+
+struct Topic {
+    name: Name,
+    /// The demand of sends without a partition.
+    demand: Demand,
+    partitions: Vec<usize>,
+    /// The last producer that changed the demand.
+    producer: Option<Name>,
+}
+
+struct Partition {
+    name: Name,
+    topic: usize,
+    demand: Demand,
+    /// The wait that is in progress, up to its latest event.
+    current: Option<Pause>,
+    pauses: Vec<Pause>,
+}
+
+/// An index into the topics or the partitions.
+#[derive(Clone, Copy)]
+enum Target {
+    Topic(usize),
+    Partition(usize),
+}
+
+#[derive(Default)]
+struct Producer {
+    never_waits: bool,
+    is_transactional: bool,
+    /// The topic for which it waits to begin a transaction.
+    blocked_on: Option<Target>,
+    /// The sends without an outcome, by value.
+    sends: FxHashMap<u64, OpenSend>,
+}
+
+struct OpenSend {
+    wanted_at: Time,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    /// The application is about to call `send()`.
+    Due,
+    Waits(Target),
+    InOpenTransaction(Target),
+    /// The send has failed without a partition, and only its entry in the history is still to come.
+    Over,
+}
+
+/// The event that is being applied, and its producer.
+type Cause = (Moment, Name);
+
+impl Writes {
+    pub fn new(variant: &Variant) -> Writes {
+        let mut writes = Writes { limit: PAUSE_BEYOND.max(variant.linger() * 2), ..Writes::default() };
+        for workload in &variant.workloads {
+            if let Workload::Produce { name, config, .. } = workload {
+                writes.producer(Name::of(name)).never_waits = config.acks == Acks::Zero;
+            }
+        }
+        writes
+    }
+
+    /// The time since which an application has wanted to send a value that has no outcome yet.
+    pub fn wanted_at(&self, producer: Name, value: u64) -> Option<Time> {
+        Some(self.producers.get(&producer)?.sends.get(&value)?.wanted_at)
+    }
+
+    pub fn apply(&mut self, now: Moment, machine: Name, what: &TraceKind) {
+        let cause = (now, machine);
+        match *what {
+            TraceKind::Send(event) => self.apply_before_partition(cause, event),
+            TraceKind::Sent { partition, value } => {
+                let target = Target::Partition(self.add_partition(now, partition));
+                let producer = self.producer(machine);
+                let stage = match producer.sends.get(&value) {
+                    Some(OpenSend { stage: Stage::Over, .. }) => Stage::Over,
+                    _ if producer.is_transactional => Stage::InOpenTransaction(target),
+                    _ => Stage::Waits(target),
+                };
+                self.enter(cause, value, stage, false);
+            }
+            TraceKind::Transaction { call: TransactionCall::Begin, .. } => {
+                self.producer(machine).is_transactional = true
+            }
+            TraceKind::Transaction { call: TransactionCall::Commit | TransactionCall::Abort, .. } => {
+                let sends = self.producer(machine).sends.iter();
+                for (value, stage) in sends.map(|(value, send)| (*value, send.stage)).collect::<Vec<_>>() {
+                    if let Stage::InOpenTransaction(target) = stage {
+                        self.enter(cause, value, Stage::Waits(target), false);
+                    }
+                }
+            }
+            TraceKind::Acked { partition, value, .. } => {
+                let partition = self.add_partition(now, partition);
+                self.end(cause, value, false);
+                self.acknowledge(cause, partition);
+            }
+            TraceKind::Failed { value, ref error, .. } | TraceKind::Unknown { value, ref error, .. } => {
+                // In these cases the application no longer wants to write the record.
+                let is_withdrawn = matches!(error.as_str(), ABORTED | ABANDONED | EXITED | NOT_AWAITED);
+                self.end(cause, value, !is_withdrawn);
+            }
+            _ => {}
+        }
+    }
+
+    fn apply_before_partition(&mut self, cause @ (_, machine): Cause, event: SendEvent) {
+        match event {
+            SendEvent::AwaitsPartition { topic, value } => {
+                let target = Target::Topic(self.add_topic(topic));
+                self.enter(cause, value, Stage::Waits(target), false);
+            }
+            SendEvent::GotNoPartition { value, is_resent } => {
+                self.enter(cause, value, if is_resent { Stage::Due } else { Stage::Over }, true);
+            }
+            SendEvent::AwaitsTransaction { topic } => {
+                let target = Target::Topic(self.add_topic(topic));
+                self.producer(machine).blocked_on = Some(target);
+                self.change(cause, target, |demand| demand.waiting += 1);
+            }
+            SendEvent::StopsAwaitingTransaction => {
+                if let Some(target) = self.producer(machine).blocked_on.take() {
+                    self.change(cause, target, |demand| demand.waiting -= 1);
+                }
+            }
+            SendEvent::Overdue { value, due } => {
+                self.producer(machine).sends.insert(value, OpenSend { wanted_at: due, stage: Stage::Due });
+            }
+        }
+    }
+
+    /// Moves a send to its next stage. The new wait begins before the old one ends, so that they form one pause.
+    fn enter(&mut self, cause @ (now, machine): Cause, value: u64, next: Stage, has_failed: bool) {
+        let send =
+            self.producer(machine).sends.entry(value).or_insert(OpenSend { wanted_at: now.at, stage: Stage::Due });
+        let previous = std::mem::replace(&mut send.stage, next);
+        if let Stage::Waits(target) = next {
+            self.change(cause, target, |demand| demand.waiting += 1);
+        }
+        self.leave(cause, previous, has_failed);
+    }
+
+    fn end(&mut self, cause @ (_, machine): Cause, value: u64, has_failed: bool) {
+        if let Some(send) = self.producer(machine).sends.remove(&value) {
+            self.leave(cause, send.stage, has_failed);
+        }
+    }
+
+    fn leave(&mut self, cause: Cause, stage: Stage, has_failed: bool) {
+        match stage {
+            Stage::Waits(target) => self.change(cause, target, |demand| {
+                demand.waiting -= 1;
+                demand.has_failed |= has_failed;
+            }),
+            Stage::InOpenTransaction(target) if has_failed => {
+                self.change(cause, target, |demand| demand.has_failed = true)
+            }
+            Stage::InOpenTransaction(_) | Stage::Due | Stage::Over => {}
+        }
+    }
+
+    /// Ends the pause of a partition. If other sends still wait, the next one begins.
+    fn acknowledge(&mut self, cause: Cause, partition: usize) {
+        let topic = self.partitions[partition].topic;
+        if self.topics[topic].demand.has_failed {
+            self.change(cause, Target::Topic(topic), |demand| demand.has_failed = false);
+        }
+        self.partitions[partition].update(cause, false, self.limit);
+        self.change(cause, Target::Partition(partition), |demand| demand.has_failed = false);
+    }
+
+    /// Changes a demand, and begins or ends the pauses that depend on it.
+    fn change(&mut self, cause @ (_, machine): Cause, target: Target, change: impl FnOnce(&mut Demand)) {
+        if self.producer(machine).never_waits {
+            return;
+        }
+        let affected = match &target {
+            Target::Topic(topic) => {
+                change(&mut self.topics[*topic].demand);
+                self.topics[*topic].producer = Some(machine);
+                &self.topics[*topic].partitions[..]
+            }
+            Target::Partition(partition) => {
+                change(&mut self.partitions[*partition].demand);
+                std::slice::from_ref(partition)
+            }
+        };
+        for index in affected {
+            let partition = &mut self.partitions[*index];
+            let is_wanted = partition.demand.exists() || self.topics[partition.topic].demand.exists();
+            partition.update(cause, is_wanted, self.limit);
+        }
+    }
+
+    fn producer(&mut self, machine: Name) -> &mut Producer {
+        self.producers.entry(machine).or_default()
+    }
+
+    fn add_topic(&mut self, name: Name) -> usize {
+        self.topics.iter().position(|topic| topic.name == name).unwrap_or_else(|| {
+            self.topics.push(Topic { name, demand: Demand::default(), partitions: Vec::new(), producer: None });
+            self.topics.len() - 1
+        })
+    }
+
+    /// Returns the index of a partition. An application cannot tell a recreated one from the first, so they share it.
+    pub fn add_partition(&mut self, now: Moment, name: Name) -> usize {
+        if let Some(index) = self.indexes.get(&name) {
+            return *index;
+        }
+        let first = TopicPartition::parse(&name).expect("events name partitions").plain().name;
+        let index = *self.indexes.entry(first).or_insert(self.partitions.len());
+        if index == self.partitions.len() {
+            let topic = self.add_topic(Name::of(topic_of(&name)));
+            let Topic { demand, partitions, producer, .. } = &mut self.topics[topic];
+            let waiting = producer.filter(|_| demand.exists());
+            let current = waiting.map(|producer| Pause { partition: name, producer, from: now, until: now });
+            partitions.push(index);
+            self.partitions.push(Partition { name, topic, demand: Demand::default(), current, pauses: Vec::new() });
+        }
+        self.partitions[index].name = name;
+        self.indexes.insert(name, index);
+        index
+    }
+}
+
+impl Partition {
+    /// Extends the current wait to this event. The wait continues or begins if a write `is_wanted`, and else it ends.
+    fn update(&mut self, (now, producer): Cause, is_wanted: bool, limit: Duration) {
+        let from = self.current.take().map_or(now, |pause| pause.from);
+        let pause = Pause { partition: self.name, producer, from, until: now };
+        if is_wanted {
+            self.current = Some(pause);
+        } else if pause.length() > limit {
+            self.pauses.push(pause);
+        }
+    }
+}

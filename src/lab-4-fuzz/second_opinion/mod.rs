@@ -1,0 +1,179 @@
+//! Computes figures of a run a second time, from all its events and as plainly as possible.
+//!
+//! It shares no code with the timeline. The timeline keeps running totals, and this module lists every wait and then
+//! adds them up. It also checks bounds that follow from the scenario alone, which holds even if an event is missing.
+//! A campaign asks it about every seed, and shrinks a difference like any other failure.
+
+mod reads;
+mod writes;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use faultline_judge::{Broken, Failure, RunOutcome};
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::topic_of;
+use faultline_report::RunReport;
+use faultline_scenario::Variant;
+use faultline_trace::history::{EventType, Function, HistoryEvent, MicroOp};
+use faultline_trace::outcome::{ABORTED, End};
+use faultline_trace::{Phase, TraceEvent, TraceKind};
+use faultline_world::name::Name;
+use itertools::Itertools as _;
+use rustc_hash::{FxHashMap, FxHashSet};
+
+/// A partition and a value.
+type RecordId = (Name, u64);
+
+/// Returns the first figure of `report` that is wrong. A run that did not reach its end is not checked.
+pub fn check(variant: &Variant, outcome: &RunOutcome, report: &RunReport) -> Option<Failure> {
+    if outcome.end != End::Complete {
+        return None;
+    }
+    let run = Run::of(variant, outcome);
+    let (counts, own, sends) = (report.counts, run.counts(), writes::Sends::of(&run));
+    let (reads, readings) = (reads::Reads::of(&run, &sends), &report.consumers.partitions);
+    let latency = report.produce_latency_ms.map(|of| [of.p50, of.p99, of.max].map(|ms| ms as u64));
+    let unavailable = report.unavailable_measured.then(|| sends.unavailable_ms(&run));
+    let least_unavailable = writes::least_unavailable_ms(&run);
+    let figures = [
+        differs("sent", counts.sent, own.sent),
+        differs("acked", counts.acked, own.acked),
+        differs("failed", counts.failed, own.failed),
+        differs("aborted", counts.aborted, own.aborted),
+        differs("lost", counts.lost + counts.compacted, own.acked_and_missing),
+        differs("sent-and-missing", counts.sent_and_missing, own.unknown_and_missing),
+        differs("unavailable", report.unavailable_measured.then_some(report.unavailable_ms), unavailable),
+        differs("latency", latency, sends.latency_ms(&run)),
+        differs("unread", report.unread_ms, reads.unread_ms),
+        differs("unprocessed", readings.iter().map(|of| of.unprocessed).sum(), reads.unprocessed),
+        differs("processing-delay", readings.iter().map(|of| of.processing_delay_ms).fold(0, u64::max), reads.delay_ms),
+        differs("under-replicated", report.under_replicated_ms, run.under_replicated_ms()),
+        differs("outcomes add up", counts.acked + counts.failed + counts.aborted + counts.unknown, counts.sent),
+        exceeds("lost records are gone or deleted", counts.lost, counts.gone + counts.deleted),
+        exceeds("gone records are missing", counts.gone + counts.deleted, counts.lost + counts.sent_and_missing),
+        exceeds("kept records were read", counts.acked, counts.read + counts.lost + counts.compacted),
+        exceeds("silence under load is a pause", least_unavailable, report.unavailable_ms),
+        exceeds("pauses fit into the run", report.unavailable_ms, report.sim_ms),
+    ];
+    figures.into_iter().flatten().next()
+}
+
+fn differs<T: PartialEq + std::fmt::Debug>(figure: &str, reported: T, own: T) -> Option<Failure> {
+    (reported != own).then(|| failure(figure, format!("the report has {reported:?}, and the events give {own:?}")))
+}
+
+fn exceeds(bound: &str, smaller: u64, larger: u64) -> Option<Failure> {
+    (smaller > larger).then(|| failure(bound, format!("{smaller} is above {larger}")))
+}
+
+fn failure(name: &str, detail: String) -> Failure {
+    Failure::of(Broken::SecondOpinion, name.to_owned(), &format!("{name}: {detail}"))
+}
+
+/// A complete run. Events are indexes into its trace.
+struct Run<'a> {
+    variant: &'a Variant,
+    trace: &'a [TraceEvent],
+    history: &'a [HistoryEvent],
+    began: usize,
+    healed: usize,
+    final_read: usize,
+    read_back: FxHashSet<RecordId>,
+}
+
+#[derive(Default)]
+struct Counts {
+    sent: u64,
+    acked: u64,
+    failed: u64,
+    aborted: u64,
+    acked_and_missing: u64,
+    unknown_and_missing: u64,
+}
+
+impl<'a> Run<'a> {
+    fn of(variant: &'a Variant, RunOutcome { trace, history, .. }: &'a RunOutcome) -> Run<'a> {
+        let [began, healed, final_read] = [Phase::Workload, Phase::Healed, Phase::FinalRead].map(|phase| {
+            trace.iter().position(|event| event.what == TraceKind::Phase(phase)).expect("the run is complete")
+        });
+        let polls = history.iter().filter(|it| it.kind == EventType::Ok && it.time >= trace[final_read].at.as_nanos());
+        let polled = polls.flat_map(HistoryEvent::polled);
+        let read_back = polled.filter_map(|(partition, _, value)| Some((partition, value.as_u64()?))).collect();
+        Run { variant, trace, history, began, healed, final_read, read_back }
+    }
+
+    fn counts(&self) -> Counts {
+        let mut records: FxHashMap<RecordId, Vec<&HistoryEvent>> = FxHashMap::default();
+        for operation in self.history {
+            for op in operation.ops() {
+                if let MicroOp::Send { key, value, .. } = op {
+                    records.entry((*key, value.as_u64().expect("runs send numbers"))).or_default().push(operation);
+                }
+            }
+        }
+        let mut counts = Counts { sent: records.len() as u64, ..Counts::default() };
+        for (record, operations) in records {
+            let is_missing = u64::from(!self.read_back.contains(&record));
+            let (aborts, others): (Vec<_>, Vec<_>) =
+                operations.into_iter().partition(|it| it.error.as_deref() == Some(ABORTED));
+            let is_in_doubt = others.iter().any(|it| it.kind == EventType::Info && it.f == Function::Send);
+            if others.iter().any(|it| it.kind == EventType::Ok) {
+                counts.acked += 1;
+                counts.acked_and_missing += is_missing;
+            } else if !is_in_doubt && others.iter().any(|it| it.kind == EventType::Fail) {
+                counts.failed += 1;
+            } else if !is_in_doubt && !aborts.is_empty() {
+                counts.aborted += 1;
+            } else {
+                counts.unknown_and_missing += is_missing;
+            }
+        }
+        counts
+    }
+
+    fn under_replicated_ms(&self) -> u64 {
+        let (mut short, mut time) = (FxHashSet::default(), Duration::ZERO);
+        // A violation has the time at which it began, which can be before the previous event.
+        let in_order = self.trace.iter().filter(|event| !matches!(event.what, TraceKind::Violated { .. }));
+        for (event, next) in in_order.tuple_windows() {
+            if let TraceKind::Observed(Observation::Controller(decision)) = &event.what {
+                match decision {
+                    ControllerEvent::PartitionChanged { partition, isr, replicas, .. }
+                        if isr.len() < replicas.len() =>
+                    {
+                        let is_own = self.variant.topics.iter().any(|topic| topic.name == topic_of(&partition.name));
+                        short.extend(is_own.then_some(partition.name));
+                    }
+                    ControllerEvent::PartitionChanged { partition, .. }
+                    | ControllerEvent::PartitionDeleted { partition, .. } => {
+                        short.remove(&partition.name);
+                    }
+                    _ => {}
+                }
+            }
+            if !short.is_empty() {
+                time += next.at.since(event.at);
+            }
+        }
+        time.as_millis() as u64
+    }
+
+    /// The lengths of the stretches in which some wait lasts, and which no event of `progress` interrupts.
+    fn stretches(&self, waits: impl Iterator<Item = Range<usize>>, progress: &[usize]) -> Vec<Duration> {
+        let steps = waits.filter(|wait| !wait.is_empty()).flat_map(|wait| [(wait.start, 1), (wait.end, -1)]);
+        let steps: Vec<(usize, i64)> = steps.chain(progress.iter().map(|event| (*event, 0))).sorted().collect();
+        let (mut stretches, mut waiting, mut since) = (Vec::new(), 0, None);
+        for of_event in steps.chunk_by(|a, b| a.0 == b.0) {
+            let now = self.trace[of_event[0].0].at;
+            waiting += of_event.iter().map(|(_, step)| step).sum::<i64>();
+            if waiting == 0 || of_event.iter().any(|(_, step)| *step == 0) {
+                stretches.extend(since.take().map(|since| now.since(since)));
+            }
+            if waiting > 0 {
+                since.get_or_insert(now);
+            }
+        }
+        stretches
+    }
+}

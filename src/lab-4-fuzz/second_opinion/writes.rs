@@ -1,0 +1,201 @@
+//! The second opinion on the time without writes, and on latencies.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use faultline_config::Acks;
+use faultline_protocol::observe::{ControllerEvent, Observation};
+use faultline_protocol::topic_of;
+use faultline_scenario::Workload;
+use faultline_trace::outcome::{ABANDONED, ABORTED, EXITED, NOT_AWAITED};
+use faultline_trace::{SendEvent, TraceKind, TransactionCall};
+use faultline_world::Time;
+use faultline_world::name::Name;
+use itertools::Itertools as _;
+use rustc_hash::FxHashMap;
+
+use super::{RecordId, Run};
+
+/// A topic, and the number of a partition unless all of them are meant.
+type Place = (&'static str, Option<i32>);
+
+fn place(partition: Name) -> Place {
+    (topic_of(partition.as_str()), partition.rsplit('-').next().and_then(|number| number.parse().ok()))
+}
+
+struct Wait {
+    place: Place,
+    events: Range<usize>,
+    has_failed: bool,
+}
+
+#[derive(Default)]
+pub struct Sends {
+    waits: Vec<Wait>,
+    /// The acknowledgements in each partition and in each topic.
+    acks: FxHashMap<Place, Vec<usize>>,
+    /// The first wish to send each record, and the event at which it got its partition.
+    pub wanted: FxHashMap<RecordId, (Time, usize)>,
+    /// The first acknowledgement of each record, with its offset.
+    pub acked: FxHashMap<RecordId, (usize, Option<i64>)>,
+}
+
+impl Sends {
+    pub fn of(run: &Run<'_>) -> Sends {
+        let mut sends = Sends::default();
+        // A producer's waits for a transaction have no value.
+        let mut lives: FxHashMap<(Name, Option<u64>), Vec<usize>> = FxHashMap::default();
+        let mut calls: FxHashMap<Name, Vec<usize>> = FxHashMap::default();
+        for (at, event) in run.trace.iter().enumerate() {
+            use SendEvent::{AwaitsPartition, GotNoPartition, Overdue};
+            let value = match event.what {
+                TraceKind::Acked { partition, value, offset } => {
+                    sends.acked.entry((partition, value)).or_insert((at, offset));
+                    for place in [place(partition), (place(partition).0, None)] {
+                        sends.acks.entry(place).or_default().push(at);
+                    }
+                    Some(value)
+                }
+                TraceKind::Send(
+                    AwaitsPartition { value, .. } | GotNoPartition { value, .. } | Overdue { value, .. },
+                )
+                | TraceKind::Sent { value, .. }
+                | TraceKind::Failed { value, .. }
+                | TraceKind::Unknown { value, .. } => Some(value),
+                TraceKind::Send(_) => None,
+                TraceKind::Transaction { call, .. } => {
+                    let ends = matches!(call, TransactionCall::Commit | TransactionCall::Abort);
+                    calls.entry(event.machine).or_default().extend(ends.then_some(at));
+                    continue;
+                }
+                _ => continue,
+            };
+            lives.entry((event.machine, value)).or_default().push(at);
+        }
+        for ((producer, _), life) in lives {
+            let waits = sends.follow(run, &life, calls.get(&producer).map(Vec::as_slice));
+            let never_waits = run.variant.workloads.iter().any(|workload| match workload {
+                Workload::Produce { name, config, .. } => *name == *producer && config.acks == Acks::Zero,
+                Workload::Consume { .. } => false,
+            });
+            if !never_waits {
+                sends.waits.extend(waits);
+            }
+        }
+        sends
+    }
+
+    /// Follows the events of one value. A transactional producer has `calls`, with which it ended its transactions.
+    fn follow(&mut self, run: &Run<'_>, life: &[usize], calls: Option<&[usize]>) -> Vec<Wait> {
+        let (mut waits, mut wish, mut has_given_up) = (Vec::new(), None, false);
+        for (at, next) in life.iter().copied().chain([run.trace.len() - 1]).tuple_windows() {
+            let wanted_at = *wish.get_or_insert(run.trace[at].at);
+            let has_failed = match &run.trace[next].what {
+                TraceKind::Send(SendEvent::GotNoPartition { .. }) => true,
+                TraceKind::Failed { error, .. } | TraceKind::Unknown { error, .. } => {
+                    ![ABORTED, ABANDONED, EXITED, NOT_AWAITED].contains(&error.as_str())
+                }
+                _ => false,
+            };
+            match run.trace[at].what {
+                TraceKind::Send(SendEvent::AwaitsPartition { topic, .. } | SendEvent::AwaitsTransaction { topic }) => {
+                    waits.push(Wait { place: (topic.as_str(), None), events: at..next, has_failed });
+                }
+                TraceKind::Send(SendEvent::GotNoPartition { is_resent, .. }) => has_given_up = !is_resent,
+                TraceKind::Send(SendEvent::Overdue { due, .. }) => wish = Some(due),
+                TraceKind::Sent { partition, value } => {
+                    let first = self.wanted.entry((partition, value)).or_insert((wanted_at, at));
+                    *first = (*first).min((wanted_at, at));
+                    let from = calls.map_or(at, |calls| first_after(calls, at).unwrap_or(next).min(next));
+                    if !has_given_up && (from < next || has_failed) {
+                        waits.push(Wait { place: place(partition), events: from..next, has_failed });
+                    }
+                }
+                _ => wish = None,
+            }
+        }
+        waits
+    }
+
+    pub fn unavailable_ms(&self, run: &Run<'_>) -> u64 {
+        let acks = |place: Place| self.acks.get(&place).map_or(&[][..], Vec::as_slice);
+        let end = |wait: &Wait| match wait.has_failed {
+            true => first_after(acks(wait.place), wait.events.end),
+            false => Some(wait.events.end),
+        };
+        let mut worst = Duration::ZERO;
+        for (partition, created) in created(run) {
+            let waits = || self.waits.iter().filter(|wait| [partition, (partition.0, None)].contains(&wait.place));
+            let Some(last) = waits().map(|wait| end(wait).unwrap_or(wait.events.end)).max() else { continue };
+            let ranges = waits().map(|wait| wait.events.start.max(created)..end(wait).unwrap_or(last));
+            let (stretches, limit) = (run.stretches(ranges, acks(partition)), limit(run));
+            worst = worst.max(stretches.into_iter().filter(|time| *time > limit).sum());
+        }
+        worst.as_millis() as u64
+    }
+
+    /// The median, the 99th percentile and the maximum.
+    pub fn latency_ms(&self, run: &Run<'_>) -> Option<[u64; 3]> {
+        let present = self.wanted.iter().filter(|(_, (_, placed))| *placed > run.began);
+        let took = present.filter_map(|(record, (wish, _))| Some(run.trace[self.acked.get(record)?.0].at.since(*wish)));
+        let took: Vec<Duration> = took.sorted().collect();
+        let percentile = |percent: usize| took[(took.len() * percent).div_ceil(100) - 1].as_millis() as u64;
+        (!took.is_empty()).then(|| [50, 99, 100].map(percentile))
+    }
+}
+
+/// A lower bound that does not rely on events about wishes. A producer with a steady rate wants to send once in each
+/// interval. So if its topic acknowledges nothing for some time, such as without a leader, all but one interval of that
+/// time is a pause.
+pub fn least_unavailable_ms(run: &Run<'_>) -> u64 {
+    let mut least = Duration::ZERO;
+    let has_errors = run.trace.iter().any(|it| matches!(it.what, TraceKind::Failed { .. } | TraceKind::Unknown { .. }));
+    let partitions = created(run);
+    for workload in &run.variant.workloads {
+        let Workload::Produce { name, topic, load, config, .. } = workload else { continue };
+        let Some(rate) = load.rate.filter(|_| !load.random_arrivals && !load.is_past) else { continue };
+        let Some(start) = run.trace.iter().find(|event| *event.machine == **name) else { continue };
+        // A fault of the producer's machine can stop its application.
+        let is_hit = run
+            .trace
+            .iter()
+            .any(|it| matches!(&it.what, TraceKind::FaultStarted { targets, .. } if targets.contains(name)));
+        // Sends that fail can spread one silence over the pauses of several partitions.
+        let may_spread = has_errors && partitions.keys().filter(|(of, _)| of == topic).count() > 1;
+        if is_hit || may_spread || config.acks == Acks::Zero || !config.transactional_id.is_empty() {
+            continue;
+        }
+        let length = rate.due(load.records.saturating_sub(1)).min(load.exits_after.unwrap_or(Duration::MAX));
+        let end = run.trace[run.healed].at.min(start.at + length);
+        let acks = run
+            .trace
+            .iter()
+            .filter(|it| matches!(&it.what, TraceKind::Acked { partition, .. } if topic_of(partition) == topic));
+        for (from, until) in [start].into_iter().chain(acks).map(|it| it.at.max(start.at).min(end)).tuple_windows() {
+            least = least.max(until.since(from).saturating_sub(rate.due(1) + Duration::from_millis(1)));
+        }
+    }
+    if least > limit(run) { least.as_millis() as u64 } else { 0 }
+}
+
+/// Shorter waits are no pauses.
+fn limit(run: &Run<'_>) -> Duration {
+    Duration::from_secs(1).max(2 * run.variant.linger())
+}
+
+/// The event at which each partition first existed.
+fn created(run: &Run<'_>) -> FxHashMap<Place, usize> {
+    let mut created = FxHashMap::default();
+    for (at, event) in run.trace.iter().enumerate() {
+        if let TraceKind::Observed(Observation::Controller(ControllerEvent::PartitionChanged { partition, .. })) =
+            &event.what
+        {
+            created.entry(place(partition.name)).or_insert(at);
+        }
+    }
+    created
+}
+
+fn first_after(events: &[usize], event: usize) -> Option<usize> {
+    events.get(events.partition_point(|other| *other <= event)).copied()
+}

@@ -1,0 +1,176 @@
+//! The figures of a run: their values in cases whose truth is known, and the second opinion on a timeline with
+//! mistakes.
+
+use std::path::Path;
+
+use faultline_fuzz::second_opinion;
+use faultline_judge::RunOutcome;
+use faultline_protocol::observe::Observation;
+use faultline_report::{Figure, Harm, RunReport, Verdict};
+use faultline_runner::run::run_one;
+use faultline_scenario::{Scenario, load, parse};
+use faultline_testkit::sweep;
+use faultline_timeline::Timeline;
+use faultline_trace::history::EventType;
+use faultline_trace::{SendEvent, TraceEvent, TraceKind, TransactionCall};
+
+fn shipped(path: &str) -> Scenario {
+    load(Path::new(&format!("scenarios/{path}.toml"))).unwrap()
+}
+
+/// One topic on three brokers, and a producer with these keys.
+fn own(producer: &str, rest: &str) -> Scenario {
+    let text = format!(
+        "# A claim.\n[[topic]]\nname = 't'\npartitions = 2\nreplication-factor = 3\n\
+         [[workload]]\nkind = 'produce'\ntopic = 't'\n{producer}\n{rest}"
+    );
+    parse("own", "", &text).unwrap_or_else(|error| panic!("{}", error.render(false, 120)))
+}
+
+fn checked(scenario: &Scenario, seed: u64) -> RunReport {
+    let outcome = run_one(scenario, 0, seed);
+    let report = RunReport::of(scenario, 0, &outcome);
+    assert_eq!(second_opinion::check(&scenario.variants[0], &outcome, &report), None);
+    report
+}
+
+const OUTAGE: &str = "[[fault]]\nat = '5s'\ndo = 'crash'\ntarget = 'brokers'\nfor = '20s'\n";
+const STEADY: &str = "records = 80\nrate = 2\nacks = 'all'";
+const TRANSACTIONS: &str = "transaction = 2\nconfig = { 'transactional.id' = 'job' }\n";
+
+#[test]
+fn public_reports_get_their_time_and_their_first_harm_on_every_seed() {
+    let cases = [
+        ("producers/only-broker-stopped", Figure::Unavailable, 49..53, Harm::Paused),
+        ("applications/outbox-resends", Figure::Unavailable, 29..43, Harm::Reordered),
+        ("disks/disk-filled-by-others", Figure::Unavailable, 578..882, Harm::Failed),
+        ("groups/offsets-on-dead-broker", Figure::Unread, 110..190, Harm::Stalled),
+    ];
+    for (path, figure, seconds, first) in cases {
+        let scenario = shipped(path);
+        for seed in 1..=sweep(1, 20) {
+            let report = checked(&scenario, seed);
+            let place = format!("{path}, seed {seed}: {:?} {:?}", report.harms, report.problems);
+            assert!(seconds.contains(&(report.figure(figure).unwrap() / 1_000)), "{place}");
+            assert_eq!((report.verdict, report.harms[0].kind), (Verdict::AsExpected, first), "{place}");
+            assert!(first.is_told_by(report.accounts[0].told.kind), "{place}");
+        }
+    }
+}
+
+#[test]
+fn an_outage_counts_however_a_send_meets_it() {
+    let fails_at_once = "config = { 'max.block.ms' = 0, 'retries' = 0, 'enable.idempotence' = false }\n";
+    for keys in ["", fails_at_once, TRANSACTIONS, "client = 'librdkafka'\n", "client = 'sarama'\n"] {
+        let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);
+        assert!((19_000..35_000).contains(&report.unavailable_ms), "{keys}: {:?}", report.pauses);
+        assert_eq!(checked(&own(STEADY, keys), 1).unavailable_ms, 0, "{keys}");
+    }
+}
+
+#[test]
+fn a_queued_record_fails_in_the_words_of_its_library() {
+    let keys = "start = '6s'\nclient = 'librdkafka'\nconfig = { 'message.timeout.ms' = 5000 }\n";
+    let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);
+    let story = report.accounts[0].lines.join("\n");
+    assert!(story.contains("_MSG_TIMED_OUT") && story.contains("message.timeout.ms=5000"), "{story}");
+    assert!(!story.contains("max.block.ms"), "{story}");
+}
+
+#[test]
+fn a_figure_without_a_sample_is_not_measured() {
+    let report = checked(&own("records = 3\nacks = '0'", ""), 1);
+    let figures = [Figure::Unavailable, Figure::Unread, Figure::P99, Figure::Lost, Figure::Gone];
+    assert_eq!(figures.map(|figure| report.figure(figure)), [None, None, None, None, Some(0)]);
+}
+
+#[test]
+fn a_fault_after_all_work_gets_a_warning() {
+    let warning = checked(&own("records = 3\nacks = 'all'", OUTAGE), 1).warning.unwrap();
+    assert!(warning.starts_with("fault 1 began after all work had ended"), "{warning}");
+    assert_eq!(checked(&own(STEADY, OUTAGE), 1).warning, None);
+}
+
+/// Replaces events by one that says nothing about records, so that all others keep their numbers.
+fn overlook(outcome: &mut RunOutcome, is_overlooked: impl Fn(&TraceEvent) -> bool) {
+    for event in outcome.trace.iter_mut().filter(|event| is_overlooked(event)) {
+        event.what = TraceKind::Started;
+    }
+}
+
+fn confuse(outcome: &mut RunOutcome, kind: EventType, with: EventType) {
+    for operation in outcome.history.iter_mut().filter(|operation| operation.kind == kind) {
+        operation.kind = with;
+    }
+}
+
+fn overlook_wishes(outcome: &mut RunOutcome) {
+    overlook(outcome, |event| matches!(event.what, TraceKind::Send(_)));
+}
+
+/// The figure to which the second opinion objects, if it sees `truth` and the timeline has seen `mistaken`.
+fn objection(scenario: &Scenario, truth: &RunOutcome, mistaken: &RunOutcome) -> Option<String> {
+    let timeline = Timeline::replay(&scenario.variants[0], &mistaken.trace, &mistaken.history).into();
+    let report = RunReport::figures(scenario, 0, &RunOutcome { timeline, ..truth.clone() });
+    second_opinion::check(&scenario.variants[0], truth, &report).map(|failure| failure.signature.site)
+}
+
+/// Each mistake is planted as a timeline that overlooks or misreads one kind of event.
+#[test]
+fn the_second_opinion_notices_planted_mistakes() {
+    use TraceKind::{Failed, Observed, Processed, Send, Transaction};
+    type Mistake = fn(&mut RunOutcome);
+    let assert_noticed = |scenario: Scenario, mistakes: &[(&str, Mistake)]| {
+        let truth = run_one(&scenario, 0, scenario.seed);
+        assert_eq!(objection(&scenario, &truth, &truth), None);
+        for (figure, plant) in mistakes {
+            let mut mistaken = truth.clone();
+            plant(&mut mistaken);
+            assert_eq!(objection(&scenario, &truth, &mistaken).as_deref(), Some(*figure));
+        }
+    };
+    assert_noticed(
+        shipped("producers/only-broker-stopped"),
+        &[
+            ("unavailable", overlook_wishes),
+            ("lost", |run| run.history.retain(|operation| operation.polled().next().is_none())),
+            ("under-replicated", |run| {
+                overlook(run, |event| matches!(event.what, Observed(Observation::Controller(_))))
+            }),
+        ],
+    );
+    assert_noticed(
+        own(STEADY, &format!("start = '6s'\nconfig = {{ 'max.block.ms' = 0 }}\n{OUTAGE}")),
+        &[
+            ("failed", |run| confuse(run, EventType::Fail, EventType::Info)),
+            ("acked", |run| confuse(run, EventType::Fail, EventType::Ok)),
+            ("unavailable", |run| {
+                overlook(run, |event| matches!(event.what, Failed { .. } | Send(SendEvent::GotNoPartition { .. })))
+            }),
+        ],
+    );
+    assert_noticed(
+        own(STEADY, &format!("{TRANSACTIONS}{OUTAGE}")),
+        &[
+            ("latency", |run| overlook(run, |event| matches!(event.what, Send(SendEvent::Overdue { .. })))),
+            ("unavailable", |run| {
+                overlook(run, |event| matches!(event.what, Transaction { call: TransactionCall::Commit, .. }))
+            }),
+        ],
+    );
+    assert_noticed(
+        shipped("groups/offsets-on-dead-broker"),
+        &[
+            ("unread", |run| overlook(run, |event| matches!(event.what, Processed { .. }))),
+            ("unread", |run| overlook(run, |event| matches!(event.what, TraceKind::Member(_)))),
+        ],
+    );
+}
+
+#[test]
+fn a_bound_notices_a_blocked_send_that_no_event_shows() {
+    let scenario = shipped("producers/only-broker-stopped");
+    let mut outcome = run_one(&scenario, 0, scenario.seed);
+    overlook_wishes(&mut outcome);
+    assert_eq!(objection(&scenario, &outcome, &outcome).as_deref(), Some("silence under load is a pause"));
+}
