@@ -11,7 +11,7 @@ use faultline_report::{Causes, Factor, Harm, RunReport};
 use faultline_runner::pool::{cores, for_each, lock};
 use faultline_runner::run::run_one;
 use faultline_scenario::{Scenario, find_files, parse, render};
-use faultline_testkit::{is_long, sweep};
+use faultline_testkit::is_long;
 
 /// The file and the text of each shipped scenario.
 fn shipped() -> Vec<(String, String)> {
@@ -83,11 +83,12 @@ by = "1ms"
 "#;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn a_fault_that_only_shifts_the_timing_is_not_named_as_a_cause() {
     let some = ["one-replica-crash", "leader-power-loss", "min-isr-1", "unclean-election", "isolated-leader"];
     let is_wanted = |(file, text): &(String, String)| match is_long() {
         true => text.contains("[[fault]]") && !text.contains("[lesson]"),
-        false => some[..sweep(1, some.len())].iter().any(|name| file.ends_with(&format!("/{name}.toml"))),
+        false => some.iter().any(|name| file.ends_with(&format!("/{name}.toml"))),
     };
     let (known, named) = (Mutex::new(0), Mutex::new(Vec::new()));
     in_parallel(shipped().into_iter().filter(is_wanted).collect(), |(file, text)| {

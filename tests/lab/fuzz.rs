@@ -71,8 +71,9 @@ fn a_seed_means_one_scenario() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn a_variation_has_the_same_brokers_topics_and_clients() {
-    for profile in Profile::ALL.into_iter().take(sweep(1, usize::MAX)) {
+    for profile in Profile::ALL {
         let mut with_other_faults = 0;
         for (seed, number) in (1..=20).flat_map(|seed| [(seed, 1), (seed, 2)]) {
             let (original, varied) = (scenario(profile, seed), scenario(profile, variation(seed, number)));
@@ -122,6 +123,7 @@ fn former_false_alarms_stay_silent() {
 
 /// `docs/findings/unconfirmed.md` links to these scenarios.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimisation, so `cargo xtask test sweeps` runs it")]
 fn the_fixtures_of_unconfirmed_defects_show_them() {
     use faultline_judge::Cause::{ExpiredInFlight, MinIsrUnheard, RemovedLeaderNeeded};
     for (name, cause) in [

@@ -15,6 +15,9 @@ const EXEMPT: [&str; 3] = ["src/lab-2-judge", "src/lab-3-report", "src/lab-4-app
 /// The numbers of the lines that are too wide. A raw string cannot be continued on the next line, so it does not count.
 fn wide_lines(source: &str) -> Vec<usize> {
     static RAW: LazyLock<Regex> = LazyLock::new(|| Regex::new(r##"[ (\[](r#"(?s:.*?)"#|r".*?")"##).unwrap());
+    if source.lines().all(|line| line.len() <= WIDTH_MAX) {
+        return Vec::new();
+    }
     let code = RAW.replace_all(source, |raw: &Captures<'_>| raw[0].matches('\n').collect::<String>());
     (1..).zip(code.lines()).filter(|(_, line)| line.chars().count() > WIDTH_MAX).map(|(number, _)| number).collect()
 }

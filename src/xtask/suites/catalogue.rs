@@ -252,8 +252,10 @@ pub const SUITES: &[Suite] = &[
         schedule: EveryChange,
         needs: &[],
         steps: &[
-            "cargo test --release --quiet --test lab --test cli -- clients:: determinism:: documents:: durability:: \
-             experiments:: explanations:: fuzz:: harmless_faults:: scenarios::",
+            // The skipped tests mostly wait for real time, and `cargo test` runs them in full.
+            "cargo test --release --quiet --test lab --test cli -- --skip agreement:: --skip commands:: --skip serve::",
+            // With the programs among the packages, cargo chooses the features of the release build and reuses it.
+            "cargo test --release --quiet --lib -p faultline-apps -p faultline-cli -p xtask",
         ],
     },
     Suite {
@@ -262,8 +264,7 @@ pub const SUITES: &[Suite] = &[
         schedule: Rotation(&[PROGRAM, "src/support-testkit src/xtask/defects"]),
         needs: &[],
         steps: &[
-            // With the programs among the packages, cargo chooses the features of the release build and reuses it.
-            "cargo test --release --quiet --lib -p faultline-apps -p faultline-controller -p faultline-judge \
+            "cargo test --release --quiet --lib -p faultline-controller -p faultline-judge \
              -p faultline-log -p faultline-cli -p xtask",
             "cargo test --release --quiet --bin xtask",
         ],
@@ -310,6 +311,13 @@ pub const SUITES: &[Suite] = &[
         schedule: Rotation(&[PROGRAM, "scenarios tests/lab/harmless_faults.rs"]),
         needs: &[],
         steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab harmless_faults::"],
+    },
+    Suite {
+        name: "rejections",
+        about: "every error of every request, injected into a run",
+        schedule: Rotation(&[PROGRAM, "tests/lab/faults/rejections.rs"]),
+        needs: &[],
+        steps: &["FAULTLINE_LONG=1 cargo test --release --quiet --test lab rejections::"],
     },
     Suite {
         name: "schedules",

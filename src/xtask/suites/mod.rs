@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn continuous_integration_runs_every_suite_that_is_not_in_the_rotation() {
         let script = std::fs::read_to_string(root().join(".ci/run")).unwrap();
-        let steps = script.lines().filter(|line| line.starts_with("step "));
+        let steps = script.lines().filter(|line| !line.starts_with('#'));
         let mut called: Vec<&str> = steps.filter_map(|line| Some(line.split_once("cargo xtask test ")?.1)).collect();
         let mut short: Vec<&str> =
             SUITES.iter().filter(|suite| suite.paths().is_none()).map(|suite| suite.name).collect();
