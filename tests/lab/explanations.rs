@@ -18,7 +18,7 @@ use faultline_protocol::observe::{BatchInfo, ControllerEvent, LogEvent, Observat
 use faultline_report::RunReport;
 use faultline_report::explain::{self, Explanation, Sentence, Wanted};
 use faultline_runner::run::run_one;
-use faultline_scenario::{Scenario, Workload, find_files, load};
+use faultline_scenario::{Scenario, find_files, load};
 use faultline_testkit::{is_long, sweep};
 use faultline_trace::{Line, TraceEvent, TraceKind};
 use regex::Regex;
@@ -614,13 +614,9 @@ fn the_story_of_a_removed_member_blames_no_setting() {
 
 #[test]
 fn the_story_of_a_long_backoff_blames_no_broker() {
-    let mut scenario = shipped().into_iter().find(|it| it.name == "retry-after-retention").expect("it is shipped");
-    // An idempotent producer also backs off before it has its id, and that pause would be the longest.
-    for workload in &mut scenario.variants[0].workloads {
-        if let Workload::Produce { config, .. } = workload {
-            config.enable_idempotence = false;
-        }
-    }
+    // The producer also backs off before it has its id. With two lost responses, the retries take longer than that.
+    let text = include_str!("../../scenarios/producers/retry-after-retention.toml").replace("count = 1", "count = 2");
+    let scenario = faultline_scenario::parse("backoff", "", &text).expect("it is valid");
     let explanations = explained(&scenario, 0, &run_one(&scenario, 0, scenario.seed), &Wanted::First);
     let pause = explanations.iter().find(|told| told.kind.name() == "unavailable").expect("the producer paused");
     assert!(why(pause).contains("waited retry.backoff.ms=8000"), "{}", why(pause));

@@ -422,6 +422,10 @@ impl<'a> Facts<'a> {
         // The second member may have set its position before the first one was done with the record.
         let placed = self.placement(group, partition, 0..second, |position| position <= offset);
         let placed = placed.filter(|(at, _)| first < *at || before != after);
+        // A seek moves only the member that calls it.
+        let is_seek =
+            |what: &TraceKind| matches!(what, TraceKind::Member(MemberEvent::Placed { by: Placement::Sought, .. }));
+        let placed = placed.filter(|(at, what)| !is_seek(what) || self.machine(*at) == after);
         self.show_group(&mut story, before, placed.map_or(first, |(at, _)| at.min(first))..second);
         match placed {
             Some((at, TraceKind::Member(MemberEvent::Placed { offset: position, .. })))
