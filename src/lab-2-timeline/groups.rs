@@ -54,8 +54,9 @@ pub struct Consumers {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Stall {
     pub group: String,
+    /// The same figure for each of its topics, counting only the records of that topic.
     #[serde(skip)]
-    pub topics: Vec<Name>,
+    pub by_topic: Vec<(Name, u64)>,
     pub unread_ms: u64,
     /// The stall lasted more than [`LATE`] longer than a member needs for one record.
     #[serde(skip)]
@@ -114,12 +115,13 @@ impl Timeline {
         for group in self.groups.groups.iter().filter(|group| group.has_members) {
             let mut waits = Vec::new();
             for (partition, records) in &by_partition {
-                if group.topics.contains(&Name::of(topic_of(partition))) {
+                let topic = Name::of(topic_of(partition));
+                if group.topics.contains(&topic) {
                     readings.push(group.read(self, *partition, records));
-                    waits.extend(records.iter().filter_map(|record| group.wait_of(self, record)));
+                    waits.extend(records.iter().filter_map(|record| Some((topic, group.wait_of(self, record)?))));
                 }
             }
-            stalls.push(group.longest_stall(waits));
+            stalls.push(group.stall(&waits));
         }
         readings.sort_by_cached_key(|(of, _)| (Reverse(of.lag), of.group.clone(), of.partition.clone()));
         let ms = |moment: Moment| self.began.map_or(0, |began| moment.since(began).as_millis() as u64);
@@ -244,7 +246,9 @@ impl Groups {
                 groups.len() - 1
             });
             let group = &mut groups[index];
-            group.topics.push(Name::of(topic));
+            if !group.topics.contains(&Name::of(topic)) {
+                group.topics.push(Name::of(topic));
+            }
             group.processing = group.processing.max(membership.processing + membership.processing_spread);
             let unwritten = membership.output.as_ref().map(|_| Vec::new());
             members.insert(Name::of(name), Member { group: index, unwritten });
@@ -351,12 +355,26 @@ impl Group {
         Some(from..passed.map_or(exists_until, |passed| passed.min(exists_until)))
     }
 
-    fn longest_stall(&self, mut waits: Vec<Range<Moment>>) -> Stall {
-        let progress = self.partitions.values();
+    /// `waits` has the topic and the wait of each record.
+    fn stall(&self, waits: &[(Name, Range<Moment>)]) -> Stall {
+        let longest = self.longest_stall(waits, &self.topics);
+        let of_topic = |topic: &Name| (*topic, self.longest_stall(waits, &[*topic]).as_millis() as u64);
+        Stall {
+            group: self.name.clone(),
+            by_topic: self.topics.iter().map(of_topic).collect(),
+            unread_ms: longest.as_millis() as u64,
+            is_harmful: longest > LATE + self.processing,
+        }
+    }
+
+    fn longest_stall(&self, waits: &[(Name, Range<Moment>)], topics: &[Name]) -> Duration {
+        let own = self.partitions.iter().filter(|(partition, _)| topics.contains(&Name::of(topic_of(partition))));
+        let progress = own.map(|(_, progress)| progress);
         let mut finished: Vec<Moment> =
             progress.flat_map(|of| of.processed.values().chain(of.dead_letters.values())).copied().collect();
         finished.sort_unstable();
-        waits.retain(|wait| !wait.is_empty());
+        let own = waits.iter().filter(|(topic, wait)| topics.contains(topic) && !wait.is_empty());
+        let mut waits: Vec<Range<Moment>> = own.map(|(_, wait)| wait.clone()).collect();
         waits.sort_unstable_by_key(|wait| wait.start);
         // Waits that overlap become one.
         waits.dedup_by(|next, joined| {
@@ -374,12 +392,7 @@ impl Group {
                 start = until;
             }
         }
-        Stall {
-            group: self.name.clone(),
-            topics: self.topics.clone(),
-            unread_ms: longest.as_millis() as u64,
-            is_harmful: longest > LATE + self.processing,
-        }
+        longest
     }
 
     /// Follows each record of a partition.

@@ -23,7 +23,8 @@ use rustc_hash::FxHashMap;
 use crate::{Moment, Timeline};
 
 /// A longer wait for an acknowledgement counts as a pause. The limit is well above a round trip and one retry backoff,
-/// and well below the shortest failover. It is twice `linger.ms` if that is more.
+/// and well below the shortest failover. If all producers of a topic linger, it is at least twice their lowest
+/// `linger.ms`.
 pub const PAUSE_BEYOND: Duration = Duration::from_secs(1);
 
 /// A time in which an application wanted to write to a partition, and nothing was acknowledged there.
@@ -46,12 +47,17 @@ impl Pause {
 impl Timeline {
     /// The pauses of each partition that has any, in the order of time. A recreated partition continues its list.
     pub fn pauses(&self) -> Vec<Vec<Pause>> {
-        let Writes { partitions, topics, limit, .. } = &self.writes;
+        let Writes { partitions, topics, .. } = &self.writes;
         let of_partition = |partition: &Partition| {
             let is_waiting = partition.demand.waiting + topics[partition.topic].demand.waiting > 0;
             let last =
                 partition.current.map(|pause| if is_waiting { Pause { until: self.now, ..pause } } else { pause });
-            partition.pauses.iter().copied().chain(last.filter(|pause| pause.length() > *limit)).collect::<Vec<_>>()
+            partition
+                .pauses
+                .iter()
+                .copied()
+                .chain(last.filter(|pause| pause.length() > partition.limit))
+                .collect::<Vec<_>>()
         };
         partitions.iter().map(of_partition).filter(|pauses| !pauses.is_empty()).collect()
     }
@@ -59,7 +65,8 @@ impl Timeline {
 
 #[derive(Default)]
 pub(crate) struct Writes {
-    limit: Duration,
+    /// The lowest `linger.ms` among the producers that wait for each topic.
+    lingers: FxHashMap<Name, Duration>,
     topics: Vec<Topic>,
     partitions: Vec<Partition>,
     /// The index into `partitions` for each name that a partition has had.
@@ -93,6 +100,8 @@ struct Topic {
 struct Partition {
     name: Name,
     topic: usize,
+    /// A wait up to this length is no pause.
+    limit: Duration,
     demand: Demand,
     /// The wait that is in progress, up to its latest event.
     current: Option<Pause>,
@@ -136,10 +145,14 @@ type Cause = (Moment, Name);
 
 impl Writes {
     pub fn new(variant: &Variant) -> Writes {
-        let mut writes = Writes { limit: PAUSE_BEYOND.max(variant.linger() * 2), ..Writes::default() };
+        let mut writes = Writes::default();
         for workload in &variant.workloads {
-            if let Workload::Produce { name, config, .. } = workload {
+            if let Workload::Produce { name, topic, config, .. } = workload {
                 writes.producer(Name::of(name)).never_waits = config.acks == Acks::Zero;
+                if config.acks != Acks::Zero {
+                    let linger = writes.lingers.entry(Name::of(topic)).or_insert(config.linger);
+                    *linger = config.linger.min(*linger);
+                }
             }
         }
         writes
@@ -250,7 +263,7 @@ impl Writes {
         if self.topics[topic].demand.has_failed {
             self.change(cause, Target::Topic(topic), |demand| demand.has_failed = false);
         }
-        self.partitions[partition].update(cause, false, self.limit);
+        self.partitions[partition].update(cause, false);
         self.change(cause, Target::Partition(partition), |demand| demand.has_failed = false);
     }
 
@@ -273,7 +286,7 @@ impl Writes {
         for index in affected {
             let partition = &mut self.partitions[*index];
             let is_wanted = partition.demand.exists() || self.topics[partition.topic].demand.exists();
-            partition.update(cause, is_wanted, self.limit);
+            partition.update(cause, is_wanted);
         }
     }
 
@@ -301,7 +314,16 @@ impl Writes {
             let waiting = producer.filter(|_| demand.exists());
             let current = waiting.map(|producer| Pause { partition: name, producer, from: now, until: now });
             partitions.push(index);
-            self.partitions.push(Partition { name, topic, demand: Demand::default(), current, pauses: Vec::new() });
+            let linger = self.lingers.get(&self.topics[topic].name);
+            let limit = linger.map_or(PAUSE_BEYOND, |linger| PAUSE_BEYOND.max(*linger * 2));
+            self.partitions.push(Partition {
+                name,
+                topic,
+                limit,
+                demand: Demand::default(),
+                current,
+                pauses: Vec::new(),
+            });
         }
         self.partitions[index].name = name;
         self.indexes.insert(name, index);
@@ -311,12 +333,12 @@ impl Writes {
 
 impl Partition {
     /// Extends the current wait to this event. The wait continues or begins if a write `is_wanted`, and else it ends.
-    fn update(&mut self, (now, producer): Cause, is_wanted: bool, limit: Duration) {
+    fn update(&mut self, (now, producer): Cause, is_wanted: bool) {
         let from = self.current.take().map_or(now, |pause| pause.from);
         let pause = Pause { partition: self.name, producer, from, until: now };
         if is_wanted {
             self.current = Some(pause);
-        } else if pause.length() > limit {
+        } else if pause.length() > self.limit {
             self.pauses.push(pause);
         }
     }

@@ -129,7 +129,7 @@ impl RunReport {
             UnderReplicated => Some(self.under_replicated_ms),
             Unavailable => self.unavailable_measured.then_some(self.unavailable_ms),
             Unread => self.unread_ms,
-            P99 => self.produce_latency_ms.map(|of| of.p99 as u64),
+            P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             ReadDelay => self.read_delay_ms,
         }
     }

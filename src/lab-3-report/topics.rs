@@ -35,7 +35,6 @@ pub struct TopicReport {
     pub processing_delay_ms: Option<u64>,
     pub overtaken: Option<u64>,
     pub unavailable_ms: Option<u64>,
-    /// The figure of the worst group that reads only this topic.
     pub unread_ms: Option<u64>,
     pub produce_latency_ms: Option<Percentiles>,
 }
@@ -91,9 +90,10 @@ impl TopicReport {
 
     /// Adds the figures of each group and partition to their topic.
     pub(crate) fn add_consumers(topics: &mut IndexMap<String, TopicReport>, consumers: &Consumers) {
-        for (name, topic) in topics.iter_mut() {
-            let own = consumers.stalls.iter().filter(|stall| stall.topics.iter().all(|read| read.as_str() == name));
-            topic.unread_ms = own.map(|stall| stall.unread_ms).max();
+        for (name, unread_ms) in consumers.stalls.iter().flat_map(|stall| &stall.by_topic) {
+            if let Some(topic) = topics.get_mut(name.as_str()) {
+                topic.unread_ms = topic.unread_ms.max(Some(*unread_ms));
+            }
         }
         for reading in &consumers.partitions {
             let Some(topic) = topics.get_mut(topic_of(&reading.partition).as_str()) else { continue };
@@ -127,7 +127,7 @@ impl TopicReport {
         match figure {
             Figure::Repeated => Some(self.repeated()),
             Figure::Unread => self.unread_ms,
-            Figure::P99 => self.produce_latency_ms.map(|of| of.p99 as u64),
+            Figure::P99 => self.produce_latency_ms.map(|of| of.p99.ceil() as u64),
             Figure::Distinct => self.distinct,
             Figure::Redundant => self.redundant,
             Figure::Processed => self.processed,

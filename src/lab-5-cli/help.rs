@@ -63,7 +63,8 @@ pub fn help(args: &HelpArgs) -> anyhow::Result<Exit> {
         Some(_) if wanted == "terms" => list(),
         Some(_) if wanted == "documents" => documents(),
         Some(_) if wanted.ends_with(".md") => document(&wanted)?.to_owned(),
-        Some(_) => term(&wanted)?,
+        Some(_) => term(&wanted)
+            .map_err(|unknown| replacement(std::env::args_os().skip(1)).map_or(unknown, anyhow::Error::msg))?,
     };
     print(&text)?;
     Ok(Exit::AsExpected)

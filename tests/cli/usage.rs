@@ -446,6 +446,7 @@ fn former_flags_still_work_and_removed_commands_name_their_replacement() {
         ("export reports/a --format perfetto", "--keep trace"),
         ("calibrate --acks-1 a.txt", "`latency`"),
         ("compare a.toml b.toml", "[matrix]"),
+        ("help compare", "[matrix]"),
     ];
     for (index, (line, said)) in cases.into_iter().enumerate() {
         let (output, is_removed) = (run(line), index >= 3);

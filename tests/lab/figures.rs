@@ -69,6 +69,32 @@ fn an_outage_counts_however_a_send_meets_it() {
 }
 
 #[test]
+fn no_other_producer_hides_an_outage() {
+    for topic in ["t", "other"] {
+        for keys in ["acks = '1'\nconfig = { 'linger.ms' = 30000 }", "acks = '0'", "acks = 'all'\nstart = '35s'"] {
+            let other = format!(
+                "[[topic]]\nname = 'other'\nreplication-factor = 3\n\
+                 [[workload]]\nkind = 'produce'\ntopic = '{topic}'\nrecords = 2\n{keys}\n{OUTAGE}"
+            );
+            assert!(checked(&own(STEADY, &other), 1).unavailable_ms > 19_000, "{topic}: {keys}");
+        }
+    }
+}
+
+#[test]
+fn a_group_with_two_topics_has_the_time_without_reads_of_each() {
+    let member = "[[workload]]\nkind = 'consume'\ngroup = 'app'\nconfig = { 'auto.offset.reset' = 'earliest' }";
+    let rest = format!(
+        "[[topic]]\nname = 'other'\nreplication-factor = 3\n\
+         [[workload]]\nkind = 'produce'\ntopic = 'other'\n{STEADY}\n\
+         {member}\ntopic = 'other'\n{member}\ntopic = 't'\nstart = '30s'"
+    );
+    let report = checked(&own(STEADY, &rest), 1);
+    let seconds = ["t", "other"].map(|topic| report.topics[topic].unread_ms.map(|ms| ms / 1_000));
+    assert!(matches!(seconds, [Some(29..35), Some(0..5)]), "{seconds:?}");
+}
+
+#[test]
 fn a_queued_record_fails_in_the_words_of_its_library() {
     let keys = "start = '6s'\nclient = 'librdkafka'\nconfig = { 'message.timeout.ms' = 5000 }\n";
     let report = checked(&own(STEADY, &format!("{keys}{OUTAGE}")), 1);

@@ -128,7 +128,12 @@ impl Sends {
             let waits = || self.waits.iter().filter(|wait| [partition, (partition.0, None)].contains(&wait.place));
             let Some(last) = waits().map(|wait| end(wait).unwrap_or(wait.events.end)).max() else { continue };
             let ranges = waits().map(|wait| wait.events.start.max(created)..end(wait).unwrap_or(last));
-            let (stretches, limit) = (run.stretches(ranges, acks(partition)), limit(run));
+            let own = run
+                .variant
+                .producers()
+                .filter(|(topic, _, config)| **topic == *partition.0 && config.acks != Acks::Zero);
+            let limit = limit(own.map(|(.., config)| config.linger).min().unwrap_or(Duration::ZERO));
+            let stretches = run.stretches(ranges, acks(partition));
             worst = worst.max(stretches.into_iter().filter(|time| *time > limit).sum());
         }
         worst.as_millis() as u64
@@ -172,15 +177,18 @@ pub fn least_unavailable_ms(run: &Run<'_>) -> u64 {
             .iter()
             .filter(|it| matches!(&it.what, TraceKind::Acked { partition, .. } if topic_of(partition) == topic));
         for (from, until) in [start].into_iter().chain(acks).map(|it| it.at.max(start.at).min(end)).tuple_windows() {
-            least = least.max(until.since(from).saturating_sub(rate.due(1) + Duration::from_millis(1)));
+            let wait = until.since(from).saturating_sub(rate.due(1) + Duration::from_millis(1));
+            if wait > limit(config.linger) {
+                least = least.max(wait);
+            }
         }
     }
-    if least > limit(run) { least.as_millis() as u64 } else { 0 }
+    least.as_millis() as u64
 }
 
 /// Shorter waits are no pauses.
-fn limit(run: &Run<'_>) -> Duration {
-    Duration::from_secs(1).max(2 * run.variant.linger())
+fn limit(linger: Duration) -> Duration {
+    Duration::from_secs(1).max(2 * linger)
 }
 
 /// The event at which each partition first existed.

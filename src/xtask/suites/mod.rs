@@ -31,7 +31,8 @@ pub struct TestArgs {
     /// List the long suites whose code has changed since they last passed, the oldest first.
     #[arg(long)]
     stale: bool,
-    /// Run the oldest stale suites that fit into this time, according to their last pass. The build does not count.
+    /// Run the oldest stale suites that fit into this time, according to their last pass. One without a pass counts as
+    /// ten minutes, and the build does not count.
     #[arg(long, value_name = "N", requires = "stale")]
     minutes: Option<u32>,
 }

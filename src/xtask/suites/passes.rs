@@ -48,7 +48,7 @@ pub enum Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Reason::NeverPassed => write!(f, "has never passed"),
+            Reason::NeverPassed => write!(f, "no pass is recorded"),
             Reason::UnknownCommit(commit) => write!(f, "passed on {commit}, which this clone does not have"),
             Reason::CommandsChanged => write!(f, "its commands have changed"),
             Reason::FilesChanged { since, files } => match files.len() - 1 {
