@@ -71,8 +71,7 @@ impl ClientConfig {
         if !config.transactional_id.is_empty() {
             return Err(KafkaError::ClientCreation("transactions are not simulated in this crate".to_owned()));
         }
-        // librdkafka never blocks, so message.timeout.ms also limits the wait for metadata.
-        Ok(ProducerConfig { max_block: config.delivery_timeout, ..config })
+        Ok(config)
     }
 
     pub(super) fn consumer(&self) -> KafkaResult<ConsumerConfig> {
