@@ -87,6 +87,7 @@ pub(super) const INCIDENTS: [Incident; 14] = [
         15,
         &[(Start::AtWork, "do = 'power-loss'\ntarget = 'leader(PARTITION)'\nfor = '15s'")],
     ),
+    // The cut outlasts the election. Otherwise the dead leader's kernel could still deliver its last fetch response.
     Incident {
         name: "followers-are-behind",
         applies: |of| !of.outputs.is_empty(),
@@ -94,7 +95,7 @@ pub(super) const INCIDENTS: [Incident; 14] = [
         faults: &[
             (
                 Start::AtOutput,
-                "do = 'partition'\ngroups = [['leader(PARTITION)'], ['follower(PARTITION)']]\nfor = '2s'",
+                "do = 'partition'\ngroups = [['leader(PARTITION)'], ['follower(PARTITION)']]\nfor = '15s'",
             ),
             (Start::Written("when = 'fault(1).started'\nafter = '500ms..1500ms'"), LEADER_CRASH),
         ],
